@@ -12,9 +12,7 @@ import {
 import type { Member } from "../member/member.js";
 import type { LockerCore } from "../membership/core.js";
 import { mismatchAmong } from "../membership/problems.js";
-import type { AttemptOutcome } from "../vote/attempt.js";
-
-export type Lost = Extract<AttemptOutcome, { kind: "lost" }>;
+import type { LostAttempt } from "../vote/outcome.js";
 
 interface Refused {
   readonly key: string;
@@ -27,7 +25,7 @@ interface Refused {
 
 export function refusalError(
   core: LockerCore,
-  lost: Lost | undefined,
+  lost: LostAttempt | undefined,
   { here, holder, ...tries }: Refused,
 ): QuorumLockError {
   const { votes = [] } = lost ?? {};
@@ -45,12 +43,16 @@ export function refusalError(
 }
 
 /** Without an attempt, earlier waiters of this locker had the lock or waited for it. */
-export function reasonOf(lost: Lost | undefined): RefusalReason {
+export function reasonOf(lost: LostAttempt | undefined): RefusalReason {
   return lost === undefined ? "held" : refusalReason(lost.tally);
 }
 
 /** The last fault of a backend says more than an answer that a lost attempt did not wait for. */
-export function withLastFaults(lost: Lost, members: readonly Member[], ignored?: "BACKEND_TIMEOUT"): Lost {
+export function withLastFaults(
+  lost: LostAttempt,
+  members: readonly Member[],
+  ignored?: "BACKEND_TIMEOUT",
+): LostAttempt {
   const votes = lost.votes.map((vote, i): VoteReport => {
     const error = vote.vote === "no-answer" ? members[i]?.lastFault : undefined;
     return error === undefined || error.code === ignored
