@@ -6,7 +6,7 @@ import { reportText } from "../dist/cli/commands/inspect.js";
 import { judge } from "../dist/cli/verdict.js";
 import { verdictText } from "../dist/cli/verdict-text.js";
 import { accessQuestions, examination } from "../dist/backends/redis/examination.js";
-import { resolveOptions } from "../dist/options.js";
+import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
 
 const TOKEN = 1796000000000000n;

@@ -7,7 +7,7 @@ import { flagOf, SETTING_NAMES, type SettingName } from "../config/schema.js";
 import { splitList } from "../config/url.js";
 import { InvalidKeyError, show } from "../errors.js";
 import { checkKey } from "../keys.js";
-import { LIMITS } from "../options.js";
+import { LIMITS } from "../options/limits.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import type { Arguments } from "./command-spec.js";
 

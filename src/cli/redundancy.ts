@@ -4,7 +4,7 @@
  */
 import { LASTING_FAULTS, NoQuorumError, wordsOf, type BackendError, type VoteReport } from "../errors.js";
 import type { Locker } from "../api/locker.js";
-import type { ResolvedOptions } from "../options.js";
+import type { ResolvedOptions } from "../options/locker.js";
 import { tell } from "./terminal.js";
 
 /** A change counts when two looks agree, since one failure causes several faults. */

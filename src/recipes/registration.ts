@@ -8,7 +8,7 @@ import { LOOK_MS, type Memories } from "../locker/ask/memories.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
 import { onCalendar } from "../locker/time/system.js";
 import { pause, type Interruption } from "../locker/time/waiting.js";
-import { resolveAcquire, type AcquireOptions } from "../options.js";
+import { resolveAcquire, type AcquireOptions } from "../options/calls.js";
 import { RUN_KEPT_MS } from "../protocol/last-run.js";
 import type { RunOnceContext } from "./run-once.js";
 

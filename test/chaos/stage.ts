@@ -3,7 +3,7 @@ import { openSession } from "../../src/backends/shared/session.js";
 import type { BackendSession, PeekReply } from "../../src/backend.js";
 import { parseSet } from "../../src/protocol/server-set.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
-import type * as Options from "../../src/options.js";
+import type * as Options from "../../src/options/locker.js";
 import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import { startClient, type ClientProcess } from "./client-process.ts";
@@ -146,7 +146,7 @@ async function seatsOf(
   servers: readonly ChaosServer[],
   closing: Closing,
 ): Promise<readonly Seat[]> {
-  const { resolveOptions } = await library<typeof Options>("options.js");
+  const { resolveOptions } = await library<typeof Options>("options/locker.js");
   const connected: Connected[] = [];
   for (const [index, { port }] of servers.entries()) {
     const each = await (plan.kinds[index] as Kind).connect({ port, name: `backend-${index}` });

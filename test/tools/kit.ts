@@ -10,7 +10,7 @@ import { quarantineMs } from "../../src/protocol/validity.js";
 import { BackendError, type BackendErrorCode } from "../../src/errors.js";
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
-import type { LockerOptions } from "../../src/options.js";
+import type { LockerOptions } from "../../src/options/locker.js";
 import { startRedis, startRedises, type RedisOptions, type RunningRedis } from "./servers/redis-server.ts";
 import type { RunningServer } from "./servers/running-server.ts";
 import { startTcpProxy, type TcpProxy } from "./servers/tcp-proxy.ts";

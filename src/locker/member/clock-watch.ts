@@ -2,7 +2,7 @@
 import { majority } from "../../protocol/quorum.js";
 import type { ClockReading, System } from "../../protocol/time.js";
 import { hostWrongByMs, wrongByMs, type ClockLead } from "../../protocol/wall-clocks.js";
-import type { ResolvedOptions } from "../../options.js";
+import type { ResolvedOptions } from "../../options/locker.js";
 import { calendarOf } from "../time/system.js";
 import type { Reporter } from "../report/reporter.js";
 

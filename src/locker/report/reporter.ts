@@ -3,7 +3,7 @@
  * Without anybody who wants to know, each costs one comparison.
  */
 import { tracingChannel, type TracingChannel } from "node:diagnostics_channel";
-import type { Logger } from "../../options.js";
+import type { Logger } from "../../options/locker.js";
 import { brokenBy, type Promised } from "../../protocol/assert.js";
 import { elapsedMs, type System } from "../../protocol/time.js";
 import { EventLog, quietly } from "./event-log.js";

@@ -2,7 +2,7 @@
 import { freeInMs, type Tally } from "../../protocol/tally.js";
 import { retryDelayMs } from "../../protocol/timing.js";
 import type { VoteReport } from "../../errors.js";
-import { WAKEABLE_MS_MAX } from "../../options.js";
+import { WAKEABLE_MS_MAX } from "../../options/limits.js";
 import type { LockerCore } from "../membership/core.js";
 
 /** The part by which the pause varies while a wake-up is expected, so that waiters do not ask together. */

@@ -4,7 +4,7 @@ import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src
 import type { Locker } from "../../../src/api/locker.ts";
 import type { LockerEvents } from "../../../src/locker/report/events.ts";
 import type { BackendStatus } from "../../../src/locker/report/status.ts";
-import type { ResolvedOptions } from "../../../src/options.ts";
+import type { ResolvedOptions } from "../../../src/options/locker.ts";
 import { Redundancy } from "../../../src/cli/redundancy.ts";
 
 const told = vi.hoisted(() => [] as string[]);

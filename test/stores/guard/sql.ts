@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { MarksMissingError, StaleTokenError } from "../../../src/errors.js";
 import { KEY_BYTES_MAX } from "../../../src/keys.js";
 import type { GuardedLease, postgresMarks } from "../../../src/guard/postgres.js";
-import { LIMITS } from "../../../src/options.js";
+import { LIMITS } from "../../../src/options/limits.js";
 import { figure } from "../../tools/kit.ts";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.ts";
 

@@ -7,7 +7,7 @@ import { noop } from "../../../src/backends/noop.js";
 import { InvalidOptionError } from "../../../src/errors.js";
 import { createLocker } from "../../../src/api/create-locker.js";
 import type { Locker } from "../../../src/api/locker.js";
-import type { Logger } from "../../../src/options.js";
+import type { Logger } from "../../../src/options/locker.js";
 import { conformanceCases } from "../../../src/testing/conformance.js";
 import { sessionsOf, virtualSetup } from "../../conformance/virtual-context.js";
 
