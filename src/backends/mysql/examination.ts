@@ -1,7 +1,7 @@
 /** Checks whether the settings of a MySQL or MariaDB server suit a lock. */
 import type { Examination, Finding } from "../../backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
-import { quoted } from "./statements.js";
+import { grant, moveTable, quoted } from "./statements.js";
 
 /** `row` comes from the statement `examine`; `denied` is true if the user may not do what a lock does. */
 export function examination(
@@ -32,7 +32,7 @@ export function examination(
       disk(flush),
       ...binlog(logBin, syncBinlog),
       storage(engine, table),
-      ...(others === "0" ? [] : [tidied(table, tableParts.at(-1) ?? "", engine !== undefined)]),
+      ...(others === "0" ? [] : [tidied({ table, name: tableParts.at(-1) ?? "", user }, engine)]),
       ...(denied ? [access(table, user)] : []),
     ],
   };
@@ -67,21 +67,16 @@ function storage(engine: string | undefined, table: string): Finding {
   return problem("storage", text, `ALTER TABLE ${table} ENGINE = InnoDB`);
 }
 
-/** Programs that still name the old place are refused after the table has moved. */
-function tidied(table: string, name: string, isThere: boolean): Finding {
+function tidied(
+  { table, name, user }: Readonly<Record<"table" | "name" | "user", string>>,
+  engine: string | undefined,
+): Finding {
   const text = `the table ${table} is beside those of an application: drizzle-kit push and prisma db push would drop it, with its locks`;
   const place = `quorum_lock.${name}`;
-  const move = isThere
-    ? `CREATE DATABASE IF NOT EXISTS quorum_lock; RENAME TABLE ${table} TO ${place}; then `
-    : "";
+  const move = engine === undefined ? "" : `${moveTable(table, ["quorum_lock", name], user)}; then `;
   return warning("storage", text, `${move}write ?table=${place} at the end of its URL, in all programs`);
 }
 
 function access(table: string, user: string): Finding {
-  const to = user
-    .split("@")
-    .map((part) => `'${part}'`)
-    .join("@");
-  const remedy = `GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON ${table} TO ${to}`;
-  return problem("access", `its user lacks permissions on the table ${table}`, remedy);
+  return problem("access", `its user lacks permissions on the table ${table}`, grant(table, user));
 }

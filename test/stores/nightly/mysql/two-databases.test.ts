@@ -29,6 +29,34 @@ await describeWithServer("mariadb", "two databases of one server", () => {
     await lease.release();
   });
 
+  test("have one table while it moves to a database of its own, as the refusal says", async ({
+    mariadb,
+    pool,
+    locker,
+  }) => {
+    const server = await mariadb();
+    const administrator = pool(server);
+    await administrator.query("CREATE USER app@'%'");
+    await administrator.query("GRANT ALL ON test.* TO app@'%'");
+    const url = server.url.replace(/\/\/[^@]*@/, "//app@");
+    const over = (options: MysqlBackendOptions): Locker =>
+      locker({ backends: [mysql(pool({ url }), options)], waitMs: 0 });
+    const [old, moved] = [{}, { table: "quorum_lock.quorum_lock" }];
+    await over(old).acquire("job", { ttlMs: 30_000 });
+    const refusal = async (options: MysqlBackendOptions): Promise<Error> =>
+      (await over(options)
+        .acquire("job")
+        .catch((error: unknown) => error)) as Error;
+
+    for (const step of ["GRANT", "RENAME"]) {
+      const [, statements = ""] = (await refusal(moved)).message.split(/an administrator can run: /i);
+      expect(statements).toContain(step);
+      for (const statement of statements.split("; ")) await administrator.query(statement);
+    }
+    expect(await refusal(moved)).toMatchObject({ code: "LOCK_HELD" });
+    expect(await refusal(old)).toMatchObject({ code: "CONFIG_MISMATCH" });
+  });
+
   test("get one table also from programs that start at the same moment", async ({
     mariadb,
     pool,
