@@ -13,10 +13,10 @@ await describeWithServer("redis-7", "a refused lock names the reason", (serverNa
     "through %s",
     { timeout: 60_000 },
     async ([, make], { server, locker, after }) => {
-      const refusals = async (port: number): Promise<readonly string[]> => {
-        const { client, close } = make({ port });
+      const refusals = async (port: number, login = {}, waitMs = 1_500): Promise<readonly string[]> => {
+        const { client, close } = make({ port, ...login });
         after(close);
-        const ours = locker({ backends: [redis(client)], waitMs: 1_500 });
+        const ours = locker({ backends: [redis(client)], waitMs });
         const told: string[] = [];
         for (let i = 0; i < 3; i++) {
           const error = (await ours.acquire("k").catch((reason: unknown) => reason)) as NoQuorumError;
@@ -27,7 +27,9 @@ await describeWithServer("redis-7", "a refused lock names the reason", (serverNa
 
       const full = await server({ server: serverName, args: ["--maxclients", "5"] });
       const others = await Promise.all(Array.from({ length: 5 }, () => connected(full.port)));
-      for (const message of await refusals(full.port))
+      // With a password, the first request of old clients meets the closed connection.
+      const first = await refusals(full.port, { password: "secret" }, 0);
+      for (const message of [...first, ...(await refusals(full.port))])
         expect(message).toContain("max number of clients reached");
       for (const other of others) other.destroy();
 
