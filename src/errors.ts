@@ -1,7 +1,7 @@
 /** Every error class of quorum-lock, with its code and its data. */
 
 import { causeWithoutPasswords, sentenceWithoutPasswords, withoutPasswords } from "./secrets.js";
-import { remedyFor, adviceFor } from "./remedies.js";
+import { adviceFor, CAN_RUN, remedyFor } from "./remedies.js";
 
 export { ALARM_OFF, CAN_RUN, DOCS } from "./remedies.js";
 
@@ -485,7 +485,11 @@ export function noQuorum(...of: ConstructorParameters<typeof NoQuorumError>): No
 }
 
 function remedyAgainst({ votes }: RefusalData): string | undefined {
-  return remedyFor(votes.flatMap(({ error }) => (error instanceof BackendError ? [error] : [])));
+  const faults = votes.flatMap(({ error }) => (error instanceof BackendError ? [error] : []));
+  // Statements come last, so that people can copy them up to the end of the line.
+  const statements = new Set(faults.flatMap(({ message }) => message.split(CAN_RUN).slice(1)));
+  const toRun = statements.size === 0 ? undefined : `an administrator can run: ${[...statements].join("; ")}`;
+  return [remedyFor(faults), toRun].filter(Boolean).join("; ") || undefined;
 }
 
 /** `QUARANTINED`: some backends do not vote yet, because they may have forgotten locks. */
@@ -781,7 +785,8 @@ function voteText(vote: VoteReport): string {
       return `${vote.backend} was not asked`;
     case "fault": {
       const { backend, error } = vote;
-      return `${backend} failed${error === undefined ? "" : ` (${wordsOf({ backend, message: error.message })})`}`;
+      const [message] = error?.message.split(CAN_RUN) ?? [];
+      return `${backend} failed${message === undefined ? "" : ` (${wordsOf({ backend, message })})`}`;
     }
   }
 }

@@ -37,6 +37,7 @@ const BY_WORDS: readonly (readonly [words: RegExp, advice: string])[] = [
     /does not support (ssl|secure) connection|wrong version number|packet length too long|record overflow/i,
     "it speaks no TLS there: correct the port, or switch TLS off",
   ],
+  [/before secure TLS connection/, "perhaps it speaks no TLS there: correct the port, or switch TLS off"],
   [
     /no encryption|ssl off|insecure (transport|connection)|connection is insecure|(requires?|use) (ssl|tls)\b|(ssl|tls)[a-z ]* required|HTTPS server/i,
     "it wants TLS: tls=true in its URL",
@@ -50,6 +51,8 @@ const BY_WORDS: readonly (readonly [words: RegExp, advice: string])[] = [
   [/has no such table/, `create it: ${DOCS}/adapters/dynamodb`],
   [/is not in the replica set/, "correct replicaSet in its address"],
   [/database space exceeded/, ALARM_OFF],
+  [/too few of its replicas/, "start its replicas, or lower min-replicas-to-write"],
+  [/row-level security policy "/, "drop that policy, or let the user of the lock pass it"],
   [/belongs to a Redis Cluster/, "use plain servers"],
   [/runs no scripts/, "name the server itself, not a Sentinel or a proxy, and allow EVAL"],
   // SQLite.

@@ -122,6 +122,15 @@ const ON_REDIS: readonly Mistake[] = [
     says: /read-only replica.*; use the address of the primary$/,
   },
   {
+    name: "a server that waits for replicas",
+    args: ["--min-replicas-to-write", "1"],
+    make: ({ port }) => ({
+      mend: () => respCall({ port, timeoutMs: 5_000 }, ["CONFIG", "SET", "min-replicas-to-write", "0"]),
+    }),
+    says: /start its replicas, or lower min-replicas-to-write\)\)$/,
+    codes: [69, 0],
+  },
+  {
     name: "a database that the server does not have",
     make: ({ url }) => ({ url: `${url}/99` }),
     says: /it has no such database .*create it, or correct the address\)\)$/,
@@ -207,12 +216,20 @@ const ON_REDIS: readonly Mistake[] = [
   },
 ];
 
+const as = (url: string, login: string): string => url.replace(/\/\/[^@]*@/, `//${login}@`);
+
+async function askPostgres(url: string, sql: string): Promise<unknown> {
+  const { default: pg } = await import("pg");
+  const client = new pg.Client(url);
+  await client.connect();
+  return client.query(sql).finally(() => client.end());
+}
+
 function onSql(
   name: "postgres" | "mariadb",
   query: (url: string, sql: string) => Promise<unknown>,
 ): readonly Mistake[] {
   const isPostgres = name === "postgres";
-  const as = (url: string, login: string): string => url.replace(/\/\/[^@]*@/, `//${login}@`);
   return [
     {
       name: "a database that does not exist",
@@ -262,12 +279,32 @@ function onSql(
 
 const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
   "redis-7": ON_REDIS,
-  postgres: onSql("postgres", async (url, sql) => {
-    const { default: pg } = await import("pg");
-    const client = new pg.Client(url);
-    await client.connect();
-    return client.query(sql).finally(() => client.end());
-  }),
+  postgres: [
+    ...onSql("postgres", askPostgres),
+    {
+      name: "a user without rights",
+      make: async ({ url }) => {
+        await askPostgres(url, "CREATE ROLE app LOGIN");
+        return { url: as(url, "app") };
+      },
+      says: /; an administrator can run: CREATE SCHEMA .* TO app$/,
+    },
+    {
+      name: "a restrictive policy",
+      make: async ({ url }) => {
+        const table = "public.quorum_lock";
+        await askPostgres(
+          url,
+          `CREATE ROLE app LOGIN; CREATE TABLE ${table} (key bytea PRIMARY KEY, owner text, fence bigint,
+            counter bigint NOT NULL, expires_at timestamptz NOT NULL, forget_at timestamptz NOT NULL, line text[]);
+          GRANT ALL ON ${table} TO app; ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY;
+          CREATE POLICY everybody ON ${table} USING (true); CREATE POLICY tenants ON ${table} AS RESTRICTIVE USING (false)`,
+        );
+        return { url: as(url, "app"), mend: () => askPostgres(url, `DROP POLICY tenants ON ${table}`) };
+      },
+      says: /policy "tenants".*\(drop that policy, or let the user of the lock pass it\)\)$/,
+    },
+  ],
   mariadb: onSql("mariadb", async (url, sql) => {
     const { createConnection } = await import("mysql2/promise");
     const client = await createConnection(url);
@@ -312,6 +349,11 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
         url: `etcd://127.0.0.1:${await listening(tlsBefore(port, readFileSync(pem("expired.pem"))))}`,
       }),
       says: /perhaps it wants TLS, or the port is that of another program\)\)$/,
+    },
+    {
+      name: "TLS on a port without it",
+      make: ({ url }) => ({ url: url.replace("etcd:", "etcds:") }),
+      says: /perhaps it speaks no TLS there: correct the port, or switch TLS off\)\)$/,
     },
     {
       name: "a password, though it has none",
