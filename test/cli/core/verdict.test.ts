@@ -41,6 +41,7 @@ function seen(backend: string, how: How = {}): BackendExamination {
     clock: { offsetMs, uncertaintyMs },
     sameServerAs: [],
     isApart: false,
+    isInSet: true,
   };
 }
 

@@ -188,6 +188,7 @@ describe("examine", () => {
         status: { reply: { kind: "in-service" } },
         sameServerAs: [],
         isApart: false,
+        isInSet: true,
       });
       expect(one.examination).toMatchObject({ kind: "reply", reply: { server: "memory" } });
       expect(one.latencyMs).toBeCloseTo(6, 3);

@@ -29,7 +29,7 @@ it("tells of a step that was only noted, also if the servers are those of the li
 
 it("names a server that must answer, and an unknown option", async () => {
   const stage = createStage({ n: 4 });
-  await stage.wait(stage.client({ ...QUICK, of: [0, 1, 2] }).locker.withLock("job", () => undefined));
+  await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
   const { locker, links } = stage.client(QUICK);
   links[3]?.kill();
   expect((await stage.error(locker.planServerChange())).message).toContain(

@@ -1,6 +1,6 @@
 /** Each refusal that is about the servers that decide names a deed. Who does it gets a lock. */
 import { expect, it } from "vitest";
-import { judge } from "../../../src/cli/verdict.js";
+import { judge, notesOf } from "../../../src/cli/verdict.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js";
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
@@ -112,6 +112,18 @@ const REFUSALS: readonly Refusal[] = [
       refused.links[2]?.revive();
       return Promise.resolve(refused);
     },
+  },
+  {
+    name: "a change beside a new server that never came up",
+    arrange: async (stage) => {
+      await used(stage, [0, 1]);
+      const client = stage.client(QUICK);
+      client.links[2]?.kill();
+      return client;
+    },
+    call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
+    says: "or leave it out of the list",
+    follow: (stage) => Promise.resolve(stage.client({ ...QUICK, of: [0, 1] })),
   },
   {
     name: "servers that were tried alone",
@@ -235,6 +247,13 @@ it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follo
   expect(error.message).toContain(says);
   const { locker } = await follow(stage, refused);
   await stage.wait(locker.withLock("job", () => undefined));
+});
+
+it("check finds a problem where programs are refused, since the servers were started separately", async () => {
+  const stage = createStage();
+  for (const i of [0, 1]) await used(stage, [i]);
+  const verdict = judge(await stage.wait(stage.client(QUICK).locker.examine()), ANY_DEPLOYMENT, new Map());
+  expect(notesOf(verdict).map(({ note }) => note.level)).toContain("problem");
 });
 
 it.each([
