@@ -1,5 +1,6 @@
 /** Findings about a Consul cluster, for operators. */
 import type { Examination, Finding } from "../../backend.js";
+import { fieldOf } from "../shared/field-of.js";
 import { good, problem, warning } from "../shared/findings.js";
 import { orDenied } from "../shared/backend-errors.js";
 import type { HttpAgent } from "./agent.js";
@@ -8,14 +9,14 @@ export async function examine(agent: HttpAgent): Promise<Examination> {
   const { body: leader, now } = await agent.read("/v1/status/leader");
   // A token without a permission still sees the rest.
   const self = await agent.read("/v1/agent/self").catch(orDenied(undefined));
-  const config = field(self?.body, "Config");
-  const debug = field(self?.body, "DebugConfig");
-  const version = field(config, "Version");
+  const config = fieldOf(self?.body, "Config");
+  const debug = fieldOf(self?.body, "DebugConfig");
+  const version = fieldOf(config, "Version");
   return {
     server: typeof version === "string" ? `Consul ${version}` : "Consul",
     wallMs: now.atLeastMs,
-    ...(field(config, "Server") === true ? electionOf(debug) : {}),
-    findings: [roleOf(leader), ...durabilityOf(field(debug, "DevMode"))],
+    ...(fieldOf(config, "Server") === true ? electionOf(debug) : {}),
+    findings: [roleOf(leader), ...durabilityOf(fieldOf(debug, "DevMode"))],
   };
 }
 
@@ -33,8 +34,8 @@ function durabilityOf(devMode: unknown): readonly Finding[] {
 
 /** The others wait for up to twice the heartbeat's timeout before they elect a leader. */
 function electionOf(debug: unknown): { readonly pauseMs?: number } {
-  const heartbeatMs = msOf(field(debug, "ConsulRaftHeartbeatTimeout"));
-  const pauseMs = 2 * heartbeatMs + msOf(field(debug, "ConsulRaftElectionTimeout"));
+  const heartbeatMs = msOf(fieldOf(debug, "ConsulRaftHeartbeatTimeout"));
+  const pauseMs = 2 * heartbeatMs + msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
   return Number.isNaN(pauseMs) ? {} : { pauseMs };
 }
 
@@ -42,8 +43,4 @@ function electionOf(debug: unknown): { readonly pauseMs?: number } {
 function msOf(text: unknown): number {
   const [, minutes = 0, amount, unit] = /^(?:(\d+)m)?([\d.]+)(m?s)$/.exec(String(text)) ?? [];
   return Number(minutes) * 60_000 + Number(amount) * (unit === "s" ? 1_000 : 1);
-}
-
-function field(of: unknown, name: string): unknown {
-  return Reflect.get(Object(of), name);
 }

@@ -1,5 +1,6 @@
 /** The part of the AWS SDK 3 that the adapter uses: the client and its errors. */
 import { BackendError, messageOf, wordsOf, type BackendErrorCode } from "../../errors.js";
+import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 
 /** A `DynamoDB` of the package @aws-sdk/client-dynamodb. Structural, so that no client is imported. */
@@ -40,8 +41,10 @@ const REFUSALS: readonly (readonly [names: RegExp, code: BackendErrorCode, what:
 ];
 
 export function isClient(client: unknown): client is DynamoLike {
-  const memberOf = (name: string): unknown => Reflect.get(Object(client), name);
-  return typeof memberOf("batchGetItem") === "function" && typeof memberOf("middlewareStack") === "object";
+  return (
+    typeof fieldOf(client, "batchGetItem") === "function" &&
+    typeof fieldOf(client, "middlewareStack") === "object"
+  );
 }
 
 /**
@@ -55,8 +58,7 @@ export function ownView(client: DynamoLike): DynamoLike {
     (next: Next): Next =>
     async (args) => {
       const result = await next(args);
-      const headers: unknown = Reflect.get(Object(result.response), "headers");
-      return { ...result, output: { ...result.output, date: Reflect.get(Object(headers), "date") } };
+      return { ...result, output: { ...result.output, date: fieldOf(result.response, "headers", "date") } };
     };
   stack.add(adding, { step: "deserialize", priority: "high", name: "quorumLock" });
   stack.add((next) => next, RETRIES);
@@ -65,15 +67,15 @@ export function ownView(client: DynamoLike): DynamoLike {
 
 /** True when the condition of a write does not hold. */
 export function isConflict(error: unknown): boolean {
-  return nameOf(error) === "ConditionalCheckFailedException";
+  return fieldOf(error, "name") === "ConditionalCheckFailedException";
 }
 
 export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
-  const name = nameOf(error);
+  const name = String(fieldOf(error, "name"));
   const [, code, what] = REFUSALS.find(([names]) => names.test(name)) ?? [];
   // Errors of Node have a code, and those of DynamoDB have none.
-  const isOfNode = typeof Reflect.get(Object(error), "code") === "string" || name === "TimeoutError";
+  const isOfNode = typeof fieldOf(error, "code") === "string" || name === "TimeoutError";
   if (code === undefined && isOfNode) return unanswered(backend, error);
   const why = `${what ?? "it refused"} (${name}: ${messageOf(error)})`;
   return new BackendError(code ?? "BACKEND_REFUSED", { backend, what: why }, error);
@@ -89,8 +91,4 @@ export function otherRegion(backend: string, theirs: string, ours: string): Back
 export function unconfirmed(backend: string, error: unknown): BackendError {
   const what = `its answer was not confirmed (it may still act on the request): ${wordsOf(faultOf(backend, error))}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
-}
-
-function nameOf(error: unknown): string {
-  return String(Reflect.get(Object(error), "name"));
 }

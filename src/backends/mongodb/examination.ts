@@ -1,5 +1,6 @@
 /** Findings about a MongoDB, for operators. */
 import type { Examination, Finding } from "../../backend.js";
+import { fieldOf } from "../shared/field-of.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { orDenied } from "../shared/backend-errors.js";
 
@@ -39,7 +40,7 @@ function roleOf(hello: Fields): Finding {
 }
 
 function durabilityOf(status: Fields | undefined): readonly Finding[] {
-  if (Reflect.get(Object(status?.["storageEngine"]), "persistent") !== false) return [];
+  if (fieldOf(status, "storageEngine", "persistent") !== false) return [];
   const text = "keeps nothing on disk: it is quarantined after every restart";
   return [warning("durability", text, "use the storage engine wiredTiger")];
 }

@@ -1,6 +1,7 @@
 /** Errors of the MongoDB driver and server, as `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
 import { lostConnectionFault } from "../shared/backend-errors.js";
+import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];
 
@@ -41,7 +42,7 @@ const NOT_SENT: ReadonlySet<string> = new Set([
 ]);
 
 export function isDuplicate(error: unknown): boolean {
-  return Reflect.get(Object(error), "code") === DUPLICATE;
+  return fieldOf(error, "code") === DUPLICATE;
 }
 
 export function isRefusal(error: unknown): boolean {
@@ -52,7 +53,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
   const fault = (code: BackendErrorCode, what: string): BackendError =>
     new BackendError(code, { backend, what }, error);
-  const name = String(Reflect.get(Object(error), "name"));
+  const name = String(fieldOf(error, "name"));
   const reply = replyIn(error);
   if (reply !== undefined) return fault(reply[0], `${reply[1]} (${messageOf(error)})`);
   if (NOT_SENT.has(name) || neverConnected(error)) return notConnected(backend, error);
@@ -60,7 +61,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
     return fault("BACKEND_TIMEOUT", "no answer in time (it may still act on the request)");
   }
   // The driver passes on Node's own error when a write to a socket fails.
-  const isOfNode = !name.startsWith("Mongo") && typeof Reflect.get(Object(error), "code") === "string";
+  const isOfNode = !name.startsWith("Mongo") && typeof fieldOf(error, "code") === "string";
   if (name.startsWith("MongoNetwork") || isOfNode) return lostConnectionFault(backend, error);
   return fault("BACKEND_REFUSED", `it refused: ${messageOf(error)}`);
 }
@@ -77,15 +78,15 @@ function replyIn(error: unknown): Reply | undefined {
 }
 
 function replyOf(error: unknown): Reply | undefined {
-  const code: unknown = Reflect.get(Object(error), "code");
+  const code = fieldOf(error, "code");
   if (code !== ATLAS_ERROR) return REPLIES.get(code);
   return ATLAS_REPLIES.find(([message]) => message.test(messageOf(error)))?.[1];
 }
 
 function neverConnected(error: unknown): boolean {
   return causes(error).some((each) => {
-    const code: unknown = Reflect.get(Object(each), "code");
-    const labels: unknown = Reflect.get(Object(each), "errorLabelSet");
+    const code = fieldOf(each, "code");
+    const labels = fieldOf(each, "errorLabelSet");
     return (
       (typeof code === "string" &&
         /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH)$/.test(code)) ||
@@ -98,7 +99,7 @@ function causes(error: unknown): readonly unknown[] {
   const all: unknown[] = [];
   for (let each = error; each !== undefined && each !== null && all.length < 8;) {
     all.push(each);
-    each = Reflect.get(Object(each), "cause");
+    each = fieldOf(each, "cause");
   }
   return all;
 }

@@ -1,5 +1,6 @@
 /** The part of node-zookeeper-client that the adapter uses, and how it makes clients of its own. */
 import type { Socket } from "node:net";
+import { fieldOf } from "../shared/field-of.js";
 
 /** An entry of an access list: an `ACL` of node-zookeeper-client. */
 export interface ZooKeeperAcl {
@@ -71,21 +72,18 @@ const SESSION_TIMEOUT_MS = 10_000;
 
 /** True if the adapter can make clients of its own after it. */
 export function isClient(client: unknown): client is ZooKeeperLike {
-  const memberOf = (object: unknown, name: string): unknown => Reflect.get(Object(object), name);
-  const manager = memberOf(client, "connectionManager");
+  const manager = fieldOf(client, "connectionManager");
   return (
-    typeof memberOf(client, "getData") === "function" &&
-    typeof memberOf(client, "transaction") === "function" &&
-    typeof memberOf(manager, "onSocketData") === "function" &&
-    typeof memberOf(manager, "connect") === "function" &&
-    typeof memberOf(memberOf(manager, "connectionStringParser"), "connectionString") === "string"
+    typeof fieldOf(client, "getData") === "function" &&
+    typeof fieldOf(client, "transaction") === "function" &&
+    typeof fieldOf(manager, "onSocketData") === "function" &&
+    typeof fieldOf(manager, "connect") === "function" &&
+    typeof fieldOf(manager, "connectionStringParser", "connectionString") === "string"
   );
 }
 
 export function addressOf(client: ZooKeeperLike): string {
-  const manager = Reflect.get(client, "connectionManager") as object;
-  return (Reflect.get(manager, "connectionStringParser") as { readonly connectionString: string })
-    .connectionString;
+  return fieldOf(client, "connectionManager", "connectionStringParser", "connectionString") as string;
 }
 
 /** The znode below which a client works; "" for the whole store. */
@@ -108,6 +106,6 @@ export function clientLike(client: ZooKeeperLike): OwnClient {
 export function credentialsOf(
   client: ZooKeeperLike,
 ): readonly { readonly scheme: string; readonly auth: Buffer }[] {
-  const credentials: unknown = Reflect.get(Object(Reflect.get(client, "connectionManager")), "credentials");
+  const credentials = fieldOf(client, "connectionManager", "credentials");
   return Array.isArray(credentials) ? credentials : [];
 }

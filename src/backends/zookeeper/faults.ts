@@ -1,6 +1,7 @@
 /** Errors of node-zookeeper-client, as `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
 import { lostConnectionFault, renamed } from "../shared/backend-errors.js";
+import { fieldOf } from "../shared/field-of.js";
 
 export const CODE = {
   connectionLoss: -4,
@@ -13,7 +14,7 @@ export const CODE = {
 } as const;
 
 export function codeOf(error: unknown): number | undefined {
-  const code: unknown = Reflect.get(Object(error), "code");
+  const code = fieldOf(error, "code");
   return typeof code === "number" ? code : undefined;
 }
 
