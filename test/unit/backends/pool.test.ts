@@ -1,11 +1,6 @@
 /** Requests that share a few connections, and never wait for ever. */
 import { expect, test, vi } from "vitest";
-import {
-  SharedPools,
-  sharePool,
-  type Pool,
-  type PooledConnection,
-} from "../../../src/backends/shared/pool.js";
+import { sharePool, type Pool, type PooledConnection } from "../../../src/backends/shared/pool.js";
 import type { BackendError } from "../../../src/errors.js";
 
 interface FakeLane extends PooledConnection {
@@ -19,10 +14,9 @@ interface FakeLane extends PooledConnection {
 function server(capacity: number, connectionsMax = 3, waitMsMax = 50) {
   const made: FakeLane[] = [];
   const state = { capacity, tries: 0, answer: Promise.resolve() };
-  const shared = new SharedPools<FakeLane>();
   const client = {};
   const connect = (backend = "b"): Pool<FakeLane> =>
-    sharePool(shared, client, {
+    sharePool(client, {
       backend,
       server: "the server",
       connectionsMax,
