@@ -18,9 +18,10 @@ export interface BatcherOptions<Op, Connection> {
   readonly max: number;
   /** Calls `work` with a connection of its own. Rejects in bounded time if there is none. */
   readonly use: (work: (connection: Connection) => Promise<void>) => Promise<void>;
-  readonly fits: (first: Op, other: Op) => boolean;
+  /** Default: all operations fit into one request. */
+  readonly fits?: (first: Op, other: Op) => boolean;
   /** A request has only one operation with a given text. Undefined for operations without this limit. */
-  readonly once: (op: Op) => string | undefined;
+  readonly once?: (op: Op) => string | undefined;
   /** Rejects operations that waited longer than `msMax` for a connection. Default: none. */
   readonly waits?: { readonly msMax: number; readonly refusal: () => Error };
   /** Must settle all operations. If it rejects, the rest is rejected with its error. */
@@ -100,7 +101,7 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
 /** Takes the oldest operation and those that fit. Operations with the same text keep their order. */
 function together<Op, Each extends Queued<Op>>(
   waiting: readonly Each[],
-  { max, fits, once }: Pick<BatcherOptions<Op, never>, "max" | "fits" | "once">,
+  { max, fits = () => true, once }: Pick<BatcherOptions<Op, never>, "max" | "fits" | "once">,
 ): { readonly taken: readonly Each[]; readonly left: Each[] } {
   const first = waiting[0] as Each;
   const taken: Each[] = [];
@@ -109,7 +110,7 @@ function together<Op, Each extends Queued<Op>>(
   let i = 0;
   for (; i < waiting.length && taken.length < max; i++) {
     const each = waiting[i] as Each;
-    const text = once(each.op);
+    const text = once?.(each.op);
     const isFirst = text === undefined || !met.has(text);
     if (each === first || (isFirst && fits(first.op, each.op))) taken.push(each);
     else left.push(each);
