@@ -50,12 +50,17 @@ export class Reporter {
     if (isLogged) this.#log?.write(name, event);
   }
 
+  warn(text: string): void {
+    this.emit("warning", () => ({ text }));
+  }
+
   /** True for a lease that breaks no invariant. Otherwise people are asked to report it. */
   isSound(lease: Promised): boolean {
     const broken = brokenBy(lease);
     if (broken === undefined) return true;
-    const text = `a lease was given up, since quorum-lock broke its own rule that ${broken}. Please report this`;
-    this.emit("warning", () => ({ text }));
+    this.warn(
+      `a lease was given up, since quorum-lock broke its own rule that ${broken}. Please report this`,
+    );
     return false;
   }
 

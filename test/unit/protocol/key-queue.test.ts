@@ -39,41 +39,43 @@ const reservedFor = (id: string, until = RESERVED_UNTIL): KeptQueue => ({
 
 describe("a line", () => {
   it("is in the order of when each wait began, and of the names where that is the same", () => {
-    const one = withTicket(undefined, { id: "b", since: 2n, waitsMs: 50 }, NOW);
+    const one = withTicket(undefined, { id: "b", since: 2n, waitsMs: 50 }, NOW.now);
     expect(one).toEqual(lineOf({ id: "b", since: 2n, until: 1_060 }));
-    const two = withTicket(one, { id: "c", since: 1n, waitsMs: 50 }, NOW);
-    const three = withTicket(two, { id: "a", since: 2n, waitsMs: 50 }, NOW);
+    const two = withTicket(one, { id: "c", since: 1n, waitsMs: 50 }, NOW.now);
+    const three = withTicket(two, { id: "a", since: 2n, waitsMs: 50 }, NOW.now);
     expect(three?.waiting.map(({ id }) => id)).toEqual(["c", "a", "b"]);
   });
 
   it("is the same where a ticket stands in it for long enough, and takes its end anew where it does not", () => {
     const line = lineOf(A, B);
-    expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 + SHORT_MS }, NOW)).toBe(line);
-    expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 }, NOW)).toBe(line);
-    const longer = withTicket(line, { id: "a", since: 1n, waitsMs: 7_991 + SHORT_MS }, NOW);
+    expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 + SHORT_MS }, NOW.now)).toBe(line);
+    expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 }, NOW.now)).toBe(line);
+    const longer = withTicket(line, { id: "a", since: 1n, waitsMs: 7_991 + SHORT_MS }, NOW.now);
     expect(longer).toEqual(lineOf({ ...A, until: 9_001 + SHORT_MS }, B));
   });
 
   it("drops those whose wait is over, and takes no more than it has room for", () => {
-    expect(withTicket(lineOf(GONE, B), { id: "a", since: 1n, waitsMs: 7_990 }, NOW)).toEqual(lineOf(A, B));
+    expect(withTicket(lineOf(GONE, B), { id: "a", since: 1n, waitsMs: 7_990 }, NOW.now)).toEqual(
+      lineOf(A, B),
+    );
     const full = lineOf(
       ...Array.from({ length: QUEUE_MAX }, (_, i) => ({ id: `w${i}`, since: 5n, until: 9_000 })),
     );
-    expect(withTicket(full, { id: "a", since: 1n, waitsMs: 50 }, NOW)).toBe(full);
+    expect(withTicket(full, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)).toBe(full);
     const one = lineOf(...full.waiting.slice(1), GONE);
-    expect(withTicket(one, { id: "a", since: 1n, waitsMs: 50 }, NOW)?.waiting[0]?.id).toBe("a");
+    expect(withTicket(one, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)?.waiting[0]?.id).toBe("a");
   });
 
   it("gives a free key to its first whose wait goes on, and calls the first two", () => {
-    const next = reservedForNext(lineOf(GONE, A, B), NOW);
+    const next = reservedForNext(lineOf(GONE, A, B), NOW.now);
     expect(next).toEqual({ waiting: [B], reserved: { id: "a", until: RESERVED_UNTIL } });
     expect(toWake(next)).toEqual([
       { id: "a", inMs: 0 },
       { id: "b", inMs: RESERVATION_MS },
     ]);
-    expect(toWake(reservedForNext(lineOf(B), NOW))).toEqual([{ id: "b", inMs: 0 }]);
-    expect(reservedForNext(lineOf(GONE), NOW)).toBeUndefined();
-    expect(reservedForNext(undefined, NOW)).toBeUndefined();
+    expect(toWake(reservedForNext(lineOf(B), NOW.now))).toEqual([{ id: "b", inMs: 0 }]);
+    expect(reservedForNext(lineOf(GONE), NOW.now)).toBeUndefined();
+    expect(reservedForNext(undefined, NOW.now)).toBeUndefined();
     expect(toWake(undefined)).toEqual([]);
     expect(toWake(lineOf(A))).toEqual([]);
   });
@@ -88,9 +90,9 @@ describe("a line", () => {
 
 describe("a reservation", () => {
   it("ends by the backend's clock", () => {
-    expect(reservedNow(reservedFor("a", 1_001), NOW)).toEqual({ id: "a", until: 1_001 });
-    expect(reservedNow(reservedFor("a", 1_000), NOW)).toBeUndefined();
-    expect(reservedNow(lineOf(A), NOW)).toBeUndefined();
+    expect(reservedNow(reservedFor("a", 1_001), NOW.now)).toEqual({ id: "a", until: 1_001 });
+    expect(reservedNow(reservedFor("a", 1_000), NOW.now)).toBeUndefined();
+    expect(reservedNow(lineOf(A), NOW.now)).toBeUndefined();
   });
 
   it("is never told to last longer than reservations do, however coarse the clock is", () => {
