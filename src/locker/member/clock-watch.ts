@@ -1,7 +1,7 @@
 /** Warns of wall clocks that are wrong, by answers that a locker gets anyway. */
 import { majority } from "../../protocol/quorum.js";
 import type { ClockReading, System } from "../../protocol/time.js";
-import { hostWrongByMs, wrongByMs, type ClockLead } from "../../protocol/wall-clocks.js";
+import { hostWrongByMs, wrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
 import type { ResolvedOptions } from "../../options.js";
 import { calendarOf } from "../time/system.js";
 import type { Reporter } from "../report/reporter.js";
@@ -13,7 +13,7 @@ export class ClockWatch {
   readonly #allowedMs: number;
   readonly #system: System;
   readonly #reporter: Reporter;
-  readonly #leads: (ClockLead | undefined)[];
+  readonly #leads: (ClockOffset | undefined)[];
   /** Each clock is reported once. */
   readonly #reported = new Set<string>();
 
@@ -67,6 +67,6 @@ export class ClockWatch {
     const seconds = (Math.abs(aheadMs) / 1000).toFixed(1);
     const side = aheadMs > 0 ? "ahead of" : "behind";
     const text = `the clock of ${whose} is ${seconds} s ${side} ${others}; run a time service (chrony, ntpd) there`;
-    this.#reporter.emit("warning", () => ({ text }));
+    this.#reporter.warn(text);
   }
 }
