@@ -13,7 +13,6 @@ export interface ProcessGroup {
 }
 
 interface ProcessState {
-  readonly pid: number;
   readonly alive: boolean;
   readonly group: number;
   readonly session: number;
@@ -120,5 +119,5 @@ function stateOf(pid: number): ProcessState | undefined {
   const [threads, , startedAt = ""] = fields.slice(17);
   // If only the main thread has ended, the process shows as a zombie while its other threads run.
   const alive = (state !== "Z" && state !== "X") || Number(threads) > 1;
-  return { pid, alive, group: Number(group), session: Number(session), startedAt };
+  return { alive, group: Number(group), session: Number(session), startedAt };
 }
