@@ -7,38 +7,30 @@ export interface Happening {
   run: (() => void) | undefined;
 }
 
-export interface EventQueue {
-  plan(atMs: number, run: () => void): Happening;
-  /** The time of the next event that was not cancelled. */
-  nextAtMs(): number | undefined;
-  takeNext(): Happening | undefined;
-}
-
-export function createEventQueue(): EventQueue {
+export class EventQueue {
   /** Sorted, with the next event at the end. */
-  const events: Happening[] = [];
+  readonly #events: Happening[] = [];
 
-  function next(): Happening | undefined {
-    while (events.length > 0 && events.at(-1)?.run === undefined) events.pop();
-    return events.at(-1);
+  plan(atMs: number, run: () => void): Happening {
+    let low = 0;
+    for (let high = this.#events.length; low < high;) {
+      const middle = (low + high) >> 1;
+      if ((this.#events[middle]?.atMs ?? 0) > atMs) low = middle + 1;
+      else high = middle;
+    }
+    const event = { atMs, run };
+    this.#events.splice(low, 0, event);
+    return event;
   }
 
-  return {
-    plan(atMs, run): Happening {
-      let low = 0;
-      for (let high = events.length; low < high;) {
-        const middle = (low + high) >> 1;
-        if ((events[middle]?.atMs ?? 0) > atMs) low = middle + 1;
-        else high = middle;
-      }
-      const event = { atMs, run };
-      events.splice(low, 0, event);
-      return event;
-    },
-    nextAtMs: () => next()?.atMs,
-    takeNext(): Happening | undefined {
-      next();
-      return events.pop();
-    },
-  };
+  /** The next event that was not cancelled. */
+  next(): Happening | undefined {
+    while (this.#events.length > 0 && this.#events.at(-1)?.run === undefined) this.#events.pop();
+    return this.#events.at(-1);
+  }
+
+  /** Takes the next event out, unless it is later than `endMs`. */
+  takeUntil(endMs: number): Happening | undefined {
+    return (this.next()?.atMs ?? Infinity) > endMs ? undefined : this.#events.pop();
+  }
 }

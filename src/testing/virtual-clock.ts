@@ -1,4 +1,5 @@
 /** Clocks that follow the true time of a simulation, each with its own rate, zero and wall time. */
+import type { Happening } from "./event-queue.js";
 import type { Random } from "./random.js";
 
 /** The errors of one clock. */
@@ -15,9 +16,12 @@ export class VirtualTimeError extends Error {
   override readonly name: string = "VirtualTimeError";
 }
 
-/** The world that a clock belongs to. */
-interface TrueTime {
+/** The simulated world, as one process or backend sees it. */
+export interface World {
   trueMs(): number;
+  plan(atMs: number, run: () => void): Happening;
+  /** Reports activity, so that time does not advance yet. */
+  touch(): void;
   readonly random: Random;
 }
 
@@ -27,29 +31,33 @@ const EPOCH_MICROS = 1_800_000_000_000_000n;
 /** Clocks start at random below this, so that no test compares instants of two processes. */
 const ZERO_MS_MAX = 1_000_000;
 
-/** The reading of a monotonic clock at a point of true time. */
-export type LocalMs = ((trueMs: number) => number) & { readonly ratio: number };
+/** The two clocks of one machine. Each reading counts as activity. */
+interface Clocks {
+  /** Local milliseconds in one true millisecond. */
+  readonly ratio: number;
+  /** The reading of the monotonic clock at a point of true time. */
+  localMs(trueMs: number): number;
+  wallMicros(): bigint;
+  jumpWall(ms: number): void;
+}
 
-/** A monotonic clock that starts now, at a random whole number of milliseconds. */
-export function localMs(time: TrueTime, options: VirtualClockOptions): LocalMs {
+/** The monotonic clock starts now, at a random whole number of milliseconds. */
+export function createClocks(world: World, options: VirtualClockOptions): Clocks {
   const ratio = 1 + (options.ratePpm ?? 0) / 1e6;
   if (!(ratio > 0)) throw new VirtualTimeError(`ratePpm must be above -1,000,000; got ${options.ratePpm}`);
-  const zero = Math.floor(time.random() * ZERO_MS_MAX);
-  const startedAt = time.trueMs();
-  return Object.assign((trueMs: number) => zero + (trueMs - startedAt) * ratio, { ratio });
-}
-
-export interface Wall {
-  micros(): bigint;
-  jump(ms: number): void;
-}
-
-export function createWall(time: TrueTime, options: VirtualClockOptions): Wall {
+  const zero = Math.floor(world.random() * ZERO_MS_MAX);
+  const startedAt = world.trueMs();
   let offsetMs = options.wallOffsetMs ?? 0;
   return {
-    micros: () => EPOCH_MICROS + BigInt(Math.floor((time.trueMs() + offsetMs) * 1000)),
-    jump(ms: number): void {
-      offsetMs += ms;
+    ratio,
+    localMs(trueMs): number {
+      world.touch();
+      return zero + (trueMs - startedAt) * ratio;
     },
+    wallMicros(): bigint {
+      world.touch();
+      return EPOCH_MICROS + BigInt(Math.floor((world.trueMs() + offsetMs) * 1000));
+    },
+    jumpWall: (ms) => void (offsetMs += ms),
   };
 }

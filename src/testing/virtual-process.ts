@@ -2,8 +2,8 @@
 import { instant, type Instant, type System, type Timer, type TimerPurpose } from "../protocol/time.js";
 import { nextProposal } from "../protocol/token.js";
 import type { Happening } from "./event-queue.js";
-import { randomHex, type Random } from "./random.js";
-import { createWall, localMs, VirtualTimeError, type VirtualClockOptions } from "./virtual-clock.js";
+import { randomHex } from "./random.js";
+import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } from "./virtual-clock.js";
 
 /** A simulated process, for a locker's option `system`. Its clocks and timers run at its own rate. */
 export interface VirtualProcess extends System {
@@ -24,48 +24,28 @@ export interface VirtualProcess extends System {
   awake(): Promise<void>;
 }
 
-/** The simulated world, as one process sees it. */
-export interface World {
-  trueMs(): number;
-  plan(atMs: number, run: () => void): Happening;
-  /** Reports activity, so that time does not advance yet. */
-  touch(): void;
-  readonly random: Random;
-}
-
 /** As in Node. It also keeps a loop of empty timers from stopping the time. */
 const TIMER_MS_MIN = 1;
 
 export function createProcess(world: World, options: VirtualClockOptions): VirtualProcess {
-  const toLocal = localMs(world, options);
-  const wall = createWall(world, options);
-  const { ratio } = toLocal;
+  const { ratio, localMs, wallMicros, jumpWall } = createClocks(world, options);
   const pauses = new Pauses(world);
   /** The suspended time that the last `preciseNow()` saw, by the local clock. */
   let seenFrozenMs = 0;
   let lastProposal = 0n;
 
-  const now = (): Instant => {
-    world.touch();
-    return instant(toLocal(pauses.awakeMs()) + seenFrozenMs);
-  };
+  const now = (): Instant => instant(localMs(pauses.awakeMs()) + seenFrozenMs);
   return {
     now,
     preciseNow(): Instant {
       seenFrozenMs = (world.trueMs() - pauses.awakeMs()) * ratio;
       return now();
     },
-    wallMs(): number {
-      world.touch();
-      return Number(wall.micros() / 1000n);
-    },
+    wallMs: () => Number(wallMicros() / 1000n),
     propose(): bigint {
-      world.touch();
-      const wallMicros = (wall.micros() / 1000n) * 1000n;
-      const proposal = nextProposal(lastProposal, wallMicros);
-      if (proposal === undefined) {
-        throw new VirtualTimeError(`the wall clock is at ${wallMicros} microseconds`);
-      }
+      const micros = (wallMicros() / 1000n) * 1000n;
+      const proposal = nextProposal(lastProposal, micros);
+      if (proposal === undefined) throw new VirtualTimeError(`the wall clock is at ${micros} microseconds`);
       lastProposal = proposal;
       return proposal;
     },
@@ -90,7 +70,7 @@ export function createProcess(world: World, options: VirtualClockOptions): Virtu
     },
     suspend: (ms) => pauses.suspend(ms),
     stall: (ms) => pauses.stall(ms),
-    jumpWall: wall.jump,
+    jumpWall,
     crash: () => void (pauses.isCrashed = true),
     awake: () => pauses.awake(),
   };

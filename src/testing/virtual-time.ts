@@ -1,8 +1,8 @@
 /** Virtual time for tests and simulations. The same seed gives the same run. */
-import { createEventQueue, type EventQueue } from "./event-queue.js";
+import { EventQueue } from "./event-queue.js";
 import { seededRandom } from "./random.js";
-import { createWall, localMs, VirtualTimeError, type VirtualClockOptions } from "./virtual-clock.js";
-import { createProcess, type VirtualProcess, type World } from "./virtual-process.js";
+import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } from "./virtual-clock.js";
+import { createProcess, type VirtualProcess } from "./virtual-process.js";
 
 /** Options of {@link createVirtualTime}. */
 export interface VirtualTimeOptions {
@@ -74,7 +74,7 @@ export function createVirtualTime(options: VirtualTimeOptions): VirtualTime {
   const line = new TimeLine(options.drain);
   const freshWorld = (): World => ({
     trueMs: () => line.nowMs,
-    plan: line.queue.plan,
+    plan: (atMs, run) => line.queue.plan(atMs, run),
     touch: () => line.touch(),
     random: seededRandom(Math.floor(seeds() * 2 ** 32)),
   });
@@ -97,25 +97,14 @@ export function createVirtualTime(options: VirtualTimeOptions): VirtualTime {
 }
 
 function createBackendClock(world: World, options: VirtualClockOptions): VirtualClock {
-  const local = localMs(world, options);
-  const wall = createWall(world, options);
-  return {
-    nowMs(): number {
-      world.touch();
-      return local(world.trueMs());
-    },
-    wallMicros(): bigint {
-      world.touch();
-      return wall.micros();
-    },
-    jumpWall: wall.jump,
-  };
+  const { localMs, wallMicros, jumpWall } = createClocks(world, options);
+  return { nowMs: () => localMs(world.trueMs()), wallMicros, jumpWall };
 }
 
 /** True time, which advances from one event to the next. */
 class TimeLine {
   nowMs = 0;
-  readonly queue: EventQueue = createEventQueue();
+  readonly queue = new EventQueue();
   readonly #drain: () => Promise<void>;
   #touches = 0;
   #isRunning = false;
@@ -144,13 +133,13 @@ class TimeLine {
     while (!isSettled) {
       await this.#run(endMs, () => isSettled);
       if (isSettled) break;
-      if (this.queue.nextAtMs() !== undefined) {
+      if (this.queue.next() !== undefined) {
         this.nowMs = endMs;
         throw new VirtualTimeError(`the promise did not settle within ${limitMs} ms of virtual time`);
       }
       // A chain of promises that is longer than the drain may still plan an event.
       await this.#quiet(QUIET_TURNS_AT_THE_END);
-      if (!isSettled && this.queue.nextAtMs() === undefined) {
+      if (!isSettled && this.queue.next() === undefined) {
         throw new VirtualTimeError("the promise did not settle, and no event is left that could settle it");
       }
     }
@@ -169,10 +158,10 @@ class TimeLine {
     try {
       await this.#drain();
       while (!stop()) {
-        const nextAt = this.queue.nextAtMs();
-        if (nextAt === undefined || nextAt > endMs) return;
-        this.nowMs = nextAt;
-        this.queue.takeNext()?.run?.();
+        const next = this.queue.takeUntil(endMs);
+        if (next === undefined) return;
+        this.nowMs = next.atMs;
+        next.run?.();
         await this.#drain();
       }
     } finally {
