@@ -86,28 +86,17 @@ export const casesOf: Cases<ConformanceContext> = casesWith((context, test) => t
 
 /** The needs of a case that the context does not meet. The case can run if there are none. */
 export function missingNeeds(oneCase: ConformanceCase, context: ConformanceContext): readonly Need[] {
-  return (oneCase.needs ?? []).filter((need) => !offers(context, need));
-}
-
-function offers(context: ConformanceContext, need: Need): boolean {
-  switch (need) {
-    case "restart-lost":
-      return context.restart?.lost !== undefined;
-    case "restart-kept":
-      return context.restart?.kept !== undefined;
-    case "volatile":
-      return !context.capabilities.durable;
-    case "durable":
-      return context.capabilities.durable;
-    case "clamps":
-      return context.clampsProposals ?? true;
-    case "wall-clock":
-      return context.capabilities.expiryClock === "wall";
-    case "lists":
-      return context.capabilities.lists;
-    case "wakes":
-      return context.capabilities.wakes === true;
-    case "store":
-      return context.backend !== undefined;
-  }
+  const { restart, capabilities } = context;
+  const offers: Readonly<Record<Need, boolean>> = {
+    "restart-lost": restart?.lost !== undefined,
+    "restart-kept": restart?.kept !== undefined,
+    volatile: !capabilities.durable,
+    durable: capabilities.durable,
+    clamps: context.clampsProposals ?? true,
+    "wall-clock": capabilities.expiryClock === "wall",
+    lists: capabilities.lists,
+    wakes: capabilities.wakes === true,
+    store: context.backend !== undefined,
+  };
+  return (oneCase.needs ?? []).filter((need) => !offers[need]);
 }

@@ -57,12 +57,7 @@ export interface Stage {
 /** Cases that begin on a backend that votes, with a key of their own. */
 export const casesOnStage: Cases<Stage> = casesWith(async (context, test) => test(await stageOn(context)));
 
-interface Raise {
-  readonly key: string;
-  readonly owner: string;
-  readonly fence: bigint;
-  readonly token: bigint;
-}
+type Raise = Pick<ExtendRequest, "key" | "owner" | "token"> & { readonly fence: bigint };
 
 /** Tells a backend the token of an attempt in which it granted less. */
 export async function raise(session: BackendSession, request: Raise): Promise<"raised" | "refused"> {
