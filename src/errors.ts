@@ -233,15 +233,8 @@ export class ConfigError extends QuorumLockError {
 
 /** The place as text: "variable QUORUM_LOCK_TTL", "quorum-lock.yaml:3:7: ttl". */
 export function placeText(place: ConfigPlace): string {
-  switch (place.kind) {
-    case "file":
-      return `${place.file}:${place.line}:${place.column}: ${place.key}`;
-    case "variable":
-      return `variable ${place.name}`;
-    case "option":
-    case "code":
-      return `option ${place.name}`;
-  }
+  if (place.kind === "file") return `${place.file}:${place.line}:${place.column}: ${place.key}`;
+  return `${place.kind === "variable" ? "variable" : "option"} ${place.name}`;
 }
 
 /** `MISSING_PACKAGE`: the configuration needs an optional package that is not installed or does not load. */

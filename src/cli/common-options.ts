@@ -3,7 +3,7 @@ import { readEnvironment } from "../config/environment.js";
 import { type Entry, NOTHING, type RawConfig, urlList } from "../config/entry.js";
 import { readFile } from "../config/file.js";
 import { readConfig, type Config } from "../config/read-config.js";
-import { flagOf, SETTING_NAMES, type SettingName } from "../config/schema.js";
+import { flagOf, SETTING_NAMES } from "../config/schema.js";
 import { splitList } from "../config/url.js";
 import { InvalidKeyError, show } from "../errors.js";
 import { checkKey } from "../keys.js";
@@ -17,9 +17,7 @@ export async function readCommonOptions(
   ttlMsMin: number = LIMITS.ttlMsMin,
 ): Promise<Config> {
   const { env } = process;
-  const path = given.one("config");
-  const wanted = path === undefined ? undefined : { text: path, place: placeOf("--config") };
-  const sources = [argumentsOf(given), readEnvironment(env), await readFile(wanted, env)];
+  const sources = [argumentsOf(given), readEnvironment(env), await readFile(entryOf(given, "--config"), env)];
   return readConfig(sources, ttlMsMin);
 }
 
@@ -33,17 +31,13 @@ export function readKey(given: Arguments): string {
 }
 
 function argumentsOf(given: Arguments): RawConfig {
-  const settings = new Map<SettingName, Entry>();
-  for (const name of SETTING_NAMES) {
-    const flag = flagOf(name);
-    const text = given.one(flag.slice(2));
-    if (text !== undefined) settings.set(name, { text, place: placeOf(flag) });
-  }
+  const settings = new Map(SETTING_NAMES.map((name) => [name, entryOf(given, flagOf(name))]));
   const urls = given.all("backend").flatMap(splitList);
-  const backends = urls.length === 0 ? undefined : urlList(placeOf("--backend"), urls);
+  const backends = urls.length === 0 ? undefined : urlList({ kind: "option", name: "--backend" }, urls);
   return { ...NOTHING, settings, backends };
 }
 
-function placeOf(name: string): Entry["place"] {
-  return { kind: "option", name };
+function entryOf(given: Arguments, flag: string): Entry | undefined {
+  const text = given.one(flag.slice(2));
+  return text === undefined ? undefined : { text, place: { kind: "option", name: flag } };
 }

@@ -9,7 +9,6 @@ import {
   SETTING_NAMES,
   variableOf,
   type FieldName,
-  type SettingName,
 } from "./schema.js";
 import { splitList } from "./url.js";
 
@@ -20,11 +19,7 @@ const FIELD_VARIABLE = /^QUORUM_LOCK_BACKEND_(\d{1,2})_(\w+)$/;
 /** An empty variable counts as none. Throws a `ConfigError`. */
 export function readEnvironment(env: Environment): RawConfig {
   refuseMisspelt(env);
-  const settings = new Map<SettingName, Entry>();
-  for (const setting of SETTING_NAMES) {
-    const entry = entryOf(env, variableOf(setting));
-    if (entry !== undefined) settings.set(setting, entry);
-  }
+  const settings = new Map(SETTING_NAMES.map((name) => [name, entryOf(env, variableOf(name))]));
   const list = entryOf(env, variableOf("backends"));
   const backends = list && urlList(list.place, splitList(list.text));
   return { settings, backends, fields: fieldsOf(env) };
