@@ -23,10 +23,8 @@ export async function confirm(command: string, given: Arguments, question: strin
 
 /** One line of input; undefined at its end, or after a time limit. */
 async function line(): Promise<string | undefined> {
-  const reader = createInterface({ input: process.stdin });
-  const timer = setTimeout(() => reader.close(), ANSWER_WITHIN_MS);
+  const reader = createInterface({ input: process.stdin, signal: AbortSignal.timeout(ANSWER_WITHIN_MS) });
   const [text] = (await Promise.race([once(reader, "line"), once(reader, "close")])) as [string?];
-  clearTimeout(timer);
   reader.close();
   return text;
 }

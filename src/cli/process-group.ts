@@ -30,7 +30,7 @@ export function livingGroups(group: ProcessGroup): readonly number[] {
   const found = HAS_PROC ? search(group) : undefined;
   if (found === "strangers") return [];
   if (found !== undefined && found.length > 0) return found;
-  const answer = probe(-group.id);
+  const answer = send(-group.id, 0);
   // Processes of another user may be hidden in /proc. They cannot be ended either, so they must be reported.
   return answer === "another user's" || (found === undefined && answer === "there") ? [group.id] : [];
 }
@@ -76,11 +76,13 @@ export function terminateAll(group: ProcessGroup): void {
   signalAll(group, "SIGCONT");
 }
 
-export function send(target: number, signal: NodeJS.Signals): void {
+/** Signal 0 only asks. A process of another user (sudo) gets no signal, but `livingGroups` still reports it. */
+export function send(target: number, signal: NodeJS.Signals | 0): "there" | "another user's" | "gone" {
   try {
     process.kill(target, signal);
-  } catch {
-    // The process is gone, or belongs to another user (sudo). `livingGroups` still reports the latter.
+    return "there";
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "EPERM" ? "another user's" : "gone";
   }
 }
 
@@ -90,15 +92,6 @@ function leaderState(leader: number): ProcessState | undefined {
     return stateOf(leader);
   } catch {
     return undefined;
-  }
-}
-
-function probe(target: number): "there" | "another user's" | "gone" {
-  try {
-    process.kill(target, 0);
-    return "there";
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "EPERM" ? "another user's" : "gone";
   }
 }
 

@@ -48,8 +48,7 @@ export function tellTerminal(line: string): void {
 
 /** Respects https://no-color.org. */
 export function coloursOfStdout(): Colours {
-  const { NO_COLOR: noColor } = process.env as { NO_COLOR?: string };
-  const coloured = canRedraw() && (noColor === undefined || noColor === "");
+  const coloured = canRedraw() && (process.env["NO_COLOR"] ?? "") === "";
   const style =
     (start: number, end: number) =>
     (text: string): string =>
@@ -93,13 +92,11 @@ export function redraw<T>(textOf: (seen: T) => string): (seen: T) => void {
 /** Breaks a text between words to fit a terminal. `indent` is put before every line. */
 export function wrapped(text: string, indent = ""): string {
   const [first = "", ...words] = text.split(" ");
-  let lines: readonly string[] = [indent + first];
+  const lines = [indent + first];
   for (const word of words) {
     const longer = `${lines.at(-1) ?? ""} ${word}`;
-    lines =
-      stripVTControlCharacters(longer).length <= COLUMNS
-        ? [...lines.slice(0, -1), longer]
-        : [...lines, indent + word];
+    if (stripVTControlCharacters(longer).length <= COLUMNS) lines[lines.length - 1] = longer;
+    else lines.push(indent + word);
   }
   return lines.join("\n");
 }

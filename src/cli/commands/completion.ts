@@ -1,10 +1,9 @@
 /** `quorum-lock completion`: completion scripts for bash and zsh, made from the table of commands. */
-import type { Arguments, CommandOption, CommandSpec } from "../command-spec.js";
+import type { Arguments, CommandSpec } from "../command-spec.js";
 import { EXIT } from "../exit-codes.js";
 import { print } from "../terminal.js";
 
 const PROGRAM = "quorum-lock";
-const WITH_HELP: CommandOption = { type: { kind: "flag" }, about: "options and exit codes" };
 
 export async function completion(given: Arguments, commands: readonly CommandSpec[]): Promise<number> {
   print(given.positional("SHELL") === "zsh" ? zshCompletion(commands) : bashCompletion(commands));
@@ -50,20 +49,16 @@ ${bashCompletion(commands)}
 [[ $funcstack[1] != _${PROGRAM} ]] || _bash_complete -F _quorum_lock`;
 }
 
-function optionsOf(spec: CommandSpec): readonly (readonly [string, CommandOption])[] {
-  return [...Object.entries(spec.options), ["help", WITH_HELP]];
-}
-
 function wordsOf(spec: CommandSpec): readonly string[] {
   const listed = (spec.positionals ?? []).flatMap(({ values = [] }) => values);
   const rest = spec.runsCommand === true ? ["--"] : [];
-  return [...listed, ...optionsOf(spec).map(([name]) => `--${name}`), ...rest];
+  return [...listed, ...Object.keys(spec.options).map((name) => `--${name}`), "--help", ...rest];
 }
 
 /** Completes the value of an option, if the values are known. */
 function valueCases(commands: readonly CommandSpec[]): string {
   const cases = commands.flatMap((spec) =>
-    optionsOf(spec)
+    Object.entries(spec.options)
       .filter(([, { type }]) => type.kind !== "flag")
       .map(([name, { type }]) => {
         const reply =
