@@ -18,12 +18,10 @@ export interface LockingRequest {
   isOver: boolean;
   /** Its last write. */
   writing: Promise<unknown> | undefined;
-  /** An earlier one of the same owner. */
-  before: LockingRequest | undefined;
 }
 
 export class LockingRequests {
-  readonly #last = new Map<string, LockingRequest>();
+  readonly #byOwner = new Map<string, Set<LockingRequest>>();
   /** The last releases. Two arrays of strings cost less than one of objects. */
   readonly #releasedKeys: string[] = [];
   readonly #releasedOwners: string[] = [];
@@ -35,14 +33,15 @@ export class LockingRequests {
     since: number,
     steps: (own: LockingRequest) => Promise<T>,
   ): Promise<T> {
-    const before = this.#last.get(owner);
     const isOver = this.#wasReleased(key, owner, since);
-    const own: LockingRequest = { key, owner, isOver, writing: undefined, before };
-    this.#last.set(owner, own);
+    const own: LockingRequest = { key, owner, isOver, writing: undefined };
+    const ofOwner = this.#byOwner.get(owner) ?? new Set();
+    this.#byOwner.set(owner, ofOwner.add(own));
     try {
       return await steps(own);
     } finally {
-      this.#end(own);
+      ofOwner.delete(own);
+      if (ofOwner.size === 0) this.#byOwner.delete(owner);
     }
   }
 
@@ -54,23 +53,15 @@ export class LockingRequests {
     return false;
   }
 
-  #end(own: LockingRequest): void {
-    const last = this.#last.get(own.owner);
-    if (last !== own) {
-      let later = last;
-      while (later !== undefined && later.before !== own) later = later.before;
-      if (later !== undefined) later.before = own.before;
-    } else if (own.before === undefined) this.#last.delete(own.owner);
-    else this.#last.set(own.owner, own.before);
-  }
-
   /** Undefined if a release need not wait. Else resolves when the last writes were answered. */
   release(key: string, owner: string): Promise<unknown> | undefined {
     const at = this.releases++ % RELEASES_KEPT;
     this.#releasedKeys[at] = key;
     this.#releasedOwners[at] = owner;
+    const ofOwner = this.#byOwner.get(owner);
+    if (ofOwner === undefined) return undefined;
     let writes: Promise<unknown>[] | undefined;
-    for (let each = this.#last.get(owner); each !== undefined; each = each.before) {
+    for (const each of ofOwner) {
       // An owner may have several keys.
       if (each.key !== key) continue;
       each.isOver = true;
