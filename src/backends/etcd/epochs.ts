@@ -5,16 +5,7 @@ import type { Read, Swapped } from "../shared/store.js";
 import { orDenied } from "../shared/backend-errors.js";
 import type { EtcdConnection } from "./connection.js";
 import { NOW, type Leases } from "./leases.js";
-import {
-  ABSENT,
-  NOTHING_SEEN,
-  put,
-  remove,
-  sameText,
-  textOf,
-  unchanged,
-  type Revisions,
-} from "./operations.js";
+import { ABSENT, put, remove, sameText, textOf, unchanged, type Revisions } from "./operations.js";
 import type { Found } from "./transactions.js";
 
 /** Holds the id of the cluster, for backends of all prefixes. */
@@ -34,7 +25,7 @@ export class Epochs {
 
   same(seen: Revisions | undefined): readonly object[] {
     const [epochKey, quarantineKey] = this.keys;
-    if (seen === undefined) return sameText(epochKey, NOTHING_SEEN);
+    if (seen === undefined) return [unchanged(epochKey, ABSENT)];
     return [...sameText(epochKey, seen), unchanged(quarantineKey, seen.second)];
   }
 
@@ -76,11 +67,8 @@ export class Epochs {
       ...(lease === undefined ? [] : [put(quarantineKey, epoch?.incarnation ?? "", lease)]),
       ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
     ];
-    const { succeeded } = await this.#connection.call(({ kv }, rpc) =>
-      kv.txn({ compare: this.same(seen), success }, rpc),
-    );
-    const unused = succeeded ? (goesOn ? undefined : seen?.lease) : lease;
-    if (unused !== undefined && unused !== ABSENT) this.#leases.drop(unused);
+    const { succeeded } = await this.#connection.txn({ compare: this.same(seen), success });
+    if (!goesOn) this.#leases.drop(succeeded ? seen?.lease : lease);
     return succeeded ? "written" : "conflict";
   }
 
@@ -110,7 +98,7 @@ export class Epochs {
       success: [put(SERVER_KEY, made)],
       failure: [{ request_range: { key: SERVER_KEY } }],
     };
-    const { responses } = await this.#connection.call(({ kv }, rpc) => kv.txn(request, rpc));
+    const { responses } = await this.#connection.txn(request);
     const found = responses[0]?.response_range?.kvs[0];
     return found === undefined ? made : textOf(found.value);
   }
