@@ -20,10 +20,7 @@ export interface ZooKeeperLike {
 type Done<Value> = (error: unknown, value: Value) => void;
 
 /** A client that the adapter made, with all that it calls. */
-export interface OwnClient {
-  connect(): void;
-  close(): void;
-  addAuthInfo(scheme: string, auth: Buffer): void;
+export interface OwnClient extends ZooKeeperLike {
   transaction(): Transaction;
   getData(path: string, callback: (error: unknown, data: Buffer | undefined, stat: Stat) => void): void;
   setData(path: string, data: Buffer, version: number, callback: Done<Stat>): void;

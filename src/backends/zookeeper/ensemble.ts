@@ -13,12 +13,7 @@ export interface EnsembleOptions {
   readonly requestTimeoutMs: number;
 }
 
-interface Shared {
-  connection?: Connection | undefined;
-  failed?: { readonly error: BackendError; readonly atMs: number } | undefined;
-}
-
-const ensembles = new SharedByClient<Shared>();
+const ensembles = new SharedByClient<{ connection?: Connection }>();
 const REOPEN_MS = 50;
 
 export class Ensemble {
@@ -33,11 +28,7 @@ export class Ensemble {
     this.#share = ensembles.join(
       template,
       () => ({}),
-      async (shared) => {
-        const { connection } = shared;
-        shared.connection = undefined;
-        await connection?.close();
-      },
+      ({ connection }) => connection?.close(),
     );
   }
 
@@ -45,10 +36,10 @@ export class Ensemble {
   async run<T>(calls: (on: Calls) => Promise<T>): Promise<T> {
     const { name, requestTimeoutMs: timeoutMs } = this.#options;
     if (this.#isClosed) throw closedFault(name);
-    const connection = await this.#open().catch((error: BackendError) => {
+    const connection = this.#connection();
+    await connection.opened.catch((error: BackendError) => {
       throw renamed(name, error);
     });
-    this.#share.it.failed = undefined;
     const onTimeout = (): void => {
       const what = `its connection was given up after ${timeoutMs} ms without an answer (it may still act on the request)`;
       connection.giveUp(new BackendError("BACKEND_DISCONNECTED", { backend: name, what }));
@@ -61,21 +52,13 @@ export class Ensemble {
     await this.#share.leave();
   }
 
-  async #open(): Promise<Connection> {
+  /** A connection that never opened stays for a moment, so that requests get its error. */
+  #connection(): Connection {
     const shared = this.#share.it;
+    const last = shared.connection;
+    const isTooSoon = last?.isReady === false && performance.now() - last.overAtMs < REOPEN_MS;
+    if (last !== undefined && (last.over === undefined || isTooSoon)) return last;
     const { name, requestTimeoutMs: handshakeMs } = this.#options;
-    const { failed } = shared;
-    const isTooSoon = failed !== undefined && performance.now() - failed.atMs < REOPEN_MS;
-    if (shared.connection === undefined && isTooSoon) throw failed.error;
-    const connection = (shared.connection ??= new Connection(this.#template, {
-      name,
-      handshakeMs,
-      onOver(connection, error) {
-        if (shared.connection === connection) shared.connection = undefined;
-        if (!connection.isReady) shared.failed = { error, atMs: performance.now() };
-      },
-    }));
-    await connection.opened;
-    return connection;
+    return (shared.connection = new Connection(this.#template, { name, handshakeMs }));
   }
 }
