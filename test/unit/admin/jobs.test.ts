@@ -18,3 +18,12 @@ it("a job that was forgotten while a server was down does not come back with the
   await expect(locker.forgetJob("old")).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
   await locker.close();
 });
+
+it("jobs are not shown as none when one of two servers is down", async () => {
+  const backends = [faulty(memory()), faulty(memory())];
+  const locker = createLocker({ backends });
+  await locker.runOnce("report", { everyMs: 60_000 }, () => undefined);
+  backends[0]?.kill();
+  await expect(locker.jobs()).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+  await locker.close();
+});
