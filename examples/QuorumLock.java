@@ -16,6 +16,7 @@ public class QuorumLock implements AutoCloseable {
     private final long askedAt = System.nanoTime();
     private final Stream<String> lines;
     private volatile long untilMs;
+    private volatile boolean closed;
 
     /** Options are such as "waitMs=5000". */
     public QuorumLock(String key, String... options) throws Exception {
@@ -40,8 +41,9 @@ public class QuorumLock implements AutoCloseable {
 
     /** Call it before each write. */
     public void check() {
-        if ((System.nanoTime() - askedAt) / 1_000_000 >= untilMs) throw new IllegalStateException("the lock is lost");
+        if (closed || (System.nanoTime() - askedAt) / 1_000_000 >= untilMs)
+            throw new IllegalStateException("the lock is lost");
     }
 
-    @Override public void close() { lines.close(); }
+    @Override public void close() { closed = true; lines.close(); }
 }

@@ -29,6 +29,9 @@ const CLIENTS: Readonly<Record<string, Client>> = {
       `
 import sys, time
 from quorum_lock import Lock, NotLocked
+with Lock("released", address=sys.argv[1]) as lock: pass
+try: print(lock.check(), "passes after the release")
+except NotLocked: pass
 with Lock("k", address=sys.argv[1]) as lock:
     try:
         with Lock("k", wait=0, address=sys.argv[1]): print("twice")
@@ -64,6 +67,9 @@ import (
 
 func main() {
 	quorumlock.Address = os.Args[1]
+	var old *quorumlock.Lock
+	quorumlock.With(context.Background(), url.Values{"key": {"old"}}, func(l *quorumlock.Lock) error { old = l; return nil })
+	if old.Check() == nil { panic("passes after the release") }
 	ctx, cancel := context.WithCancel(context.Background())
 	quorumlock.With(ctx, url.Values{"key": {"k"}}, func(lock *quorumlock.Lock) error {
 		// The job goes on, so the lock must, too.
@@ -118,6 +124,9 @@ echo lost
 public class Job {
     public static void main(String[] args) throws Exception {
         QuorumLock.address = args[0];
+        var old = new QuorumLock("old");
+        old.close();
+        try { old.check(); System.out.println("passes after the release"); } catch (IllegalStateException end) {}
         try (var lock = new QuorumLock("k")) {
             var began = System.nanoTime();
             try (var again = new QuorumLock("k", "waitMs=0")) { System.out.println("twice"); }
