@@ -14,7 +14,7 @@ const RULES: readonly { readonly without: string; readonly edits: readonly Edit[
     edits: [
       {
         file: SCHEDULE,
-        find: "if (!this.#plansLike(note) || note.sinceMs > due) return undefined;",
+        find: "if (isNew) return undefined;",
         put: "",
       },
     ],
