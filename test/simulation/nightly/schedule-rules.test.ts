@@ -1,7 +1,7 @@
 /** The rules of scheduled jobs. Each is left out, and a test of `schedule.test.ts` or a random world must fail. */
-import { execFile } from "node:child_process";
 import { expect, test } from "vitest";
 import type { Edit } from "../mutants.ts";
+import { failedWith } from "../../tools/vitest/run-planted.ts";
 
 const SCHEDULE = "src/recipes/schedule";
 const REGISTRATION = "src/recipes/registration";
@@ -64,19 +64,5 @@ const RULES: readonly { readonly without: string; readonly edits: readonly Edit[
 
 test.each(RULES)("without the rule that $without, a test fails", async ({ edits }) => {
   const files = ["test/unit/locker/schedule.test.ts", "test/simulation/schedules.test.ts"];
-  const env = { ...process.env, QUORUM_LOCK_PLANTED: JSON.stringify(edits) };
-  const args = ["node_modules/vitest/vitest.mjs", "run", "--retry", "0", "--reporter", "json", ...files];
-  const said = await new Promise<string>((resolve) => {
-    execFile(process.execPath, args, { env, maxBuffer: 1e8 }, (_, stdout) => resolve(stdout));
-  });
-  const { numFailedTests, numPassedTests } = JSON.parse(said.slice(said.indexOf("{"))) as Report;
-  expect(numFailedTests).toBeGreaterThan(0);
-  // A text that does not fit would fail all of them.
-  expect(numPassedTests).toBeGreaterThan(0);
+  expect(await failedWith(edits, files)).not.toEqual([]);
 });
-
-/** As the JSON reporter of Vitest writes it. */
-interface Report {
-  readonly numFailedTests: number;
-  readonly numPassedTests: number;
-}

@@ -1,0 +1,25 @@
+/** Runs tests in a process of their own, with a rule left out of the source. */
+import { execFile } from "node:child_process";
+import type { Edit } from "../../simulation/mutants.ts";
+
+/** As the JSON reporter of Vitest writes it. */
+interface Report {
+  readonly testResults: readonly {
+    readonly assertionResults: readonly { readonly title: string; readonly status: string }[];
+  }[];
+}
+
+/** The titles of the tests that failed. An edit that does not fit fails a whole file, and so none of its tests. */
+export async function failedWith(
+  edits: readonly Edit[],
+  only: readonly string[],
+): Promise<readonly string[]> {
+  const args = ["node_modules/vitest/vitest.mjs", "run", "--project", "core", "--reporter", "json", ...only];
+  const env = { ...process.env, QUORUM_LOCK_PLANTED: JSON.stringify(edits) };
+  const said = await new Promise<string>((resolve) => {
+    execFile(process.execPath, args, { env, maxBuffer: 1e8 }, (_, stdout) => resolve(stdout));
+  });
+  const { testResults } = JSON.parse(said.slice(said.indexOf("{"))) as Report;
+  const results = testResults.flatMap(({ assertionResults }) => assertionResults);
+  return results.filter(({ status }) => status === "failed").map(({ title }) => title);
+}
