@@ -3,7 +3,6 @@ import type { LockerCore } from "../membership/core.js";
 import type { BackendSession, KeyRecord } from "../../backend.js";
 import { keyStatus, type KeySighting, type KeyStatus } from "../../protocol/key-status.js";
 import { labelOf } from "../../protocol/owner.js";
-import type { System, Timer } from "../../protocol/time.js";
 import { grantedAtMs } from "../../protocol/token.js";
 import type { Holder } from "../../errors.js";
 import { gather } from "./query.js";
@@ -13,6 +12,12 @@ import { gather } from "./query.js";
  * distant server, or to a busy program, may miss the end. So it asks early, and again since the holder may change.
  */
 const ASK_BEFORE_MS = { first: 5_000, last: 1_000 };
+
+/** The holder for a refusal at the end of a wait, as far as it is known by then. */
+export interface HolderInTime {
+  known: Holder | undefined;
+  end(): void;
+}
 
 /** The searches of one locker. All waiters that give up on a key at the same time share one. */
 export class Holders {
@@ -36,7 +41,15 @@ export class Holders {
 
   /** Asks in time for a refusal after `waitMs`. */
   inTime(key: string, waitMs: number): HolderInTime {
-    return new HolderInTime(this.#core.system, waitMs, () => this.find(key));
+    const { system } = this.#core;
+    const holder: HolderInTime = { known: undefined, end: () => system.cancelTimer(timer) };
+    const ask = (): void => void this.find(key).then((found) => (holder.known = found ?? holder.known));
+    const firstMs = Math.max(0, waitMs / 2, waitMs - ASK_BEFORE_MS.first);
+    let timer = system.startTimer("watch", firstMs, () => {
+      ask();
+      timer = system.startTimer("watch", Math.max(0, waitMs - ASK_BEFORE_MS.last - firstMs), ask);
+    });
+    return holder;
   }
 
   async #ask(key: string): Promise<Holder | undefined> {
@@ -45,27 +58,6 @@ export class Holders {
     const label = state === "held" ? labelOf(owner) : undefined;
     if (label === undefined) return undefined;
     return { label, since: grantedAt(token, this.#core.system.wallMs()) };
-  }
-}
-
-/** The holder for a refusal at the end of a wait, as far as it is known by then. */
-export class HolderInTime {
-  known: Holder | undefined;
-  readonly #system: System;
-  #timer: Timer;
-
-  constructor(system: System, waitMs: number, find: () => Promise<Holder | undefined>) {
-    this.#system = system;
-    const ask = (): void => void find().then((holder) => (this.known = holder ?? this.known));
-    const firstMs = Math.max(0, waitMs / 2, waitMs - ASK_BEFORE_MS.first);
-    this.#timer = system.startTimer("watch", firstMs, () => {
-      ask();
-      this.#timer = system.startTimer("watch", Math.max(0, waitMs - ASK_BEFORE_MS.last - firstMs), ask);
-    });
-  }
-
-  end(): void {
-    this.#system.cancelTimer(this.#timer);
   }
 }
 
