@@ -30,8 +30,10 @@ export class AsyncLocalStorage {
 export const calendarOf = <T>(system: T): T => system;
 export const onCalendar = (_system: unknown, atMs: number): number => atMs;
 
-/** Every simulated process has a system, a name and random numbers of its own. */
+export const hostname = (): string => "simulator";
+
+/** Every simulated process has a system and random numbers of its own. */
 function missing(): never {
   throw new Error("the simulator has no real process");
 }
-export { missing as createHash, missing as hostname, missing as processSystem, missing as randomBytes };
+export { missing as createHash, missing as processSystem, missing as randomBytes };
