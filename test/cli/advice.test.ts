@@ -3,10 +3,10 @@ import { expect } from "vitest";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { respCall } from "../tools/servers/resp-call.ts";
 import type { CliOptions, RunningCli } from "./running-cli.ts";
-import { test } from "./with-servers.ts";
+import { askMariadb, askPostgres, test } from "./with-servers.ts";
 
 type Cli = (args: readonly string[], options?: CliOptions) => RunningCli;
-type Query = (sql: string) => Promise<unknown>;
+type Query = (url: string, sql: string) => Promise<unknown>;
 
 interface Obstacle {
   readonly name: string;
@@ -124,38 +124,20 @@ const ON_MARIADB: readonly Obstacle[] = [
   },
 ];
 
-await describeWithServer("redis-7", "what check advises", () => {
-  test.for(ON_REDIS)("helps against $name", async (obstacle, { cli, started }) => {
-    const { url, port } = await started("redis-7");
-    const query: Query = (command) => respCall({ port, timeoutMs: 5_000 }, command.split(" "));
-    await overcome(obstacle, { cli, url, query });
-  });
-});
+const askRedis: Query = (url, command) =>
+  respCall({ port: Number(new URL(url).port), timeoutMs: 5_000 }, command.split(" "));
 
-await describeWithServer("postgres", "what check advises", () => {
-  test.for(ON_POSTGRES)("helps against $name", async (obstacle, { cli, started }) => {
-    const { url } = await started("postgres");
-    const { default: pg } = await import("pg");
-    const query: Query = async (sql) => {
-      const client = new pg.Client(url);
-      await client.connect();
-      return client.query(sql).finally(() => client.end());
-    };
-    await overcome(obstacle, { cli, url, query });
+for (const [server, obstacles, query] of [
+  ["redis-7", ON_REDIS, askRedis],
+  ["postgres", ON_POSTGRES, askPostgres],
+  ["mariadb", ON_MARIADB, askMariadb],
+] as const) {
+  await describeWithServer(server, "what check advises", () => {
+    test.for(obstacles)("helps against $name", async (obstacle, { cli, started }) => {
+      await overcome(obstacle, { cli, url: (await started(server)).url, query });
+    });
   });
-});
-
-await describeWithServer("mariadb", "what check advises", () => {
-  test.for(ON_MARIADB)("helps against $name", async (obstacle, { cli, started }) => {
-    const { url } = await started("mariadb");
-    const { createConnection } = await import("mysql2/promise");
-    const query: Query = async (sql) => {
-      const client = await createConnection({ uri: url, multipleStatements: true });
-      return client.query(sql).finally(() => client.end());
-    };
-    await overcome(obstacle, { cli, url, query });
-  });
-});
+}
 
 interface Note {
   readonly level: string;
@@ -178,16 +160,16 @@ async function overcome(
     };
     return backends[0]?.notes.find((note) => note.level === level && says.test(note.text));
   };
-  if (before !== undefined) await query(before);
+  if (before !== undefined) await query(url, before);
   if (after !== undefined || user === undefined) expect(await lock(url)).toBe(0);
-  if (after !== undefined) await query(after);
+  if (after !== undefined) await query(url, after);
   if (level === "problem") expect(await lock(address.href), "no lock can be had").not.toBe(0);
 
   const note = await found();
   expect(note).toBeDefined();
   const [, statement = "", urlEnd = ""] =
     /^(.*?)(?:(?:; then )?write (\?\S+) .*|, and the same in .*)?$/.exec(note?.remedy ?? "") ?? [];
-  if (statement !== "") await query(statement);
+  if (statement !== "") await query(url, statement);
   address.search = urlEnd;
   expect(await found(), "it is mended").toBeUndefined();
   expect(await lock(address.href)).toBe(0);

@@ -14,7 +14,7 @@ import { respCall } from "../tools/servers/redis-server.ts";
 import type { RunningServer } from "../tools/servers/running-server.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import type { RunningCli } from "./running-cli.ts";
-import { test, type Servers } from "./with-servers.ts";
+import { askMariadb, askPostgres, test, type Servers } from "./with-servers.ts";
 
 interface Trouble {
   /** The address that is used, if it is not that of the server. */
@@ -218,13 +218,6 @@ const ON_REDIS: readonly Mistake[] = [
 
 const as = (url: string, login: string): string => url.replace(/\/\/[^@]*@/, `//${login}@`);
 
-async function askPostgres(url: string, sql: string): Promise<unknown> {
-  const { default: pg } = await import("pg");
-  const client = new pg.Client(url);
-  await client.connect();
-  return client.query(sql).finally(() => client.end());
-}
-
 function onSql(
   name: "postgres" | "mariadb",
   query: (url: string, sql: string) => Promise<unknown>,
@@ -305,11 +298,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       says: /policy "tenants".*\(drop that policy, or let the user of the lock pass it\)\)$/,
     },
   ],
-  mariadb: onSql("mariadb", async (url, sql) => {
-    const { createConnection } = await import("mysql2/promise");
-    const client = await createConnection(url);
-    return client.query(sql).finally(() => client.end());
-  }),
+  mariadb: onSql("mariadb", askMariadb),
   dynamodb: [
     {
       name: "a table that was not created",

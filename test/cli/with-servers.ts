@@ -8,6 +8,18 @@ export interface Servers {
   readonly started: (name: ServerName, options?: StartOptions) => Promise<RunningServer>;
 }
 
+/** Runs statements on a connection of their own. */
+export async function askPostgres(url: string, sql: string): Promise<unknown> {
+  const client = new (await import("pg")).default.Client(url);
+  await client.connect();
+  return client.query(sql).finally(() => client.end());
+}
+
+export async function askMariadb(uri: string, sql: string): Promise<unknown> {
+  const client = await (await import("mysql2/promise")).createConnection({ uri, multipleStatements: true });
+  return client.query(sql).finally(() => client.end());
+}
+
 export const test = plainTest.extend<Servers>({
   // oxlint-disable-next-line no-empty-pattern -- vitest demands a pattern here
   started: async ({}, use) => {
