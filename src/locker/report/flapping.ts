@@ -24,14 +24,10 @@ export class Flapping {
   /** True when the log does not say yet that the backend failed, or that somebody must act. */
   isNews(backend: string, { code }: BackendError): boolean {
     const lasting = LASTING_FAULTS.has(code) ? code : undefined;
-    const known = this.#failing.get(backend);
-    if (known === undefined) {
-      this.#failing.set(backend, { faults: 1, lasting, steady: undefined });
-      return true;
-    }
+    const known = this.#failing.get(backend) ?? { faults: 0, lasting, steady: undefined };
+    this.#failing.set(backend, known);
     this.#cancel(known);
-    known.faults++;
-    const isNews = lasting !== undefined && lasting !== known.lasting;
+    const isNews = ++known.faults === 1 || (lasting !== undefined && lasting !== known.lasting);
     known.lasting = lasting ?? known.lasting;
     return isNews;
   }
