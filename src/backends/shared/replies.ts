@@ -1,37 +1,6 @@
 /** Requests and replies that a store and its session have in common. */
-import type { Ticket } from "../../protocol/key-queue.js";
-
-export type { Ticket };
-
-export interface AcquireRequest {
-  readonly key: string;
-  /**
-   * A secret, and perhaps a label for people: up to 225 printable ASCII characters, without blanks and "|".
-   * Backends store and compare all of it.
-   */
-  readonly owner: string;
-  readonly ttlMs: number;
-  /** The proposed fence in microseconds; see `protocol/token.ts`. */
-  readonly proposal: bigint;
-  /** Enters the wait queue when the answer is "held". A backend that wakes nobody ignores it. */
-  readonly ticket?: Ticket | undefined;
-}
-
-export interface ExtendRequest {
-  readonly key: string;
-  readonly owner: string;
-  /** 0 leaves the end of the lock as it is. */
-  readonly ttlMs: number;
-  /** The backend remembers at least this token from now on. */
-  readonly token: bigint;
-  /** Only the grant with this fence. */
-  readonly fence?: bigint | undefined;
-  /**
-   * Allows the backend to create a missing lock anew. A quarantined backend does so only after the longest
-   * time that an attempt may take (`longestAttemptMs`).
-   */
-  readonly mayHeal: boolean;
-}
+export type { Ticket } from "../../protocol/key-queue.js";
+export type { AcquireRequest, ExtendRequest } from "../../protocol/lock-record.js";
 
 /** "not-owner": there was no live lock of this owner. */
 export type ReleaseReply = "released" | "not-owner";
