@@ -171,7 +171,7 @@ for (const name of SERVERS) {
       expect(await isWoken(opened)).toBe(false);
     });
 
-    for (const removed of COMMANDS) {
+    for (const removed of [...COMMANDS.map((command) => `+${command}`), "~{ql:*", "~ql:mark"]) {
       test(`without ${removed} makes an operation fail with the reason`, async ({
         server,
         client,
@@ -179,27 +179,12 @@ for (const name of SERVERS) {
       }) => {
         const redisServer = await server({
           server: serverName,
-          aclLines: [`user locks ${LEAST.replace(new RegExp(` \\+${removed}(?= |$)`), "")}`],
+          aclLines: [`user locks ${`${LEAST} `.replace(` ${removed} `, " ").trim()}`],
         });
         const opened = session(redis(client(redisServer, as)));
         const { error } = await timed(useAll(opened, redisServer.cli));
-        const code = removed === "info" ? "BACKEND_EPOCH_UNREADABLE" : "BACKEND_NO_PERMISSION";
+        const code = removed === "+info" ? "BACKEND_EPOCH_UNREADABLE" : "BACKEND_NO_PERMISSION";
         checkFault(error, code, /ACL|permission/);
-      });
-    }
-
-    for (const removed of ["~{ql:*", "~ql:mark"]) {
-      test(`without the key pattern ${removed} makes an operation fail with the reason`, async ({
-        server,
-        client,
-        session,
-      }) => {
-        const redisServer = await server({
-          server: serverName,
-          aclLines: [`user locks ${LEAST.replace(` ${removed}`, "")}`],
-        });
-        const { error } = await timed(useAll(session(redis(client(redisServer, as))), redisServer.cli));
-        checkFault(error, "BACKEND_NO_PERMISSION");
       });
     }
 
