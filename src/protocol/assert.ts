@@ -19,8 +19,8 @@ export function broken(invariant: string): never {
 /** A lease that was won or extended. */
 export interface Promised {
   readonly token: bigint;
-  /** Those of the servers that count. */
-  readonly fences: readonly bigint[];
+  /** The highest one of the servers that count. */
+  readonly fence: bigint;
   readonly quorum: number;
   /** The number of servers that decide. */
   readonly size: number;
@@ -32,9 +32,9 @@ export interface Promised {
 
 /** The invariant that a lease breaks, if there is one. That ends the lease, and not the process. */
 export function brokenBy(lease: Promised): string | undefined {
-  const { token, fences, quorum, size, sentAt, ttlMs, validUntil } = lease;
+  const { token, fence, quorum, size, sentAt, ttlMs, validUntil } = lease;
   if (overlap(quorum, size) < 1) return "any two quorums share a server";
-  if (fences.some((fence) => fence > token)) return "no server has granted more than the token";
+  if (fence > token) return "no server has granted more than the token";
   if (validUntil > sentAt + ttlMs) return "a lease ends before its records do";
   return undefined;
 }
