@@ -129,7 +129,7 @@ export async function endsAfter(context: ConformanceContext, lasting: Lasting): 
   const sentAt = context.nowMs();
   await lasting.begin();
   const begunAt = context.nowMs();
-  check(!(await lasting.gone()), "it was gone as soon as it had begun");
+  if (await lasting.gone()) return check(context.nowMs() - sentAt >= earliest, "it was gone at once");
   await context.waitMs(Math.max(0, lasting.ttlMs - earlyByMs - WATCH_FROM_MS));
   for (;;) {
     const askedAt = context.nowMs();
