@@ -32,7 +32,8 @@ process.exitCode = passed ? 0 : 1;
 
 async function runAll() {
   console.log("Fetching the servers that the tests need (once; they stay in .cache/servers):");
-  const isFetched = await run(["scripts/servers.mjs", ...(isRest ? [] : ["redis-7"])]);
+  const servers = isNightly ? ["--nightly"] : isRest ? [] : ["redis-7"];
+  const isFetched = await run(["scripts/servers.mjs", ...servers]);
   if (!isFetched && isCi()) return false;
   if (!isFetched) console.log("Tests of a missing server are skipped, each with a line that says so.");
   if (!isRest) return vitest(["core"], others);

@@ -23,4 +23,8 @@ jobs:
           key: servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
       # It fetches the model checker of the specification.
       - run: apt-get update && apt-get install --yes --no-install-recommends maven
+      # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: bash .ci/run

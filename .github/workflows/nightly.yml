@@ -9,14 +9,18 @@ jobs:
   test:
     runs-on: ubuntu-latest
     container: node:20-bookworm
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
       - uses: actions/cache@v4
         with:
           path: .cache/servers
-          key: servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
+          key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
       - run: apt-get update && apt-get install --yes --no-install-recommends maven golang ca-certificates
+      # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: npm ci --no-audit --no-fund
       - run: npm run test:nightly
   # An hour of search: all states of small worlds, then random ones, then real servers.
@@ -29,8 +33,12 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: .cache/servers
-          key: servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
+          key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
       - run: apt-get update && apt-get install --yes --no-install-recommends maven golang ca-certificates
+      # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: npm ci --no-audit --no-fund
       - run: npm run spec
       - run: npm run sim -- --minutes 20

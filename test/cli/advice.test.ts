@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { respCall } from "../tools/servers/resp-call.ts";
 import type { CliOptions, RunningCli } from "./running-cli.ts";
-import { askMariadb, askPostgres, test } from "./with-servers.ts";
+import { askMysql, askPostgres, test } from "./with-servers.ts";
 
 type Cli = (args: readonly string[], options?: CliOptions) => RunningCli;
 type Query = (url: string, sql: string) => Promise<unknown>;
@@ -94,7 +94,7 @@ const ON_POSTGRES: readonly Obstacle[] = [
   },
 ];
 
-const ON_MARIADB: readonly Obstacle[] = [
+const ON_MYSQL: readonly Obstacle[] = [
   {
     name: "a user who may create nothing",
     before: "CREATE USER app@'%'; CREATE TABLE test.t (a INT); GRANT SELECT ON test.t TO app@'%'",
@@ -130,7 +130,8 @@ const askRedis: Query = (url, command) =>
 for (const [server, obstacles, query] of [
   ["redis-7", ON_REDIS, askRedis],
   ["postgres", ON_POSTGRES, askPostgres],
-  ["mariadb", ON_MARIADB, askMariadb],
+  ["mariadb", ON_MYSQL, askMysql],
+  ["mysql-8.4", ON_MYSQL, askMysql],
 ] as const) {
   await describeWithServer(server, "what check advises", () => {
     test.for(obstacles)("helps against $name", async (obstacle, { cli, started }) => {

@@ -15,7 +15,7 @@ export async function askPostgres(url: string, sql: string): Promise<unknown> {
   return client.query(sql).finally(() => client.end());
 }
 
-export async function askMariadb(uri: string, sql: string): Promise<unknown> {
+export async function askMysql(uri: string, sql: string): Promise<unknown> {
   const client = await (await import("mysql2/promise")).createConnection({ uri, multipleStatements: true });
   return client.query(sql).finally(() => client.end());
 }

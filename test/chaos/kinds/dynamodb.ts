@@ -1,4 +1,4 @@
-/** What stands in for DynamoDB, through the AWS SDK. */
+/** An emulator of DynamoDB, through the AWS SDK. */
 import type * as Adapter from "../../../src/backends/dynamodb.js";
 import type { Kind } from "../kind.ts";
 import { library } from "../library.ts";

@@ -1,4 +1,4 @@
-/** MongoDB, or what stands in for it, through its driver. */
+/** MongoDB through its driver. */
 import type * as Adapter from "../../../src/backends/mongodb.js";
 import type { Kind } from "../kind.ts";
 import { library } from "../library.ts";
@@ -8,7 +8,7 @@ export const mongodbKind: Kind = {
   name: "mongodb",
   durable: true,
   setsClock: false,
-  start: () => started("mongodb"),
+  start: () => started("mongodb-8"),
   async connect({ port, name }) {
     const { mongodb } = await library<typeof Adapter>("backends/mongodb.js");
     const { MongoClient } = await import("mongodb");

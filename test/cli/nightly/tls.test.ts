@@ -9,7 +9,7 @@ import { createServer } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { describeWithServer, isDue } from "../../tools/servers/needs.ts";
+import { describeWithServer, describeWithServers, isDue } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { RunningCli } from "../running-cli.ts";
 import { test as plainTest } from "../with-servers.ts";
@@ -84,7 +84,7 @@ async function lockOver(
 
 const PLAIN: readonly (readonly [name: ServerName, scheme: string])[] = [
   ["redis-7", "rediss"],
-  ["mongodb", "mongodb"],
+  ["mongodb-8", "mongodb"],
   ["etcd-3.5", "etcds"],
   ["consul", "consuls"],
 ];
@@ -152,7 +152,7 @@ await describeWithServer("postgres", "postgres: over TLS", () => {
   });
 });
 
-await describeWithServer("mariadb", "mysql: over TLS", () => {
+await describeWithServers(["mariadb", "mysql-8.4"], "mysql: over TLS", (name) => {
   test("locks with the right authority, and without it in one line not", async ({ cli, folder, started }) => {
     const args = [
       `--ssl-ca=${pem("ca.pem")}`,
@@ -160,7 +160,7 @@ await describeWithServer("mariadb", "mysql: over TLS", () => {
       `--ssl-key=${pem("server.key")}`,
       "--require-secure-transport=ON",
     ];
-    const server = await started("mariadb", { args });
+    const server = await started(name, { args });
     await expectTls({ cli, folder }, server.url);
   });
 });

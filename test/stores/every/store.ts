@@ -29,7 +29,8 @@ export interface Patience {
   readonly requestTimeoutMs?: number;
 }
 
-export type List = "conformance" | "faults" | "waiting" | "recipes" | "example";
+/** "deployment": the tests of `deployment.test.ts`, which need to run on only one variant of each kind. */
+export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export interface Store {
   /** Tells stores of one kind apart, such as by the client. */
@@ -39,8 +40,8 @@ export interface Store {
   readonly args?: readonly string[];
   /** Default: the `server`, as durable as it can be. */
   readonly start?: () => Promise<Running>;
-  /** "core": the conformance list in `npm test`, the others by day. Default: only at night. */
-  readonly runs?: "core" | "day";
+  /** "core": the conformance list in `npm test`, the others by day. "conformance by day": the others at night. Default: only at night. */
+  readonly runs?: "core" | "day" | "conformance by day";
   /** Default: all lists. */
   readonly lists?: readonly List[];
   /** A backend through a client as people make them. */
@@ -68,6 +69,10 @@ export interface Store {
   readonly login?: (server: Running, after: After) => Promise<Login>;
 
   readonly example?: Example;
+  /** The backend that an application builds from a URL of the server, with default options. Needed for "deployment". */
+  readonly fromUrl?: (url: string, after: After) => Backend;
+  /** Endings of the server's URL that people write, such as a database. Default: none. */
+  readonly urlEndings?: readonly string[];
 }
 
 /** A user of the server with the first of the {@link PASSWORDS}, and clients that log in as this user. */
@@ -112,7 +117,8 @@ export async function allStores(): Promise<readonly StoreOfKind[]> {
 export async function describeStore(store: StoreOfKind, list: List, define: () => void): Promise<void> {
   if (store.lists?.includes(list) === false) return;
   const title = `${store.kind}: ${list}${store.variant === undefined ? "" : `, ${store.variant}`}`;
-  if (store.runs === undefined && !isNightly) describe.skip(`${title}: nightly`, define);
+  const runsByDay = store.runs === "conformance by day" ? list === "conformance" : store.runs !== undefined;
+  if (!runsByDay && !isNightly) describe.skip(`${title}: nightly`, define);
   else if (store.server === undefined) describe(title, define);
   else await describeWithServer(store.server, title, define);
 }

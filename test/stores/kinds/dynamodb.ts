@@ -1,4 +1,4 @@
-/** What stands in for DynamoDB. */
+/** DynamoDB, on the emulator dynalite. */
 import { dynamodb } from "../../../src/backends/dynamodb.js";
 import { clientOf, createTable, emptyTable } from "../../tools/servers/start-dynamodb.ts";
 import type { Running, Store } from "../every/store.ts";
@@ -13,13 +13,18 @@ export const stores: readonly Store[] = [
     server: "dynamodb",
     connections: "the caller's",
     // It wakes no waiters.
-    lists: ["conformance", "faults", "recipes", "example"],
+    lists: ["conformance", "faults", "recipes", "example", "deployment"],
     closesAtOnce: false,
     namesServer: false,
     connect({ host, port, place }, after, patience) {
       const client = clientOf({ host, port });
       after(() => client.destroy());
       return dynamodb(client, { table: place, name: `${host}:${port}`, ...patience });
+    },
+    fromUrl(url, after) {
+      const client = clientOf({ port: Number(new URL(url).port) });
+      after(() => client.destroy());
+      return dynamodb(client);
     },
     make: (server, place) => withClient(server, (client) => createTable(client, place)),
     wipe: (server, place) => withClient(server, (client) => emptyTable(client, place)),

@@ -11,11 +11,16 @@ const newest: Store = {
   // It shows no clock.
   clampsProposals: false,
   atOnce: 24,
-  lists: ["conformance", "faults", "recipes", "example"],
+  lists: ["conformance", "faults", "recipes", "example", "deployment"],
   connect({ host, port, place }, after, { requestTimeoutMs } = {}) {
     const client = new Etcd3({ hosts: `http://${host}:${port}` });
     after(() => client.close());
     return etcd(client, { prefix: place, ...(requestTimeoutMs && { callTimeoutMs: requestTimeoutMs }) });
+  },
+  fromUrl(url, after) {
+    const client = new Etcd3({ hosts: url.replace("etcd:", "http:") });
+    after(() => client.close());
+    return etcd(client);
   },
   async wipe({ port }, place) {
     const client = new Etcd3({ hosts: `http://127.0.0.1:${port}` });

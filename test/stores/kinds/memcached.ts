@@ -6,7 +6,7 @@ import type { Store } from "../every/store.ts";
 const newest: Store = {
   server: "memcached-1.6.38",
   // It wakes no waiters.
-  lists: ["conformance", "faults", "recipes", "example"],
+  lists: ["conformance", "faults", "recipes", "example", "deployment"],
   connections: "kept",
   atOnce: 40,
   connect({ host, port, place }, after) {
@@ -14,6 +14,11 @@ const newest: Store = {
     const client = Client.create(`${host}:${port}`, { retries: 5, retry_delay: 0.05, failover: true });
     after(() => client.close());
     return memcached(client, { prefix: place });
+  },
+  fromUrl(url, after) {
+    const client = Client.create(new URL(url).host);
+    after(() => client.close());
+    return memcached(client);
   },
   example: {
     packages: ["memjs"],

@@ -60,6 +60,12 @@ const direct: Store = {
     after(() => pool.end());
     return postgres(pool, { table: place, connectionsMax: 3 });
   },
+  fromUrl(connectionString, after) {
+    const pool = new pg.Pool({ connectionString });
+    after(() => pool.end());
+    return postgres(pool);
+  },
+  urlEndings: ["", "?schema=app", "?options=-c%20search_path%3Dapp"],
   wipe: (server, place) => query(server, `DROP TABLE IF EXISTS quorum_lock."${place}"`),
   login,
   example: {
@@ -92,6 +98,7 @@ async function startBehindPooler(): Promise<Running> {
 
 export const stores: readonly Store[] = [
   direct,
+  { ...direct, server: "postgres-18", lists: ["conformance", "faults"], only: "the server" },
   {
     ...direct,
     variant: "through PgBouncer",

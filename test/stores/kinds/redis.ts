@@ -1,4 +1,5 @@
 /** Redis and Valkey, with every client. */
+import { Redis } from "ioredis";
 import { redis } from "../../../src/backends/redis.js";
 import { respCall } from "../../tools/servers/resp-call.ts";
 import { PASSWORDS, type Store } from "../every/store.ts";
@@ -17,6 +18,12 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
       after(close);
       return redis(theirs, { durable: true, prefix: place });
     },
+    fromUrl(url, after) {
+      const theirs = new Redis(url, { lazyConnect: true });
+      after(() => theirs.disconnect());
+      return redis(theirs);
+    },
+    urlEndings: ["", "/3", "?db=4"],
     async login({ port }, after) {
       const admin = (...args: readonly string[]): Promise<unknown> =>
         respCall({ port, timeoutMs: 5_000 }, args);
@@ -57,6 +64,8 @@ export const stores: readonly Store[] = [
   storeWith("node-redis 6", { runs: "day", lists: ["faults"], only: "the client" }),
   storeWith("ioredis 6", { server: "redis-8", lists: ["conformance", "faults"] }),
   storeWith("ioredis 5", { server: "valkey-8", lists: ["conformance", "faults"] }),
+  storeWith("ioredis 6", { server: "redis-8.8", lists: ["conformance", "faults"], only: "the server" }),
+  storeWith("ioredis 6", { server: "valkey-9", lists: ["conformance", "faults"], only: "the server" }),
   storeWith("ioredis 5.4", { lists: ["faults"], only: "the client" }),
   storeWith("node-redis 5", { lists: ["conformance", "faults"], only: "the client" }),
 ];

@@ -28,12 +28,17 @@ async function startFolder(): Promise<Running> {
 export const stores: readonly Store[] = (["normal", "full"] as const).map((synchronous) => ({
   variant: `synchronous ${synchronous}`,
   ...(synchronous === "normal" && { runs: "core" as const }),
-  lists: synchronous === "normal" ? ["conformance", "recipes"] : ["conformance"],
+  lists: synchronous === "normal" ? ["conformance", "recipes", "deployment"] : ["conformance"],
   start: startFolder,
   connect({ dir, place }, after) {
     const client = new Database(join(dir, `${place}.db`));
     after(() => client.close());
     return sqlite(client, { synchronous });
+  },
+  fromUrl(url, after) {
+    const client = new Database(url.replace("sqlite:", ""));
+    after(() => client.close());
+    return sqlite(client);
   },
   async wipe({ dir }, place) {
     for (const each of [".db", ".db-wal", ".db-shm"]) await rm(join(dir, place + each), { force: true });

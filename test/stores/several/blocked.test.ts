@@ -186,7 +186,8 @@ await describeWithServer("postgres", "a job that blocks the event loop", (name) 
 /** Each also with the user's own client, except for DynamoDB, whose settings are functions. */
 const OTHERS: readonly (readonly [ServerName, client?: string])[] = [
   ["mariadb", "mysql2"],
-  ["mongodb", "mongodb"],
+  ["mysql-8.4", "mysql2"],
+  ["mongodb-8", "mongodb"],
   ["dynamodb"],
   ["etcd-3.5", "etcd3"],
   ["consul", "consul"],

@@ -1,4 +1,4 @@
-// dynalite, which stands in for DynamoDB, with the tables that its clients use.
+// dynalite, an emulator of DynamoDB, with the tables that its clients use.
 import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";

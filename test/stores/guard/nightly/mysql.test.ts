@@ -3,21 +3,21 @@ import callbackMysql from "mysql2";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { NoTransactionError } from "../../../../src/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../../src/guard/mysql.js";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { describeWithServers } from "../../../tools/servers/needs.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { startMariadb } from "../../../tools/servers/start-sql.ts";
+import { MYSQL_SERVERS, startMysql } from "../../../tools/servers/start-sql.ts";
 import { DATA_TABLES, settled, testSqlGuard } from "../sql.ts";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 /** After a deadlock or a change since the snapshot the transaction has to run again. */
 const RETRYABLE = new Set([1213, 1020]);
 
-await describeWithServer("mariadb", "guardMysql", () => {
+await describeWithServers(MYSQL_SERVERS, "guardMysql", (name) => {
   let server: RunningServer;
   let pool: mysql.Pool;
   const opened: mysql.Connection[] = [];
   beforeAll(async () => {
-    server = await startMariadb({ args: ["--innodb-flush-log-at-trx-commit=2"] });
+    server = await startMysql(name, { args: ["--innodb-flush-log-at-trx-commit=2"] });
     pool = mysql.createPool({ uri: server.url, connectionLimit: 2 });
     await pool.query(mysqlMarksSchema());
     for (const sql of DATA_TABLES) await pool.query(sql);

@@ -5,9 +5,9 @@ import { createConnection } from "mysql2/promise";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { install, root, type Installed } from "../../../docs/package/installed.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { startMariadb, startPostgres } from "../../../tools/servers/start-sql.ts";
+import { startMysql, startPostgres } from "../../../tools/servers/start-sql.ts";
 
 const PACKAGES =
   "typescript @types/node undici-types pg @types/pg mysql2 knex drizzle-orm sequelize typeorm reflect-metadata kysely";
@@ -102,10 +102,10 @@ await describeWithServer("postgres", "the guard in PostgreSQL", () => {
   });
 });
 
-await describeWithServer("mariadb", "the guard in MariaDB", () => {
+await describeWithServers(["mariadb", "mysql-8.4"], "the guard in MySQL and MariaDB", (name) => {
   let server: RunningServer;
   beforeAll(async () => {
-    server = await startMariadb();
+    server = await startMysql(name);
     const client = await createConnection(server.url);
     for (const orm of ON_MYSQL) await client.query(`CREATE DATABASE test_${orm}`);
     await client.end();

@@ -4,7 +4,8 @@ import { expect } from "vitest";
 import { mysql, mysqlSchema } from "../../../../src/backends/mysql.js";
 import type { BackendSession } from "../../../../src/backend.js";
 import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { describeWithServers } from "../../../tools/servers/needs.ts";
+import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
 import { startTcpProxy } from "../../../tools/servers/tcp-proxy.ts";
 import { as, test } from "./kit.ts";
 
@@ -12,9 +13,13 @@ function extend(session: BackendSession, key: string, mayHeal = false): ReturnTy
   return session.extend({ key, owner: ALICE, ttlMs: 1_500, token: proposal(), mayHeal });
 }
 
-await describeWithServer("mariadb", "a demoted primary", () => {
-  test("grants and extends nothing, although the user may write there", async ({ mariadb, pool, ready }) => {
-    const server = await mariadb();
+await describeWithServers(MYSQL_SERVERS, "a demoted primary", (product) => {
+  test("grants and extends nothing, although the user may write there", async ({
+    mysqlServer,
+    pool,
+    ready,
+  }) => {
+    const server = await mysqlServer(product);
     const admin = pool(server);
     const table = "quorum_lock";
     const session = await ready(server);
@@ -45,8 +50,11 @@ await describeWithServer("mariadb", "a demoted primary", () => {
 
   test.for(["test", "app"])(
     "the next connection of the user %s leads to the new primary, where old leases end in the quarantine",
-    async (user, { mariadb, pool, session, after }) => {
-      const [old, next] = await Promise.all([mariadb(["--server-id=1"]), mariadb(["--server-id=2"])]);
+    async (user, { mysqlServer, pool, session, after }) => {
+      const [old, next] = await Promise.all([
+        mysqlServer(product, ["--server-id=1"]),
+        mysqlServer(product, ["--server-id=2"]),
+      ]);
       const [oldAdmin, nextAdmin] = [pool(old), pool(next)];
       for (const admin of [oldAdmin, nextAdmin]) {
         await admin.query("CREATE USER IF NOT EXISTS app");

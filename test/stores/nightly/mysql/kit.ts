@@ -2,12 +2,12 @@
 import mysql2, { type Pool, type PoolOptions } from "mysql2/promise";
 import { mysql, type MysqlBackendOptions } from "../../../../src/backends/mysql.js";
 import type { BackendSession, Deployment } from "../../../../src/backend.js";
-import { putInService, starting, test as redisTest } from "../../../tools/kit.ts";
+import { putInService, starting, test as plainTest, type Kit as PlainKit } from "../../../tools/kit.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { startMariadb } from "../../../tools/servers/start-sql.ts";
+import { startMysql, type MysqlServerName } from "../../../tools/servers/start-sql.ts";
 
-interface Kit {
-  readonly mariadb: (args?: readonly string[]) => Promise<RunningServer>;
+export interface Kit extends PlainKit {
+  readonly mysqlServer: (product: MysqlServerName, args?: readonly string[]) => Promise<RunningServer>;
   /** A pool with default settings. */
   readonly pool: (server: { readonly url: string }, options?: PoolOptions) => Pool;
   /** A session in service. */
@@ -17,8 +17,10 @@ interface Kit {
   ) => Promise<BackendSession>;
 }
 
-export const test = redisTest.extend<Kit>({
-  mariadb: starting((args: readonly string[] = []) => startMariadb({ args })),
+export const test = plainTest.extend<Omit<Kit, keyof PlainKit>>({
+  mysqlServer: starting((product: MysqlServerName, args: readonly string[] = []) =>
+    startMysql(product, { args }),
+  ),
   pool: async ({ after }, use) => {
     await use((server, options = {}) => {
       const pool = mysql2.createPool({ uri: server.url, ...options });
