@@ -10,15 +10,24 @@ import type { MysqlPooledConnection } from "./connection.js";
 /** Afterwards the address may have been corrected. */
 const REFUSED_FOR_MS = 10_000;
 
+/** An epoch record that another server wrote, and where and when this client found it. */
+interface Takeover {
+  readonly incarnation: string;
+  readonly foundOn: string;
+  readonly foundAtMs: number;
+}
+
 export class OneServerRule {
   readonly #backend: string;
+  readonly #quarantineMs: number;
   #refusedUntilMs = 0;
-  /** The server of the last connections, and the one whose own epoch record was read there. */
+  /** The server of the last connections. */
   #opened: string | undefined;
-  #settled: string | undefined;
+  #lastTakeover: Takeover | undefined;
 
-  constructor(backend: string) {
+  constructor(backend: string, quarantineMs: number) {
     this.#backend = backend;
+    this.#quarantineMs = quarantineMs;
   }
 
   /** At the first connection, and at one to another server, opens a second one and compares. */
@@ -41,13 +50,22 @@ export class OneServerRule {
     return connection;
   }
 
-  /** The record of a server that was replaced by another one's proves that both write the same data. */
+  /**
+   * Finding another server's epoch record once proves nothing. If A is switched over to B and back while this client is
+   * idle, the client finds B's record on A, although only one server took writes at any time. It replaces the record and
+   * waits out a quarantine. If another server takes the record over again before that ends, both are taking writes.
+   */
   checkRead({ epoch, origin }: Read<unknown>): void {
     this.#check();
     const incarnation = epoch && parseEpoch(epoch.value)?.incarnation;
-    if (incarnation === undefined) return;
-    if (incarnation.includes(`.${origin}.`)) this.#settled = origin;
-    else if (this.#settled === origin) this.#refuse();
+    if (incarnation === undefined || incarnation.includes(`.${origin}.`)) return;
+
+    const previous = this.#lastTakeover;
+    if (previous?.incarnation === incarnation) return;
+
+    const nowMs = performance.now();
+    this.#lastTakeover = { incarnation, foundOn: origin, foundAtMs: nowMs };
+    if (previous?.foundOn === origin && nowMs - previous.foundAtMs < this.#quarantineMs) this.#refuse();
   }
 
   #refuse(): void {

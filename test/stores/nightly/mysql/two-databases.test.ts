@@ -2,13 +2,14 @@
 import { expect } from "vitest";
 import { mysql, type MysqlBackendOptions } from "../../../../src/backends/mysql.js";
 import type { Locker } from "../../../../src/index.js";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { describeWithServers } from "../../../tools/servers/needs.ts";
+import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
 import { test } from "./kit.ts";
 
-await describeWithServer("mariadb", "two databases of one server", () => {
-  test("have one table of locks, unless a program names its own", async ({ mariadb, pool, locker }) => {
-    const server = await mariadb();
+await describeWithServers(MYSQL_SERVERS, "two databases of one server", (product) => {
+  test("have one table of locks, unless a program names its own", async ({ mysqlServer, pool, locker }) => {
+    const server = await mysqlServer(product);
     await pool(server).query("CREATE DATABASE orders");
     const over = (database: string, options: MysqlBackendOptions = {}): Locker =>
       locker({ backends: [mysql(pool(inDatabase(server, database)), options)], waitMs: 0 });
@@ -30,11 +31,11 @@ await describeWithServer("mariadb", "two databases of one server", () => {
   });
 
   test("have one table while it moves to a database of its own, as the refusal says", async ({
-    mariadb,
+    mysqlServer,
     pool,
     locker,
   }) => {
-    const server = await mariadb();
+    const server = await mysqlServer(product);
     const administrator = pool(server);
     await administrator.query("CREATE USER app@'%'");
     await administrator.query("GRANT ALL ON test.* TO app@'%'");
@@ -57,12 +58,21 @@ await describeWithServer("mariadb", "two databases of one server", () => {
     expect(await refusal(old)).toMatchObject({ code: "CONFIG_MISMATCH" });
   });
 
+  test("are not needed beforehand: the database of the option table is created", async ({
+    mysqlServer,
+    pool,
+    locker,
+  }) => {
+    const backend = mysql(pool(await mysqlServer(product)), { table: "quorum_lock.quorum_lock" });
+    expect(await locker({ backends: [backend] }).acquire("job")).toMatchObject({ key: "job" });
+  });
+
   test("get one table also from programs that start at the same moment", async ({
-    mariadb,
+    mysqlServer,
     pool,
     session,
   }) => {
-    const server = await mariadb();
+    const server = await mysqlServer(product);
     const databases = Array.from({ length: 6 }, (_, i) => `service_${i}`);
     for (const each of databases) await pool(server).query(`CREATE DATABASE ${each}`);
     await Promise.allSettled(
