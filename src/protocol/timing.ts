@@ -75,25 +75,44 @@ export interface RenewalState {
   readonly validityMs: number;
   /** Extensions that failed since the last one that succeeded. */
   readonly failures: number;
+  /** How long a failover may keep the quorum from answering. Default 0. */
+  readonly failoverMs?: number;
 }
 
 /** The part of the validity after which a lease is extended. */
 const EXTEND_AFTER = 1 / 3;
+/** The same part where a failover calls for earlier extensions, at the least. */
+const EXTEND_AFTER_MIN = 1 / 10;
 const JITTER = 1 / 20;
 /** The most extensions in one validity, also when all of them fail. */
 const EXTENSIONS_MAX = 20;
+/** A lease that barely outlasts a failover is retried this many times as often. */
+const FAILOVER_URGENCY = 4;
 
 /**
  * The pause before the next extension: a third of the validity, a little less at random so that many leases
  * spread out. After a failure it is a quarter of the time that remains. It is never less than a twentieth of
  * the validity, so that a failing backend gets a bounded number of requests. `random` is uniform in [0, 1).
+ *
+ * If a failover takes longer than the two thirds that are left then, the lease is extended earlier. It is also retried
+ * more often, because only its last few seconds remain when the backend answers again.
  */
 export function renewalDelayMs(state: RenewalState, random: number): number {
-  const shortest = state.validityMs / EXTENSIONS_MAX;
-  const spread = random * JITTER * state.validityMs;
-  const planned =
-    state.failures === 0
-      ? state.remainingMs - (1 - EXTEND_AFTER) * state.validityMs - spread
-      : state.remainingMs / 4 - spread / 4;
-  return Math.max(planned, shortest);
+  const { remainingMs, validityMs, failures, failoverMs = 0 } = state;
+  const shortestMs = validityMs / EXTENSIONS_MAX;
+  const spreadMs = random * JITTER * validityMs;
+  const usualReserveMs = (1 - EXTEND_AFTER) * validityMs;
+  const isTight = failoverMs > usualReserveMs && canOutlastFailover(validityMs, failoverMs);
+
+  if (failures === 0) {
+    const reserveMs = isTight ? failoverMs : usualReserveMs;
+    return Math.max(remainingMs - reserveMs - spreadMs, shortestMs);
+  }
+  const retryMs = Math.max(remainingMs / 4 - spreadMs / 4, shortestMs);
+  return isTight ? retryMs / FAILOVER_URGENCY : retryMs;
+}
+
+/** Whether a lease that is extended as often as is reasonable survives a failover, whenever that begins. */
+export function canOutlastFailover(validityMs: number, failoverMs: number): boolean {
+  return failoverMs <= (1 - EXTEND_AFTER_MIN) * validityMs;
 }

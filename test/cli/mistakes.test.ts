@@ -14,7 +14,7 @@ import { respCall } from "../tools/servers/redis-server.ts";
 import type { RunningServer } from "../tools/servers/running-server.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import type { RunningCli } from "./running-cli.ts";
-import { askMariadb, askPostgres, test, type Servers } from "./with-servers.ts";
+import { askMysql, askPostgres, test, type Servers } from "./with-servers.ts";
 
 interface Trouble {
   /** The address that is used, if it is not that of the server. */
@@ -128,7 +128,6 @@ const ON_REDIS: readonly Mistake[] = [
       mend: () => respCall({ port, timeoutMs: 5_000 }, ["CONFIG", "SET", "min-replicas-to-write", "0"]),
     }),
     says: /start its replicas, or lower min-replicas-to-write\)\)$/,
-    codes: [69, 0],
   },
   {
     name: "a database that the server does not have",
@@ -298,7 +297,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       says: /policy "tenants".*\(drop that policy, or let the user of the lock pass it\)\)$/,
     },
   ],
-  mariadb: onSql("mariadb", askMariadb),
+  mariadb: onSql("mariadb", askMysql),
   dynamodb: [
     {
       name: "a table that was not created",
@@ -313,7 +312,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       says: /it has no such chroot .*\(create it, or correct the address\)\)$/,
     },
   ],
-  mongodb: [
+  "mongodb-8": [
     {
       name: "the name of another replica set",
       make: ({ url }) => ({ url: `${url}/?replicaSet=other` }),

@@ -54,6 +54,7 @@ const BUCKETS_IN_PAUSE = 64;
 export class Renewer<Lease extends Extendable = Extendable> {
   readonly #system: System;
   readonly #clockBounds: ClockBounds;
+  readonly #failoverMs: number;
   /** All leases, by the millisecond at which each is due. */
   readonly #timetable = new Map<number, Set<Renewal<Lease>>>();
   /** Nothing in the timetable is earlier than this. */
@@ -72,12 +73,13 @@ export class Renewer<Lease extends Extendable = Extendable> {
   /** `onRun`: called at least every {@link SLICE_MS} while there are leases, and told by how much it is late. */
   constructor(
     system: System,
-    clockBounds: ClockBounds,
+    { clockBounds, failoverMs }: { readonly clockBounds: ClockBounds; readonly failoverMs: number },
     onRun: (now: Instant, lateMs: number) => void = () => undefined,
   ) {
     this.#system = system;
     this.#onRun = onRun;
     this.#clockBounds = clockBounds;
+    this.#failoverMs = failoverMs;
     this.#from = Math.floor(system.now());
   }
 
@@ -135,7 +137,8 @@ export class Renewer<Lease extends Extendable = Extendable> {
     const now = this.#system.now();
     const remainingMs = elapsedMs(now, lease.validUntil);
     const wholeMs = validityMs(ttlMs, this.#clockBounds);
-    const delayMs = renewalDelayMs({ remainingMs, validityMs: wholeMs, failures }, this.#system.random());
+    const state = { remainingMs, validityMs: wholeMs, failures, failoverMs: this.#failoverMs };
+    const delayMs = renewalDelayMs(state, this.#system.random());
     this.#schedule(renewal, bucketOf(after(now, delayMs), delayMs));
   }
 

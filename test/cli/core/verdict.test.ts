@@ -88,15 +88,26 @@ test("this host is blamed when all others agree, and nobody is twice", () => {
   ]);
 });
 
-test("a refused trial lock is a problem, and one without an answer a warning", () => {
+test("a failed trial lock is a problem whatever its cause, and that backend has no vote", () => {
   const refused = (["BACKEND_REFUSED", "BACKEND_TIMEOUT"] as const).map(
     (code, i) =>
       ["bc"[i] ?? "", new BackendError(code, { backend: "bc"[i] ?? "", what: "it says no" })] as const,
   );
   expect(bad(judge([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
     "problem trial b: gives no lock: it says no",
-    "warning trial c: gives no lock: it says no",
+    "problem trial c: gives no lock: it says no",
+    "problem number all: 1 of 3 vote, 2 needed: no lock is granted or renewed",
   ]);
+});
+
+test("one durable backend gets no warning, but one volatile backend and two of any kind do", () => {
+  const warnings = (durable: boolean, ...names: readonly string[]): readonly string[] => {
+    const examined = names.map((name) => seen(name, { capabilities: { durable } }));
+    return bad(judge(examined, { ...DEPLOYMENT, backends: names.length, quorum: names.length }, new Map()));
+  };
+  expect(warnings(true, "a")).toEqual([]);
+  expect(warnings(false, "a")).toEqual([expect.stringContaining("the only backend is not durable")]);
+  expect(warnings(true, "a", "b")).toEqual([expect.stringContaining("a failure of either one")]);
 });
 
 test("a set that still votes, but cannot lose another one, is a warning", () => {

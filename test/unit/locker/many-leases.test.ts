@@ -77,7 +77,7 @@ function createBench(seed = 1): Bench {
       process.cancelTimer(timer);
     },
   };
-  const keeper = new Renewer<FakeLease>(system, BOUNDS);
+  const keeper = new Renewer<FakeLease>(system, { clockBounds: BOUNDS, failoverMs: 0 });
   const sent: Sent[] = [];
   let leases = 0;
 

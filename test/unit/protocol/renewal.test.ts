@@ -26,3 +26,21 @@ describe("the pause before an extension", () => {
     }
   });
 });
+
+describe("a lease whose quorum depends on a backend with slow failovers", () => {
+  const fresh = { remainingMs: 30_000, validityMs: 30_000, failures: 0 };
+
+  it("is extended early enough to outlast the failover, and retried sooner", () => {
+    expect(renewalDelayMs({ ...fresh, failoverMs: 26_000 }, 0)).toBe(4_000);
+    expect(renewalDelayMs({ ...fresh, failoverMs: 26_000, remainingMs: 8_000, failures: 5 }, 0)).toBe(500);
+  });
+
+  it.each([
+    ["it outlasts the failover anyway", 15_000],
+    ["it cannot outlast the failover at all", 28_000],
+  ])("keeps the usual timing if %s", (_, failoverMs) => {
+    for (const state of [fresh, { ...fresh, remainingMs: 8_000, failures: 5 }]) {
+      expect(renewalDelayMs({ ...state, failoverMs }, 0.5)).toBe(renewalDelayMs(state, 0.5));
+    }
+  });
+});
