@@ -3,6 +3,7 @@ import type { Examination, Finding } from "../../backend.js";
 import { fieldOf } from "../shared/field-of.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { orDenied } from "../shared/backend-errors.js";
+import { topologyOf } from "./client.js";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -22,9 +23,12 @@ export async function examine(ask: (command: object) => Promise<Fields>): Promis
   return {
     server: typeof version === "string" ? `MongoDB ${version}` : "MongoDB",
     wallMs: localTime instanceof Date ? localTime.getTime() : undefined,
+    // A standalone server holds no elections.
+    ...(topologyOf(hello) === "standalone" && { pauseMs: 0 }),
     findings: [
       ...(typeof version === "string" ? [versionFinding("MongoDB", version, VERSION_MIN)] : []),
       roleOf(hello),
+      ...arbitersOf(hello),
       ...durabilityOf(status),
     ],
   };
@@ -37,6 +41,13 @@ function roleOf(hello: Fields): Finding {
   }
   const text = `a member of ${set ?? "a server by itself"} that takes no writes, and has no vote of its own`;
   return problem("role", text, "name the replica set in the client's URL, so that it finds the primary");
+}
+
+/** An arbiter counts towards the majority that a write needs, but stores nothing and so confirms nothing. */
+function arbitersOf({ arbiters }: Fields): readonly Finding[] {
+  if (!Array.isArray(arbiters) || arbiters.length === 0) return [];
+  const text = `its replica set has an arbiter (${arbiters.join(", ")}), so locking can stop as soon as one data-bearing member is down`;
+  return [warning("role", text, "replace the arbiter with a data-bearing member")];
 }
 
 function durabilityOf(status: Fields | undefined): readonly Finding[] {

@@ -92,6 +92,27 @@ export function renamed(backend: string, error: BackendError): BackendError {
   return new BackendError(error.code, { backend, what: wordsOf(error) }, error.cause);
 }
 
+/** Where a store keeps the lock's data, and how a user gets access to that place or moves it. */
+export interface AccessAdvice {
+  readonly place: string;
+  readonly remedy: string;
+}
+
+/** Adds the advice to a `BACKEND_NO_PERMISSION`, because servers seldom say what was denied. Other faults pass. */
+export function withAccessAdvice(fault: BackendError, { place, remedy }: AccessAdvice): BackendError {
+  if (fault.code !== "BACKEND_NO_PERMISSION") return fault;
+  const what = `${wordsOf(fault)}. Its user must be able to read and write ${place}. ${remedy}`;
+  return new BackendError(fault.code, { backend: fault.backend, what }, fault.cause);
+}
+
+/** For a store whose access rules apply to key prefixes. */
+export function prefixAdvice(prefix: string): AccessAdvice {
+  return {
+    place: `the keys under "${prefix}/"`,
+    remedy: 'If it is limited to "team/", set the option prefix to "team"',
+  };
+}
+
 /** For `catch`: the value where the access rules forbid the call, or where it failed with one of `codes`. */
 export function orDenied<T>(value: T, ...codes: readonly BackendErrorCode[]): (error: unknown) => T {
   return (error) => {

@@ -9,6 +9,7 @@ import { Connection } from "./connection.js";
 
 export interface EnsembleOptions {
   readonly name: string;
+  readonly prefix: string;
   readonly acl: readonly ZooKeeperAcl[] | undefined;
   readonly requestTimeoutMs: number;
 }

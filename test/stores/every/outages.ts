@@ -1,10 +1,11 @@
 /** Servers that hang, die or forget. */
 import { expect, type TestAPI } from "vitest";
 import { acquire, ALICE, BOB, eventually, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
-import { attempt, expectClean, expectWakeUp, freshKey, recovers } from "./kit.ts";
+import { attempt, expectClean, expectWakeUp, freshKey, ready, recovers } from "./kit.ts";
 import { unavailable, type Kit } from "./kit.ts";
 
 const LONG = { ttlMs: 60_000 };
+const CRASH_ROUNDS = 3;
 
 export function itSurvivesOutages(test: TestAPI<Kit>): void {
   test("that is stopped fails requests in time, and is used again after its return", async ({
@@ -70,6 +71,26 @@ export function itSurvivesOutages(test: TestAPI<Kit>): void {
     expect(await session.inspect(kept)).toMatchObject({ lock: { owner: ALICE, fence }, counter: fence });
     expect((await acquire(session, kept, { owner: BOB })).kind).toBe("held");
     await expectWakeUp(session);
+  });
+
+  test("that is killed the moment it has granted a lock still has the lock, if it is durable", async ({
+    running,
+    direct: session,
+    skip,
+  }) => {
+    skip(!running.keepsData, "this store keeps nothing on disk");
+    for (let round = 0; round < CRASH_ROUNDS; round++) {
+      await ready(session);
+      // Several at once, so that some are acknowledged while the server is still busy with the disk.
+      const keys = Array.from({ length: 4 }, freshKey);
+      const fences = await Promise.all(keys.map((key) => grant(session, key, LONG)));
+      process.kill(running.pid, "SIGKILL");
+      await running.restart("kept");
+      await recovers(session);
+
+      const records = await Promise.all(keys.map((key) => session.inspect(key)));
+      expect(records).toMatchObject(fences.map((fence) => ({ lock: { owner: ALICE, fence } })));
+    }
   });
 
   test("that lost its data is quarantined, and counts as another memory", async ({

@@ -4,7 +4,7 @@ import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { backendOn, test, type Document } from "./kit.ts";
 
-await describeWithServer("mongodb", "what is stored in MongoDB", () => {
+await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
   test("foreign documents are refused and not changed", async ({ place, client, session }) => {
     const theirs = client(place);
     const locks = theirs.db(place.database).collection<Document>("locks");

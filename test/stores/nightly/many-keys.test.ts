@@ -1,0 +1,54 @@
+/** The runbook prescribes `quarantine` after a restore, so it must work on a store that has been busy for days. */
+import { expect } from "vitest";
+import type { Backend } from "../../../src/backend.js";
+import { loadConfig } from "../../../src/config/index.js";
+import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../tools/kit.ts";
+import { allStores, describeStore, start } from "../every/store.ts";
+
+const KEYS = 100_000;
+/** Filling every store takes ten minutes, so those whose quarantine is a single write get fewer keys by default. */
+const FEWER_KEYS = process.env["QUORUM_LOCK_ALL_KEYS"] === "1" ? KEYS : 2_000;
+const WRITERS = 32;
+
+/** Leaves the record of a released lock under each key, with as few requests as the store allows. */
+async function fill(backend: Backend, keys: number): Promise<void> {
+  const store = backend.open(DEPLOYMENT);
+  const intent = { mayLockForMs: undefined };
+  let next = 0;
+  const write = async (key: string): Promise<boolean> => {
+    const seen = await store.read(key, intent);
+    const record = { lock: undefined, counter: proposal(), forgetAt: seen.now.atMostMs + 3_600_000 };
+    return (await store.swap(key, record, { seen, underEpoch: false })) === "written";
+  };
+  const writer = async (): Promise<void> => {
+    while (next < keys) {
+      const key = `order-${next++}`;
+      // A busy machine may time out now and then.
+      if (!(await write(key).catch(() => false))) await eventually(`${key} is written`, () => write(key));
+    }
+  };
+  await Promise.all(Array.from({ length: WRITERS }, writer)).finally(() => store.close());
+}
+
+for (const store of await allStores()) {
+  await describeStore(store, "deployment", () => {
+    test("quarantine succeeds with many keys, and keeps their counters", async ({ after, locker }) => {
+      const server = await start(store);
+      after(() => server.stop());
+      const config = await loadConfig({ file: false, env: {}, backends: [server.url] });
+      after(() => config.close());
+      const [backend = expect.fail("no backend")] = config.options.backends;
+      const operator = locker(config.options);
+      await operator.withLock("first", () => undefined);
+      const keys = backend.capabilities.quarantineRewritesKeys === true ? KEYS : FEWER_KEYS;
+      await fill(backend, keys);
+
+      const { ms, error } = await timed(operator.quarantine(backend.name));
+
+      expect(error).toBeUndefined();
+      figure(`${store.server ?? store.kind}: quarantine with ${keys} keys`, `${ms.toFixed(0)} ms`);
+      expect(operator.status().backends).toMatchObject([{ state: "quarantined" }]);
+      expect((await operator.inspect(`order-${keys - 1}`)).counter).toBeGreaterThan(0n);
+    });
+  });
+}

@@ -1,0 +1,45 @@
+/** A MongoDB without a replica set. */
+import { expect } from "vitest";
+import { mongodb } from "../../../../src/backends/mongodb.js";
+import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
+import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
+import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { backendOn, test, type Document } from "./kit.ts";
+
+await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
+  test("confirms nothing while its journal is stalled, not even to a retry that finds its own write", async ({
+    mongoServer,
+    client,
+    session,
+  }) => {
+    const server = await mongoServer("mongodb-8", { args: ["--setParameter", "enableTestCommands=1"] });
+    const opened = session(mongodb(client(server), { requestTimeoutMs: 1_000 }));
+    await putInService(opened);
+    await grant(opened, "k");
+    await opened.release("k", ALICE);
+
+    await adminCommand(server, { configureFailPoint: "pauseJournalFlusherBeforeFlush", mode: "alwaysOn" });
+
+    for (const request of [() => acquire(opened, "k"), () => opened.raiseCounter("run", 7n, 60_000)]) {
+      await expectFault(request(), "BACKEND_TIMEOUT");
+      await expectFault(request(), "BACKEND_TIMEOUT");
+    }
+    expect((await opened.inspect("k")).lock?.owner, "the write is visible, but not on disk").toBe(ALICE);
+  });
+
+  test("gives every record a new generation in a quarantine, across pages", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const theirs = client(place);
+    const locks = theirs.db(place.database).collection<Document>("locks");
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    await locks.insertMany(Array.from({ length: 2_500 }, (_, n) => ({ _id: `order-${n}` })));
+
+    await opened.quarantine();
+
+    expect(await locks.countDocuments({ g: { $exists: true } })).toBe(2_500);
+  });
+});
