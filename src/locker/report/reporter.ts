@@ -16,10 +16,13 @@ const holdChannel: TracingChannel<unknown, HoldMessage> = tracingChannel("quorum
 export class Reporter {
   readonly #system: System;
   readonly #log: EventLog | undefined;
+  readonly #warnProcess: ((text: string) => void) | undefined;
   readonly #listeners = new Map<LockerEventName, ReadonlySet<(event: never) => void>>();
   #observers: readonly LockObserver[] = [];
 
-  constructor(logger: Logger | undefined, system: System) {
+  /** `warnProcess` gets the alerts that nobody listens to. */
+  constructor(logger: Logger | undefined, system: System, warnProcess?: (text: string) => void) {
+    this.#warnProcess = warnProcess;
     this.#system = system;
     this.#log = logger && new EventLog(logger, system);
   }
@@ -52,6 +55,12 @@ export class Reporter {
 
   warn(text: string): void {
     this.emit("warning", () => ({ text }));
+  }
+
+  /** A warning that must also reach somebody who has neither a logger nor a listener. */
+  alert(text: string): void {
+    if (this.hears("warning")) this.warn(text);
+    else this.#warnProcess?.(text);
   }
 
   /** True for a lease that breaks no invariant. Otherwise people are asked to report it. */

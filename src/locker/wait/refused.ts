@@ -36,9 +36,9 @@ export function refusalError(
     case "contended":
       return new LockHeldError(data, here ?? "contenders");
     case "quarantined":
-      return new QuarantinedError(data, startHint(core, votes));
+      return new QuarantinedError(data, hintFor(core, votes));
     case "no-quorum":
-      return mismatchAmong(votes, core.membership.quorum) ?? new NoQuorumError(data, startHint(core, votes));
+      return mismatchAmong(votes, core.membership.quorum) ?? new NoQuorumError(data, hintFor(core, votes));
   }
 }
 
@@ -60,6 +60,21 @@ export function withLastFaults(
       : { ...vote, vote: "fault", code: error.code, error };
   });
   return { ...lost, votes };
+}
+
+function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undefined {
+  const { members, membership } = core;
+  const hint = startHint(core, votes) ?? membership.listMismatch();
+
+  // If the only member is down, a new process sees nothing but the empty servers that were meant to join it.
+  const mayHaveGrown =
+    membership.decision.set === undefined &&
+    members.some(({ index }) => membership.view.isEmpty(index)) &&
+    !membership.view.haveAllAnswered;
+  if (!mayHaveGrown) return hint;
+  const added =
+    "backends that were added to a list have no vote until quorum-lock change-servers has been run";
+  return hint === undefined ? added : `${hint}; ${added}`;
 }
 
 /** The advice for a quarantine that may be that of a new deployment. */

@@ -1,0 +1,116 @@
+/** Clients whose endpoint list differs from the membership, in its addresses or in its servers. */
+import { describe, expect, it } from "vitest";
+import { openSession } from "../../../src/backends/shared/session.js";
+import type { MemoryBackend } from "../../../src/backends/memory.js";
+import { LIST_WARNING } from "../../../src/locker/membership/problems.js";
+import type { FaultyBackend } from "../../../src/testing/index.js";
+import { ANY_DEPLOYMENT, createStage, forgetful, startedClient, type Client, type Stage } from "./stage.js";
+
+const OPTIONS = { ttlMs: 30_000, maxTtlMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
+
+function createForgetfulStage(n: number): Stage {
+  const stage = createStage({ n });
+  forgetful(stage);
+  return stage;
+}
+
+const warningsOf = (client: Client): readonly string[] =>
+  client
+    .events("warning")
+    .map(({ text }) => text)
+    .filter((text) => text.startsWith(LIST_WARNING));
+
+const FAULTS: Readonly<Record<string, (link: FaultyBackend) => void>> = {
+  "is down": (link) => link.kill(),
+  hangs: (link) => link.setDelay({ toMs: [1e6, 1e6], backMs: [1, 1] }),
+};
+
+describe.each([
+  { n: 3, failing: [0], aliases: [0, 1, 2] },
+  { n: 3, failing: [2], aliases: [2] },
+  { n: 5, failing: [1, 4], aliases: [0, 1, 2, 3, 4] },
+])("a new process with aliases for $aliases of $n servers", ({ n, failing, aliases }) => {
+  it.each(Object.entries(FAULTS))(
+    "gets a lock at once, without a warning, while a minority %s",
+    async (_, fail) => {
+      const stage = createForgetfulStage(n);
+      await startedClient(stage, OPTIONS);
+      const job = stage.client({ ...OPTIONS, aliases });
+      for (const index of failing) fail(job.links[index] as FaultyBackend);
+
+      const acquiring = job.locker.acquire("job", { waitMs: 0 });
+      expect(await stage.lasting(acquiring)).toBeLessThan(50);
+      await acquiring;
+      expect(warningsOf(job)).toEqual([]);
+    },
+  );
+});
+
+// The history that assumption A6 excludes: b1 to b3 are one deployment, and b4 is another.
+describe("a client that wrongly presumes a silent endpoint to be a member", () => {
+  async function presuming(): Promise<{ readonly stage: Stage; readonly client: Client }> {
+    const stage = createForgetfulStage(4);
+    await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
+    await startedClient(stage, { ...OPTIONS, of: [3] });
+    const client = stage.client({ ...OPTIONS, of: [0, 1, 3] });
+    client.links[2]?.kill();
+    await stage.wait(client.locker.acquire("job", { keepAlive: true }));
+
+    client.links[2]?.revive();
+    await stage.time.advance(2_000);
+    return { stage, client };
+  }
+
+  it("stops taking locks and warns when the endpoint turns out to serve another deployment", async () => {
+    const { stage, client } = await presuming();
+    expect((await stage.error(client.locker.acquire("other"))).code).toBe("CONFIG_MISMATCH");
+    expect(warningsOf(client)).toEqual([expect.stringContaining("b4 belongs to another deployment")]);
+  });
+
+  it("goes on repairing its deployment for the lease that it holds", async () => {
+    const { stage } = await presuming();
+    stage.memories[0]?.restart("lost");
+    await stage.time.advance(2_000);
+    const session = openSession(stage.memories[0] as MemoryBackend, { ...ANY_DEPLOYMENT, ...OPTIONS });
+    expect((await session.status()).identity.members).toBeDefined();
+  });
+});
+
+describe("a client that lists three servers while one votes", () => {
+  async function grown(): Promise<{ readonly stage: Stage; readonly client: Client }> {
+    const stage = createForgetfulStage(3);
+    await startedClient(stage, { ...OPTIONS, of: [0] });
+    const client = stage.client(OPTIONS);
+    for (let i = 0; i < 3; i++) await stage.wait(client.locker.withLock("job", () => undefined));
+    return { stage, client };
+  }
+
+  it("warns once, and names change-servers", async () => {
+    const { client } = await grown();
+    expect(warningsOf(client)).toEqual([expect.stringMatching(/b2 and b3 are not members.*change-servers/)]);
+  });
+
+  it("names change-servers when that server is down, also in a new process", async () => {
+    const { stage, client } = await grown();
+    for (const { locker, links } of [client, stage.client(OPTIONS)]) {
+      links[0]?.kill();
+      expect((await stage.error(locker.acquire("job"))).message).toContain("change-servers");
+    }
+  });
+
+  it("does not warn during change-servers, or after it", async () => {
+    const { stage } = await grown();
+    const operator = stage.client(OPTIONS);
+    await stage.wait(operator.locker.changeServers());
+    await stage.wait(operator.locker.withLock("job", () => undefined));
+    expect(warningsOf(operator)).toEqual([]);
+  });
+});
+
+it("a client that lists two members of three is warned too", async () => {
+  const stage = createForgetfulStage(3);
+  await startedClient(stage, OPTIONS);
+  const client = stage.client({ ...OPTIONS, of: [0, 1] });
+  await stage.wait(client.locker.acquire("job"));
+  expect(warningsOf(client)).toEqual([expect.stringContaining("doesn't list 1 of the 3 members")]);
+});

@@ -1,0 +1,141 @@
+/** Examples of the rules between deployments. `test/exhaustive` checks them in every history of a small world. */
+import { describe, expect, it } from "vitest";
+import {
+  brokenInvariantOf,
+  endpointAt,
+  initialView,
+  listMismatchOf,
+  mayLock,
+  observe,
+  standingOf,
+  type View,
+} from "../../../src/protocol/membership-view.js";
+import { firstSet, quorumOf, type ServerSet } from "../../../src/protocol/server-set.js";
+import { instant } from "../../../src/protocol/time.js";
+
+const ABC: ServerSet = { name: "n", version: 5, draw: "x", ids: ["a", "b", "c"], quorum: 2, former: [] };
+const alone = (id: string): ServerSet => ({ ...ABC, name: `only ${id}`, version: 2, ids: [id], quorum: 1 });
+
+/** An endpoint, and what it stores. Capital letters are aliases of the same servers. */
+type Said = readonly [address: string, stored: ServerSet | "empty" | "wiped"];
+
+function after(start: View | string, ...replies: readonly Said[]): View {
+  let view = typeof start === "string" ? initialView(start.split("")) : start;
+  for (const [address, said] of replies) {
+    const stored = typeof said === "string" ? undefined : { ...said, self: address.toLowerCase() };
+    const times = {
+      firstAskedAt: instant(0),
+      askedAt: instant(0),
+      pauseEndsAt: instant(said === "wiped" ? 1 : 0),
+    };
+    const index = view.endpoints.findIndex(({ addressId }) => addressId === address);
+    view = observe(view, index, { stored, ...times }, false);
+  }
+  return view;
+}
+
+describe("the membership that a client follows", () => {
+  it("is the newest that any server stores, or that the client has seen", () => {
+    const older = { ...ABC, version: 4, draw: "w", ids: ["a", "b"] };
+    const view = after("ab", ["a", older], ["b", ABC]);
+    expect(view.membership).toMatchObject(ABC);
+    expect(after(view, ["b", older]).membership).toMatchObject(ABC);
+  });
+
+  it("needs all servers until the bootstrap is complete", () => {
+    const begun = firstSet("n", ABC);
+    const some = after("abc", ["a", begun], ["b", begun]);
+    expect(quorumOf(some.membership as ServerSet)).toBe(3);
+    expect(quorumOf(after(some, ["c", begun]).membership as ServerSet)).toBe(2);
+  });
+
+  it("is not one whose bootstrap can never complete, because one of its servers belongs to another", () => {
+    const begun = firstSet("m", { ids: ["a", "d", "e"], quorum: 2 });
+    const view = after("ade", ["d", begun], ["e", begun], ["a", ABC]);
+    expect([view.membership?.name, mayLock(view)]).toEqual(["n", true]);
+    expect(after("ade", ["d", begun], ["e", begun], ["a", "empty"]).membership?.name).toBe("m");
+  });
+
+  it("is the larger one if a member was bootstrapped alone", () => {
+    expect(after("ab", ["a", alone("a")], ["b", ABC]).membership?.name).toBe("n");
+  });
+});
+
+describe("the last endpoint of a list", () => {
+  const withoutD = { ...ABC, former: [{ ids: ["a", "b", "c", "d"], quorum: 3 }] };
+
+  it.each<readonly [string, boolean, string, readonly Said[]]>([
+    ["member", true, "abc", [["a", ABC]]],
+    ["presumed-member", true, "ABC", [["A", ABC]]],
+    ["presumed-member", true, "dABC", [["A", withoutD]]],
+    ["removed", true, "abcd", [["a", withoutD]]],
+    ["silent", false, "abcd", [["a", ABC]]],
+    ["silent", false, "ABCD", [["A", ABC]]],
+    [
+      "unused",
+      true,
+      "abcd",
+      [
+        ["a", ABC],
+        ["d", "empty"],
+      ],
+    ],
+    [
+      "wiped",
+      false,
+      "abcd",
+      [
+        ["a", ABC],
+        ["d", "wiped"],
+      ],
+    ],
+    [
+      "foreign",
+      false,
+      "abcd",
+      [
+        ["a", ABC],
+        ["d", alone("d")],
+      ],
+    ],
+  ])("is %s, so that locking is %s (list %s)", (standing, isAllowed, list, replies) => {
+    const view = after(list, ...replies);
+    const last = endpointAt(view, list.length - 1);
+    expect(standingOf(view.membership as ServerSet, last, view.endpoints)).toBe(standing);
+    expect(mayLock(view)).toBe(isAllowed);
+  });
+});
+
+describe("a pinned client", () => {
+  const pinned = after("ab", ["a", alone("a")], ["b", "empty"]);
+
+  it("goes on when somebody tries a non-member alone", () => {
+    const view = after(pinned, ["b", alone("b")]);
+    expect([view.membership?.name, mayLock(view)]).toEqual(["only a", true]);
+  });
+
+  it("starts over only when its member has been empty for the whole pause", () => {
+    expect(after(pinned, ["b", alone("b")], ["a", "wiped"]).membership?.name).toBe("only a");
+    expect(after(pinned, ["b", alone("b")], ["a", "empty"]).membership?.name).toBe("only b");
+  });
+
+  it("that lists too few members stays with them, even if its server is bootstrapped again", () => {
+    expect(after("a", ["a", ABC], ["a", alone("a")]).membership?.name).toBe("n");
+  });
+});
+
+it("an endpoint list differs from the membership by its non-members and by the members that it lacks", () => {
+  expect(listMismatchOf(after("abc", ["a", ABC]))).toBeUndefined();
+  expect(listMismatchOf(after("ABC", ["A", ABC]))).toBeUndefined();
+  expect(listMismatchOf(after("abd", ["a", ABC], ["d", "empty"]))).toEqual({ nonMembers: [2], unlisted: 1 });
+});
+
+it.each<readonly [string, Partial<View>]>([
+  ["a client stays with its deployment until that has ended", { membership: alone("a") }],
+  ["a membership never goes back to an older version", { membership: { ...ABC, version: 4 } }],
+  ["any two quorums share a server", { membership: { ...ABC, quorum: 1 } }],
+])("a step is checked for the invariant that %s", (invariant, change) => {
+  const view = after("abc", ["a", ABC]);
+  expect(brokenInvariantOf(view, view, false)).toBeUndefined();
+  expect(brokenInvariantOf(view, { ...view, ...change }, false)).toBe(invariant);
+});
