@@ -13,8 +13,9 @@ interface Report {
 export async function failedWith(
   edits: readonly Edit[],
   only: readonly string[],
+  project: "core" | "rest" = "core",
 ): Promise<readonly string[]> {
-  const args = ["node_modules/vitest/vitest.mjs", "run", "--project", "core", "--reporter", "json", ...only];
+  const args = ["node_modules/vitest/vitest.mjs", "run", "--project", project, "--reporter", "json", ...only];
   const env = { ...process.env, QUORUM_LOCK_PLANTED: JSON.stringify(edits) };
   const said = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { env, maxBuffer: 1e8 }, (_, stdout) => resolve(stdout));

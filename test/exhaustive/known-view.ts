@@ -1,0 +1,80 @@
+/**
+ * A view of `protocol/membership-view.ts`, with its transitions cached. The search meets the same few thousand views
+ * millions of times. This file adds no rules: every answer comes from the shipped functions.
+ */
+import { broken } from "../../src/protocol/assert.js";
+import * as rules from "../../src/protocol/membership-view.js";
+import { formatSet, parseSet } from "../../src/protocol/server-set.js";
+import { instant } from "../../src/protocol/time.js";
+
+/** The model needs only three points in time. */
+const EARLIER = instant(0);
+const NOW = instant(1);
+const LATER = instant(2);
+
+/** What a server replies about itself. */
+export interface Status {
+  readonly membership: string | undefined;
+  /** Empty, and the bootstrap pause is not over. */
+  readonly isPausing: boolean;
+}
+
+const known = new Map<string, KnownView>();
+
+export class KnownView {
+  readonly id = known.size;
+  readonly view: rules.View;
+  readonly mayLock: boolean;
+  readonly #next = new Map<string, KnownView>();
+  readonly #toInstall = new Map<string, string | undefined>();
+
+  private constructor(view: rules.View) {
+    this.view = view;
+    this.mayLock = rules.mayLock(view);
+  }
+
+  /** Equal views are the same object. */
+  static of(view: rules.View): KnownView {
+    const key = JSON.stringify(view);
+    const found = known.get(key) ?? new KnownView(view);
+    known.set(key, found);
+    return found;
+  }
+
+  /** The same view once time has passed: all its replies are from earlier. */
+  aged(): KnownView {
+    return this.#after("aged", () => {
+      const endpoints = this.view.endpoints.map((each) => {
+        const pauseEndsAt = rules.isWiped(each) ? LATER : EARLIER;
+        const reply = each.reply && { ...each.reply, firstAskedAt: EARLIER, askedAt: EARLIER, pauseEndsAt };
+        return { ...each, reply };
+      });
+      return { ...this.view, endpoints };
+    });
+  }
+
+  afterReply(index: number, { membership, isPausing }: Status, holdsLease: boolean): KnownView {
+    return this.#after(`${index} ${membership} ${isPausing} ${holdsLease}`, () => {
+      const pauseEndsAt = isPausing ? LATER : EARLIER;
+      const reply = { stored: parseSet(membership), firstAskedAt: NOW, askedAt: NOW, pauseEndsAt };
+      const next = rules.observe(this.view, index, reply, holdsLease);
+      const invariant = rules.brokenInvariantOf(this.view, next, holdsLease);
+      return invariant === undefined ? next : broken(invariant);
+    });
+  }
+
+  toInstall(index: number, holdsLease: boolean): string | undefined {
+    const key = `${index} ${holdsLease}`;
+    if (!this.#toInstall.has(key)) {
+      const stored = rules.membershipToInstall(this.view, index, { holdsLease, hasWaited: true });
+      this.#toInstall.set(key, stored && formatSet(stored));
+    }
+    return this.#toInstall.get(key);
+  }
+
+  #after(event: string, compute: () => rules.View): KnownView {
+    const next = this.#next.get(event) ?? KnownView.of(compute());
+    this.#next.set(event, next);
+    return next;
+  }
+}

@@ -1,0 +1,22 @@
+/** The membership rules in every history of a small world. `nightly/` has larger ones. */
+import { describe, expect, test } from "vitest";
+import { hasTwoHolders, itKeepsThePromises } from "./promises.ts";
+import { search } from "./search.ts";
+
+itKeepsThePromises([
+  { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 2 },
+  { servers: "AB", lists: ["AB", "ab"], q: "service", restarts: 2, steps: 5 },
+  { servers: "ABC", lists: ["ABC", "abc"], q: "cron", restarts: 1, steps: 4 },
+]);
+
+// These also show that the search can find two holders.
+describe("assumption A6 is needed", () => {
+  test("for different lists, if one client finds all of its servers empty", () => {
+    const { history } = search({ servers: "AB", lists: ["AB", "A"], q: "cron", restarts: 0 }, hasTwoHolders);
+    expect(history).toEqual([
+      "a process with B locks another key",
+      "P acquires, with replies from B, A",
+      "Q acquires, with replies from A",
+    ]);
+  });
+});

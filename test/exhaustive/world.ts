@@ -1,0 +1,259 @@
+/**
+ * A small world for the membership rules: a few servers, two clients that want the same lock, and passing processes
+ * that bootstrap whichever servers they find empty.
+ *
+ * An acquire is one atomic step here, in which any subset of the servers replies in any order. Time passes in two
+ * steps: the bootstrap pause and the quarantine. During both, a holder reaches all of its servers (assumption A5).
+ * Reconfiguration and forced or interrupted bootstraps are left to the TLA+ specification.
+ */
+import { endpointAt, initialView, mustAsk, standingOf } from "../../src/protocol/membership-view.js";
+import { majority } from "../../src/protocol/quorum.js";
+import { countsIn, formatSet, parseSet, toldSet, type ServerSet } from "../../src/protocol/server-set.js";
+import { KnownView, type Status } from "./known-view.ts";
+
+/** Servers are named A, B, C. A list such as "AB" names them by these addresses, and "ab" by aliases. */
+export type List = string;
+
+export interface Server extends Status {
+  readonly name: string;
+  readonly restarts: number;
+  readonly isQuarantined: boolean;
+  readonly lockedBy: string | undefined;
+}
+
+export interface Client {
+  readonly name: string;
+  readonly list: List;
+  readonly known: KnownView;
+  readonly holdsLock: boolean;
+  /** It won its lock while it presumed that a silent endpoint was a member, which it was not. */
+  readonly presumedWrongly: boolean;
+  /** The deployment in which it has won with a reply from every endpoint, for as long as it follows that one. */
+  readonly joined: string | undefined;
+}
+
+export interface World {
+  readonly servers: readonly Server[];
+  readonly clients: readonly Client[];
+}
+
+/** The positions in a client's list that reply to one acquire, in the order of their replies. The others are silent. */
+export type Replies = readonly number[];
+
+export function newServer(name: string, restarts = 0): Server {
+  const hasRestarted = restarts > 0;
+  return {
+    name,
+    restarts,
+    membership: undefined,
+    isPausing: hasRestarted,
+    isQuarantined: hasRestarted,
+    lockedBy: undefined,
+  };
+}
+
+const initialViews = new Map<List, KnownView>();
+
+export function newClient(name: string, list: List): Client {
+  const known = initialViews.get(list) ?? KnownView.of(initialView(list.split("")));
+  initialViews.set(list, known);
+  return { name, list, known, holdsLock: false, presumedWrongly: false, joined: undefined };
+}
+
+function positionsOf({ list }: Client): readonly number[] {
+  return list.split("").map((_, position) => position);
+}
+
+/** What one client does in one step. It works on copies, and {@link Turn.world} is the result. */
+export class Turn {
+  readonly #before: World;
+  readonly #servers: Server[];
+  readonly #positions: readonly number[];
+  readonly #replying: Replies;
+  #client: Client;
+
+  constructor(world: World, client: Client, replying: Replies = positionsOf(client)) {
+    this.#before = world;
+    this.#servers = [...world.servers];
+    this.#client = client;
+    this.#positions = positionsOf(client);
+    this.#replying = replying;
+  }
+
+  get client(): Client {
+    const { known, joined } = this.#client;
+    return {
+      ...this.#client,
+      known: known.aged(),
+      joined: known.view.membership?.name === joined ? joined : undefined,
+    };
+  }
+
+  get world(): World {
+    const { client } = this;
+    const clients = this.#before.clients.map((each) => (each.name === client.name ? client : each));
+    return { servers: this.#servers, clients };
+  }
+
+  /** Asks the servers, repairs them, and bootstraps them if all are empty. That is all a passing process does. */
+  connect(): this {
+    this.#askAndRepair("as needed");
+    // A client without a quorum also asks the endpoints that it took for non-members.
+    if (this.#voters().length < (this.#membership()?.quorum ?? Infinity)) this.#askAndRepair("all");
+
+    const isAllEmpty = this.#replying.length === this.#client.list.length && this.#membership() === undefined;
+    if (isAllEmpty && this.#positions.every((each) => this.#isUnused(each))) {
+      this.#bootstrap();
+      this.#askAndRepair("all");
+    }
+    return this;
+  }
+
+  acquire(): this {
+    this.connect();
+    const membership = this.#membership();
+    if (membership === undefined || !this.#client.known.mayLock) return this;
+
+    // Rule 5: a lock on a reclaimed member counts, although that member is quarantined and has no vote.
+    const asked = this.#replying.filter((each) => this.#isAsked(each));
+    const isHeldElsewhere = asked.some((each) => this.#serverAt(each).isQuarantined && !this.#isFree(each));
+    const granting = asked.filter((each) => !this.#serverAt(each).isQuarantined && this.#isFree(each));
+    const votes = this.#voters().filter((each) => granting.includes(each));
+    if (isHeldElsewhere || votes.length < membership.quorum) return this;
+
+    for (const each of granting) this.#change(each, { lockedBy: this.#client.name });
+    const hasHeardAll = this.#replying.length === this.#client.list.length;
+    const joined = hasHeardAll ? membership.name : this.#client.joined;
+    this.#client = {
+      ...this.#client,
+      holdsLock: true,
+      joined,
+      presumedWrongly: this.#presumesWrongly(membership),
+    };
+    return this;
+  }
+
+  /** The heartbeat of a holder. */
+  look(): this {
+    this.#askAndRepair("all");
+    return this;
+  }
+
+  /** A holder keeps its lease if a quorum still has its lock or takes it back. Otherwise the lease expires. */
+  extend(): this {
+    this.look();
+    const confirming = this.#voters().filter((each) => this.#isFree(each));
+    if (confirming.length < (this.#membership()?.quorum ?? Infinity)) return this.release();
+
+    for (const each of confirming) this.#change(each, { lockedBy: this.#client.name });
+    return this;
+  }
+
+  release(): this {
+    for (const each of this.#positions) {
+      if (this.#serverAt(each).lockedBy === this.#client.name) this.#change(each, { lockedBy: undefined });
+    }
+    this.#client = { ...this.#client, holdsLock: false, presumedWrongly: false };
+    return this;
+  }
+
+  /** Repeats rounds of requests until one changes nothing, as the attempts of one acquire do. */
+  #askAndRepair(whom: "all" | "as needed"): void {
+    const { holdsLock } = this.#client;
+    const replying = this.#replying;
+    for (let isChanged = true; isChanged;) {
+      const before = this.#client.known;
+      const asked = this.#positions.filter((each) => whom === "all" || this.#isAsked(each));
+
+      let known = before;
+      for (const each of replying)
+        if (asked.includes(each)) known = known.afterReply(each, this.#serverAt(each), holdsLock);
+      this.#client = { ...this.#client, known };
+
+      const installed = replying.filter((each) => this.#install(each));
+      isChanged = installed.length > 0 || known !== before;
+    }
+  }
+
+  /** Returns whether the server has changed. */
+  #install(position: number): boolean {
+    const text = this.#client.known.toInstall(position, this.#client.holdsLock);
+    if (text === undefined) return false;
+
+    const server = this.#serverAt(position);
+    const { members: membership, isTakenBack } = toldSet(server.membership, text);
+    this.#change(position, {
+      membership,
+      isPausing: false,
+      isQuarantined: server.isQuarantined || isTakenBack,
+    });
+    return membership !== server.membership;
+  }
+
+  #bootstrap(): void {
+    const ids = this.#client.list.split("");
+    // As in the locker, the id of a deployment follows from the incarnations of its servers.
+    const name = this.#positions
+      .map((each) => `${this.#serverAt(each).name}${this.#serverAt(each).restarts}`)
+      .join("");
+    const membership = { name, version: 2, draw: "0", ids, quorum: majority(ids.length), former: [] };
+    for (const [position, self] of ids.entries()) {
+      this.#change(position, { membership: formatSet({ ...membership, self }), isQuarantined: false });
+    }
+  }
+
+  #presumesWrongly(membership: ServerSet): boolean {
+    const { view } = this.#client.known;
+    const memberNames = membership.ids.map((id) => id.toUpperCase());
+    return this.#positions.some(
+      (each) =>
+        standingOf(membership, endpointAt(view, each), view.endpoints) === "presumed-member" &&
+        !memberNames.includes(this.#serverAt(each).name),
+    );
+  }
+
+  #membership(): ServerSet | undefined {
+    return this.#client.known.view.membership;
+  }
+
+  /** The replying endpoints that store the client's membership. */
+  #voters(): readonly number[] {
+    const membership = this.#membership();
+    if (membership === undefined) return [];
+    return this.#replying.filter((each) => countsIn(membership, storedOn(this.#serverAt(each))));
+  }
+
+  #isAsked(position: number): boolean {
+    const { view } = this.#client.known;
+    return mustAsk(view, endpointAt(view, position));
+  }
+
+  #isUnused(position: number): boolean {
+    const { membership, isPausing } = this.#serverAt(position);
+    return membership === undefined && !isPausing;
+  }
+
+  #isFree(position: number): boolean {
+    const { lockedBy } = this.#serverAt(position);
+    return lockedBy === undefined || lockedBy === this.#client.name;
+  }
+
+  #serverAt(position: number): Server {
+    return this.#servers[serverIndex(this.#client.list, position)] as Server;
+  }
+
+  #change(position: number, change: Partial<Server>): void {
+    this.#servers[serverIndex(this.#client.list, position)] = { ...this.#serverAt(position), ...change };
+  }
+}
+
+export function serverIndex(list: List, position: number): number {
+  return list.toUpperCase().charCodeAt(position) - "A".charCodeAt(0);
+}
+
+const parsed = new Map<string | undefined, ReturnType<typeof parseSet>>();
+
+export function storedOn({ membership }: Server): ReturnType<typeof parseSet> {
+  if (!parsed.has(membership)) parsed.set(membership, parseSet(membership));
+  return parsed.get(membership);
+}
