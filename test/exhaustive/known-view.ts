@@ -5,12 +5,12 @@
 import { broken } from "../../src/protocol/assert.js";
 import * as rules from "../../src/protocol/membership-view.js";
 import { formatSet, parseSet } from "../../src/protocol/server-set.js";
-import { instant } from "../../src/protocol/time.js";
+import { instant, type Instant } from "../../src/protocol/time.js";
 
-/** The model needs only three points in time. */
-const EARLIER = instant(0);
+/** Earlier replies keep only their order, as 0, -1 and so on. */
 const NOW = instant(1);
 const LATER = instant(2);
+const LONG_AGO = instant(-100);
 
 /** What a server replies about itself. */
 export interface Status {
@@ -44,10 +44,17 @@ export class KnownView {
   /** The same view once time has passed: all its replies are from earlier. */
   aged(): KnownView {
     return this.#after("aged", () => {
+      const times = this.view.endpoints.flatMap(({ reply }) =>
+        reply ? [reply.askedAt, reply.receivedAt] : [],
+      );
+      const newestFirst = [...new Set(times)].sort((a, b) => b - a);
+      const earlier = (at: Instant): Instant => instant(0 - newestFirst.indexOf(at));
+
       const endpoints = this.view.endpoints.map((each) => {
-        const pauseEndsAt = rules.isWiped(each) ? LATER : EARLIER;
-        const reply = each.reply && { ...each.reply, firstAskedAt: EARLIER, askedAt: EARLIER, pauseEndsAt };
-        return { ...each, reply };
+        if (each.reply === undefined) return each;
+        const [askedAt, receivedAt] = [earlier(each.reply.askedAt), earlier(each.reply.receivedAt)];
+        const pauseEndsAt = rules.isWiped(each) ? LATER : LONG_AGO;
+        return { ...each, reply: { ...each.reply, firstAskedAt: askedAt, askedAt, receivedAt, pauseEndsAt } };
       });
       return { ...this.view, endpoints };
     });
@@ -55,8 +62,14 @@ export class KnownView {
 
   afterReply(index: number, { membership, isPausing }: Status, holdsLease: boolean): KnownView {
     return this.#after(`${index} ${membership} ${isPausing} ${holdsLease}`, () => {
-      const pauseEndsAt = isPausing ? LATER : EARLIER;
-      const reply = { stored: parseSet(membership), firstAskedAt: NOW, askedAt: NOW, pauseEndsAt };
+      const pauseEndsAt = isPausing ? LATER : LONG_AGO;
+      const reply = {
+        stored: parseSet(membership),
+        firstAskedAt: NOW,
+        askedAt: NOW,
+        receivedAt: NOW,
+        pauseEndsAt,
+      };
       const next = rules.observe(this.view, index, reply, holdsLease);
       const invariant = rules.brokenInvariantOf(this.view, next, holdsLease);
       return invariant === undefined ? next : broken(invariant);

@@ -15,7 +15,7 @@ describe("assumption A6 is needed", () => {
     const { history } = search({ servers: "AB", lists: ["AB", "A"], q: "cron", restarts: 0 }, hasTwoHolders);
     expect(history).toEqual([
       "a process with B locks another key",
-      "P acquires, with replies from B, A",
+      "P acquires, with replies from A, B",
       "Q acquires, with replies from A",
     ]);
   });

@@ -216,11 +216,13 @@ export class Turn {
     return this.#client.known.view.membership;
   }
 
-  /** The replying endpoints that store the client's membership. */
+  /** The endpoints that were asked, have replied, and store the client's membership. */
   #voters(): readonly number[] {
     const membership = this.#membership();
     if (membership === undefined) return [];
-    return this.#replying.filter((each) => countsIn(membership, storedOn(this.#serverAt(each))));
+    return this.#replying.filter(
+      (each) => this.#isAsked(each) && countsIn(membership, storedOn(this.#serverAt(each))),
+    );
   }
 
   #isAsked(position: number): boolean {

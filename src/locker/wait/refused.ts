@@ -64,17 +64,18 @@ export function withLastFaults(
 
 function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undefined {
   const { members, membership } = core;
-  const hint = startHint(core, votes) ?? membership.listMismatch();
-
+  const { view } = membership;
   // If the only member is down, a new process sees nothing but the empty servers that were meant to join it.
   const mayHaveGrown =
     membership.decision.set === undefined &&
-    members.some(({ index }) => membership.view.isEmpty(index)) &&
-    !membership.view.haveAllAnswered;
-  if (!mayHaveGrown) return hint;
-  const added =
-    "backends that were added to a list have no vote until quorum-lock change-servers has been run";
-  return hint === undefined ? added : `${hint}; ${added}`;
+    members.some(({ index }) => view.isEmpty(index)) &&
+    !view.haveAllAnswered;
+  const aboutList = mayHaveGrown
+    ? "backends that were added to a list have no vote until quorum-lock change-servers has been run"
+    : membership.listMismatch();
+
+  const hints = [startHint(core, votes), aboutList].filter((hint) => hint !== undefined);
+  return hints.length === 0 ? undefined : hints.join("; ");
 }
 
 /** The advice for a quarantine that may be that of a new deployment. */

@@ -14,7 +14,7 @@ itKeepsThePromises([
 test.for([
   ["the pause", "reply.askedAt < reply.pauseEndsAt", "false"],
   ["the pin", "(stays && view.isPinned) || mayPin(membership, endpoints)", "false"],
-  ["the join rule", 'isForeign(membership, endpoint, endpoints) ? "foreign" : "unused"', '"unused"'],
+  ["the join rule", 'if (isForeign(membership, endpoint, endpoints)) return "foreign";', ""],
   ["the presumption about aliases", "silent.length <= unaccounted", "false"],
 ] as const)("without %s, the small search fails", async ([, find, put]) => {
   const edits = [{ file: "src/protocol/membership-view", find, put }];

@@ -20,7 +20,7 @@ export async function failedWith(
   const said = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, { env, maxBuffer: 1e8 }, (_, stdout) => resolve(stdout));
   });
-  const { testResults } = JSON.parse(said.slice(said.indexOf("{"))) as Report;
+  const { testResults } = JSON.parse(said.slice(said.indexOf('{"numTotal'))) as Report;
   const results = testResults.flatMap(({ assertionResults }) => assertionResults);
   return results.filter(({ status }) => status === "failed").map(({ title }) => title);
 }

@@ -87,7 +87,9 @@ describe("a client that lists three servers while one votes", () => {
 
   it("warns once, and names change-servers", async () => {
     const { client } = await grown();
-    expect(warningsOf(client)).toEqual([expect.stringMatching(/b2 and b3 are not members.*change-servers/)]);
+    expect(warningsOf(client)).toEqual([
+      expect.stringMatching(/b2 and b3 are not known as members.*change-servers/),
+    ]);
   });
 
   it("names change-servers when that server is down, also in a new process", async () => {
@@ -96,6 +98,20 @@ describe("a client that lists three servers while one votes", () => {
       links[0]?.kill();
       expect((await stage.error(locker.acquire("job"))).message).toContain("change-servers");
     }
+  });
+
+  it("names change-servers when a new process waits for one of the other two", async () => {
+    const { stage } = await grown();
+    const { locker, links } = stage.client(OPTIONS);
+    links[2]?.kill();
+    expect((await stage.error(locker.acquire("job"))).message).toMatch(/b3 must answer once.*change-servers/);
+  });
+
+  it("lets a new process get a free lock in its only try", async () => {
+    const { stage } = await grown();
+    const { locker, links } = stage.client(OPTIONS);
+    for (const link of links) link.setDelay({ toMs: [2, 2], backMs: [2, 2] });
+    expect(await stage.wait(locker.tryAcquire("job"))).toMatchObject({ acquired: true });
   });
 
   it("does not warn during change-servers, or after it", async () => {
@@ -112,5 +128,54 @@ it("a client that lists two members of three is warned too", async () => {
   await startedClient(stage, OPTIONS);
   const client = stage.client({ ...OPTIONS, of: [0, 1] });
   await stage.wait(client.locker.acquire("job"));
-  expect(warningsOf(client)).toEqual([expect.stringContaining("doesn't list 1 of the 3 members")]);
+  expect(warningsOf(client)).toEqual([expect.stringContaining("lists 2 servers and the membership has 3")]);
+});
+
+it("two clients whose requests cross two separate bootstraps do not join different deployments", async () => {
+  const stage = createStage({ n: 2 });
+  const clients = [stage.client(OPTIONS), stage.client(OPTIONS)];
+  clients[0]?.links[1]?.setDelay({ toMs: [100, 100], backMs: [1, 1] });
+  clients[1]?.links[0]?.setDelay({ toMs: [100, 100], backMs: [1, 1] });
+  const outcomes = Promise.allSettled(clients.map(({ locker }) => locker.acquire("job")));
+
+  await stage.time.advance(5);
+  const tries = [0, 1].map((index) =>
+    stage.client({ ...OPTIONS, of: [index] }).locker.withLock("try", () => undefined),
+  );
+  await stage.wait(Promise.all(tries));
+
+  const refusal = { status: "rejected", reason: { code: "CONFIG_MISMATCH" } };
+  expect(await stage.wait(outcomes)).toMatchObject([refusal, refusal]);
+});
+
+describe("a client with aliases that started while a member was dead", () => {
+  it("goes on after that member is removed, and so does a new process", async () => {
+    const stage = createForgetfulStage(3);
+    await startedClient(stage, OPTIONS);
+    const [running, later] = [0, 1].map(() => stage.client({ ...OPTIONS, aliases: [0, 1, 2] })) as [
+      Client,
+      Client,
+    ];
+    for (const { links } of [running, later]) links[2]?.kill();
+    await stage.wait(running.locker.withLock("job", () => undefined));
+
+    await stage.wait(
+      stage.client({ ...OPTIONS, of: [0, 1] }).locker.changeServers({ othersAreStopped: true }),
+    );
+
+    for (const client of [running, later]) {
+      await stage.wait(client.locker.withLock("job", () => undefined));
+      expect(warningsOf(client)).toEqual([expect.stringContaining("b3 is not known as a member")]);
+    }
+  });
+
+  it("is not warned if the other clients have switched to new addresses", async () => {
+    const stage = createForgetfulStage(3);
+    await startedClient(stage, OPTIONS);
+    await stage.wait(stage.client({ ...OPTIONS, aliases: [0, 1, 2] }).locker.changeServers());
+    const client = stage.client(OPTIONS);
+    client.links[2]?.kill();
+    await stage.wait(client.locker.acquire("job"));
+    expect(warningsOf(client)).toEqual([]);
+  });
 });

@@ -26,6 +26,7 @@ function after(start: View | string, ...replies: readonly Said[]): View {
     const times = {
       firstAskedAt: instant(0),
       askedAt: instant(0),
+      receivedAt: instant(0),
       pauseEndsAt: instant(said === "wiped" ? 1 : 0),
     };
     const index = view.endpoints.findIndex(({ addressId }) => addressId === address);
@@ -124,10 +125,12 @@ describe("a pinned client", () => {
   });
 });
 
-it("an endpoint list differs from the membership by its non-members and by the members that it lacks", () => {
+it("an endpoint list differs from the membership by its non-members, or by its length", () => {
   expect(listMismatchOf(after("abc", ["a", ABC]))).toBeUndefined();
   expect(listMismatchOf(after("ABC", ["A", ABC]))).toBeUndefined();
-  expect(listMismatchOf(after("abd", ["a", ABC], ["d", "empty"]))).toEqual({ nonMembers: [2], unlisted: 1 });
+  expect(listMismatchOf(after("ABC", ["A", ABC], ["C", "wiped"]))).toBeUndefined();
+  expect(listMismatchOf(after("ab", ["a", ABC]))).toEqual([]);
+  expect(listMismatchOf(after("abd", ["a", ABC], ["d", "empty"]))).toEqual([2]);
 });
 
 it.each<readonly [string, Partial<View>]>([
