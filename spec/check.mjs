@@ -71,9 +71,8 @@ function sameAnswers() {
 }
 
 /** All states, or the shortest history that breaks a promise. */
-function statesOf({ module, constants, promises, without, alsoWithout, breaks, isQuick }) {
-  const rulesOff = [without, alsoWithout].filter((rule) => rule !== undefined);
-  const all = { Nobody: "Nobody", Without: texts(rulesOff), ...constants };
+function statesOf({ module, constants, promises, without, breaks, isQuick }) {
+  const all = { Nobody: "Nobody", Without: texts(without === undefined ? [] : [without]), ...constants };
   const lines = Object.entries(all).map(([name, value]) => `CONSTANT ${name} = ${value}`);
   const hasSymmetry = readFileSync(join(folder, `${module}.tla`), "utf8").includes("\nSymmetry ==");
   const config = [
