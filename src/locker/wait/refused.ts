@@ -94,8 +94,8 @@ function startHint(
     );
   if (areForgetful) {
     return (
-      "no backend that answers can tell which servers decide; the others may. If these are stopped, and no program with " +
-      "another list of servers is running, run quorum-lock init with the options of this client"
+      "no backend that answers can tell which servers decide; the others may. If these are stopped, and no running client " +
+      "can reach them, run quorum-lock init with the options of this client"
     );
   }
   if (votes.every(({ vote }) => vote !== "quarantined")) return undefined;

@@ -5,6 +5,7 @@ import { itKeepsThePromises } from "../promises.ts";
 
 itKeepsThePromises([
   { servers: "AB", lists: ["AB", "ab"], q: "cron", restarts: 3 },
+  { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 3 },
   { servers: "AB", lists: ["AB", "AB"], q: "service", restarts: 2, steps: 9 },
   { servers: "ABC", lists: ["AB", "ab"], q: "cron", restarts: 2, steps: 8 },
   { servers: "ABC", lists: ["ABC", "ABC"], q: "cron", restarts: 2, steps: 7 },

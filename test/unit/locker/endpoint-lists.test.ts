@@ -179,3 +179,42 @@ describe("a client with aliases that started while a member was dead", () => {
     expect(warningsOf(client)).toEqual([]);
   });
 });
+
+describe("a new process that has to ask a non-member twice", () => {
+  it("reclaims a member that was tried alone, instead of being refused", async () => {
+    const stage = createForgetfulStage(4);
+    await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
+    await startedClient(stage, OPTIONS);
+    stage.memories[2]?.restart("lost");
+    await startedClient(stage, { ...OPTIONS, of: [2] });
+
+    const { locker, links } = stage.client(OPTIONS);
+    links.forEach((link, i) => link.setDelay({ toMs: [1, 1], backMs: i === 3 ? [5, 5] : [1, 1] }));
+    expect(await stage.wait(locker.acquire("job"))).toMatchObject({ key: "job" });
+  });
+
+  it("gives up soon, and names that server, if it dies between the two requests", async () => {
+    const stage = createStage({ n: 2 });
+    await startedClient(stage, { ...OPTIONS, of: [0] });
+    const { locker, links } = stage.client(OPTIONS);
+    links[0]?.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    const refused = locker.acquire("job", { waitMs: 0 }).catch((error: unknown) => error);
+    await stage.time.advance(5);
+    links[1]?.kill();
+
+    const message: unknown = expect.stringContaining("b2 must answer once");
+    expect(await stage.wait(refused)).toMatchObject({ attempts: 2, message });
+  });
+});
+
+it("a client that still lists a dead server after its replacement is warned, although the counts match", async () => {
+  const stage = createForgetfulStage(4);
+  await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
+  await stage.wait(
+    stage.client({ ...OPTIONS, of: [0, 1, 3] }).locker.changeServers({ othersAreStopped: true }),
+  );
+  const client = stage.client({ ...OPTIONS, of: [0, 1, 2] });
+  client.links[2]?.kill();
+  await stage.wait(client.locker.acquire("job"));
+  expect(warningsOf(client)).toEqual([expect.stringContaining("b3 is not known as a member")]);
+});
