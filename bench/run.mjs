@@ -12,6 +12,7 @@ import { faults } from "./cases/faults.mjs";
 import { guards } from "./cases/guards.mjs";
 import { jobs } from "./cases/jobs.mjs";
 import { leases } from "./cases/leases.mjs";
+import { manyJobs } from "./cases/many-jobs.mjs";
 import { operations } from "./cases/operations.mjs";
 import { peers } from "./cases/peers.mjs";
 import { protocol } from "./cases/protocol.mjs";
@@ -19,7 +20,7 @@ import { stores } from "./cases/stores.mjs";
 import { waiting } from "./cases/waiting.mjs";
 import { createTools } from "./tools.mjs";
 
-const CASES = { peers, faults, waiting, stores, operations, leases, jobs, guards, protocol };
+const CASES = { peers, faults, waiting, stores, operations, leases, jobs, manyJobs, guards, protocol };
 /** None takes half as long on a quiet machine. */
 const CASE_MS_MAX = 300_000;
 const SELF = fileURLToPath(import.meta.url);

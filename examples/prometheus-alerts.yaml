@@ -1,4 +1,4 @@
-# Five alerts for locks and scheduled jobs. Prometheus reads this file through `rule_files`. The metrics come from
+# Alerts for locks and scheduled jobs. Prometheus reads this file through `rule_files`. The metrics come from
 # `quorum-lock/prometheus` or, through OpenTelemetry, from `quorum-lock/opentelemetry`: see docs/metrics.md.
 groups:
   - name: quorum-lock
@@ -42,24 +42,51 @@ groups:
           summary: "The lock server {{ $labels.dlock_backend }} does not vote"
           description: "Run `quorum-lock check`. A server that restarted without its data votes again by itself."
 
-      # The last run of a scheduled job failed, or its machine died.
+      # Every host reports the same job, so the rules below drop the labels that identify a host: `instance` and `pod`. Add
+      # any others that your setup has. The remaining labels, such as `job` and `namespace`, keep staging and production apart.
+
+      # The last run that finished has failed or timed out, or its host died. Fires until a run succeeds.
       - alert: ScheduledJobFailed
         expr: >
-          max by (dlock_job) (dlock_job_last_failure_timestamp_seconds)
-          unless max by (dlock_job) (dlock_job_last_success_timestamp_seconds)
-          > max by (dlock_job) (dlock_job_last_failure_timestamp_seconds)
+          max without (instance, pod) (dlock_job_last_failure_timestamp_seconds)
+          unless max without (instance, pod) (dlock_job_last_success_timestamp_seconds)
+          > max without (instance, pod) (dlock_job_last_failure_timestamp_seconds)
         labels:
           severity: warning
         annotations:
           summary: "The scheduled job {{ $labels.dlock_job }} failed"
-          description: "Run `quorum-lock jobs`: it names the machine and the error."
+          description: "Run `quorum-lock jobs`: it names the host and the error."
 
-      # A planned time has passed, and no machine has started the job: none could, or its last run hangs.
+      # A scheduled time has passed, and no host has started the job.
       - alert: ScheduledJobOverdue
         expr: >
-          time() - max by (dlock_job) (dlock_job_next_run_timestamp_seconds) > 300
+          time() - (max without (instance, pod) (dlock_job_next_run_timestamp_seconds) > 0) > 300
         labels:
           severity: warning
         annotations:
           summary: "The scheduled job {{ $labels.dlock_job }} is overdue"
-          description: "Run `quorum-lock jobs`: it tells whether the last run still goes on, and where."
+          description: "Run `quorum-lock jobs`: it shows whether the last run is still going, and where."
+
+      # A run was dropped, for example because the previous one hangs, or a wrong clock blocks the job.
+      - alert: ScheduledJobSkipped
+        expr: >
+          min without (instance, pod) (dlock_job_skipped) > 0 or max without (instance, pod) (dlock_job_blocked) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The scheduled job {{ $labels.dlock_job }} is skipping runs"
+          description: "Run `quorum-lock jobs`: it names the reason."
+
+      # The metrics of a job end with the last host that schedules it, and so would the alerts above. This one fires for a
+      # day. To remove a job without it, pause the job a few minutes before.
+      - alert: ScheduledJobHasNoWorker
+        expr: >
+          max without (instance, pod) (max_over_time(dlock_job_next_run_timestamp_seconds[25h]))
+          unless max without (instance, pod) (dlock_job_next_run_timestamp_seconds)
+          unless last_over_time((max without (instance, pod) (dlock_job_paused))[25h:1m]) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No host reports the scheduled job {{ $labels.dlock_job }}"
+          description: "Its workers have crashed or were scaled to zero. `quorum-lock jobs` shows its last run."

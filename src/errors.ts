@@ -1,6 +1,11 @@
 /** Every error class of quorum-lock, with its code and its data. */
 
-import { causeWithoutPasswords, sentenceWithoutPasswords, withoutPasswords } from "./secrets.js";
+import {
+  causeWithoutPasswords,
+  sentenceWithoutPasswords,
+  withoutPasswords,
+  textWithoutPasswords,
+} from "./secrets.js";
 import { adviceFor, CAN_RUN, remedyFor } from "./remedies.js";
 
 export { ALARM_OFF, CAN_RUN, DOCS } from "./remedies.js";
@@ -737,6 +742,52 @@ export function messageOf(error: unknown): string {
     return String(message).trim() || (error instanceof Error ? error.name : String(error));
   } catch {
     return "something that cannot be printed";
+  }
+}
+
+const CAUSES_MAX = 8;
+/** Keeps the cost of redacting bounded. */
+const MESSAGE_LENGTH_MAX = 4_000;
+
+/** An error followed by its chain of causes. @internal */
+export function causeChainOf(error: unknown): readonly unknown[] {
+  const chain = [error];
+  try {
+    while (chain.length <= CAUSES_MAX) {
+      const { cause } = Object(chain.at(-1)) as { readonly cause?: unknown };
+      if (cause === undefined || cause === null || chain.includes(cause)) break;
+      chain.push(cause);
+    }
+  } catch {
+    // A getter threw. The chain so far is still worth reporting.
+  }
+  return chain;
+}
+
+/** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". @internal */
+export function describeError(error: unknown): string {
+  const text = causeChainOf(error)
+    .map(messageOf)
+    .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
+  return textWithoutPasswords(text.slice(0, MESSAGE_LENGTH_MAX));
+}
+
+/** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. @internal */
+export function describeStack(error: unknown): string | undefined {
+  try {
+    if (!(error instanceof Error)) return undefined;
+    return causeChainOf(error)
+      .map((each) => {
+        const message = messageOf(each);
+        const stack = each instanceof Error ? String(each.stack) : message;
+        // An AggregateError has its details outside of its stack.
+        const text = stack.includes(message) ? stack : `${message}\n${stack}`;
+        return textWithoutPasswords(text.slice(0, MESSAGE_LENGTH_MAX));
+      })
+      .join("\nCaused by: ");
+  } catch {
+    // A getter threw. `describeError` still has the message.
+    return undefined;
   }
 }
 

@@ -53,7 +53,7 @@ export interface MetricsPage {
  * @throws InvalidOptionError
  */
 export function createMetricsPage(
-  lockers: Locker | readonly Locker[],
+  lockers: Pick<Locker, "observe" | "status"> | readonly Pick<Locker, "observe" | "status">[],
   options: MetricsPageOptions = {},
 ): MetricsPage {
   const all = checkArguments(lockers, options, ["groupKey"]);

@@ -11,6 +11,9 @@ const LOGIN_ALONE =
 /** Parameters of URLs, `host=a password=b` and JSON. */
 const NAMED =
   /((?:pass(?:word|wd|phrase)?|pwd|secret|credentials?|(?:api|access|private)[-_]?key|(?:acl|access|auth)[-_]?token)["']?\s*[=:]\s*["']?)[^\s&;,"']+/gi;
+/** `?token=…`, signed URLs and `"token": "…"`. Not "token: 42", which in this project is a fencing token. */
+const TOKEN = /((?:token|\bsig|signature|[?&]key|jwt)=["']?|token["']\s*:\s*["'])[^\s&;,"']+/gi;
+const AUTHORIZATION = /(\bBearer\s+|\bauthorization["']?\s*[=:]\s*["']?(?:Basic|Token)\s+)[^\s,;"']+/gi;
 const URL_IN_TEXT = /\b[a-z][a-z0-9+.-]*:\/\/[^\s"'<>]+/gi;
 
 /** Hides the passwords in a value, such as a URL. */
@@ -23,9 +26,12 @@ export function sentenceWithoutPasswords(text: string): string {
   return text.includes("://") ? text.replace(URL_IN_TEXT, withoutPasswords) : text;
 }
 
-/** Hides the passwords in a text of somebody else, such as the error of a job. */
+/** Hides the credentials in a text that is not ours, such as the error of a job. */
 export function textWithoutPasswords(text: string): string {
-  return sentenceWithoutPasswords(text).replace(NAMED, "$1***");
+  return [NAMED, TOKEN, AUTHORIZATION].reduce(
+    (redacted, secret) => redacted.replace(secret, "$1***"),
+    sentenceWithoutPasswords(text),
+  );
 }
 
 /** Properties in which clients and HTTP libraries keep the request with its login, or the reply. */

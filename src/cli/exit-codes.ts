@@ -7,14 +7,14 @@ export interface ExitCode {
   readonly meaning: string;
 }
 
-/** The numbers follow sysexits.h (64 to 78) and shells (126, 127). */
+/** The numbers follow sysexits.h (64 to 78), timeout(1) (124) and shells (126, 127). */
 export const EXIT = {
   ok: { code: 0, brief: "all went well", meaning: "all went well" },
   problem: {
     code: 1,
     brief: "a problem",
     meaning:
-      "check found a problem, a scheduled job failed or is overdue, a step of demo failed, or you did not confirm a change",
+      "check found a problem, a job failed, timed out, was skipped or is overdue, a step of demo failed, or you did not confirm a change",
   },
   usage: {
     code: 64,
@@ -37,7 +37,17 @@ export const EXIT = {
     brief: "lock lost",
     meaning: "the lock could not be renewed, and the command was ended before the lock was lost",
   },
-  cannotExecute: { code: 126, brief: "not executable", meaning: "the command cannot be executed" },
+  superseded: {
+    code: 79,
+    brief: "superseded",
+    meaning: "a run for a later time had started, and this one never did; the command was not started",
+  },
+  timedOut: {
+    code: 124,
+    brief: "timeout",
+    meaning: "the command ran longer than --timeout, and was ended",
+  },
+  cannotExecute: { code: 126, brief: "cannot run", meaning: "the command cannot be executed" },
   notFound: { code: 127, brief: "not found", meaning: "the command was not found" },
 } as const;
 

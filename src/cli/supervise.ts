@@ -21,13 +21,16 @@ export interface Supervised {
   readonly watchdog: Watchdog;
   readonly times: EndingTimes;
   readonly ttlMs: number;
+  /** How long the command may run; undefined for no limit. */
+  readonly timeoutMs: number | undefined;
 }
 
 /**
  * The reason for ending a command. "lock": the lock is being lost. "leftovers": the command has ended, but
  * its child processes have not. "interrupted": a second Ctrl-C. "watchdog": no watchdog can be kept running.
+ * "timeout": the command has exceeded `--timeout`.
  */
-export type EndingCause = "lock" | "leftovers" | "interrupted" | "watchdog";
+export type EndingCause = "lock" | "leftovers" | "interrupted" | "watchdog" | "timeout";
 
 export interface Outcome {
   /** The command's own; undefined if even SIGKILL did not end it. */
@@ -59,6 +62,7 @@ export class Supervisor implements WatchdogEvents {
   #deadline: EndingInstants;
   #ending: { readonly cause: EndingCause; readonly killAt: SharedInstant } | undefined;
   #exitCode: number | undefined;
+  #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
   #interruptedAt: SharedInstant | undefined;
   #lost: LossReason | undefined;
@@ -111,7 +115,10 @@ export class Supervisor implements WatchdogEvents {
   }
 
   watchdogIsReady(): void {
-    if (this.#ending === undefined && this.#exitCode === undefined) this.#parts.command.open();
+    if (this.#ending !== undefined || this.#exitCode !== undefined) return;
+    const { command, timeoutMs } = this.#parts;
+    if (timeoutMs !== undefined) this.#timeoutAt ??= instantIn(timeoutMs);
+    command.open();
   }
 
   watchdogIsEnding(): void {
@@ -144,6 +151,7 @@ export class Supervisor implements WatchdogEvents {
     if (this.#ending === undefined) {
       const isLingering = this.#lingerUntil === undefined || msUntil(this.#lingerUntil) > 0;
       if (this.#lost !== undefined || msUntil(this.#deadline.terminateAt) <= 0) this.#beginEnding("lock");
+      else if (this.#hasTimedOut()) this.#beginEnding("timeout");
       else if (!isLingering && this.#isLeft()) this.#beginEnding("leftovers");
     }
     const killAt = this.#ending?.killAt;
@@ -156,6 +164,10 @@ export class Supervisor implements WatchdogEvents {
     // setImmediate, so that a message of the watchdog is read first: it may have sent SIGTERM already.
     const checkAgain = (): void => void setImmediate(() => this.#check());
     this.#timer = setTimeout(checkAgain, dueMs > 0 ? Math.min(sliceMs, dueMs) : sliceMs);
+  }
+
+  #hasTimedOut(): boolean {
+    return this.#exitCode === undefined && this.#timeoutAt !== undefined && msUntil(this.#timeoutAt) <= 0;
   }
 
   /** No search for processes is needed while the command itself runs. */
@@ -194,6 +206,8 @@ export class Supervisor implements WatchdogEvents {
         return `${this.#lossText()}; ending the command before another process can get the lock: ${how}`;
       case "leftovers":
         return `the command has ended, but processes that it started have not; ending them before the lock is released: ${how}`;
+      case "timeout":
+        return `the command has timed out after ${formatMs(this.#parts.timeoutMs ?? 0)}; ending it: ${how}`;
       case "interrupted":
         return "interrupted again; killing the command";
       case "watchdog":

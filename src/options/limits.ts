@@ -31,6 +31,8 @@ export const LIMITS = {
   ttlMsMin: 50,
   maxTtlMsMax: 86_400_000,
   waitMsMax: 2_147_483_647,
+  timeoutMsMax: 2_147_483_647,
+  lookbackMsMax: 3_456_000_000,
   clockSkewMsMax: 3_600_000,
   driftPpmMax: 100_000,
   tokenRetentionMsMax: 31_536_000_000,

@@ -5,6 +5,7 @@
 import { acquireCases } from "./conformance/acquire-cases.js";
 import type { ConformanceCase } from "./conformance/case.js";
 import { expiryCases } from "./conformance/expiry-cases.js";
+import { jobCases } from "./conformance/job-cases.js";
 import { keyCases } from "./conformance/key-cases.js";
 import { waitQueueCases } from "./conformance/wait-queue-cases.js";
 import { epochCases } from "./conformance/epoch-cases.js";
@@ -44,4 +45,5 @@ export const conformanceCases: readonly ConformanceCase[] = [
   ...operatorCases,
   ...waitQueueCases,
   ...storeCases,
+  ...jobCases,
 ];

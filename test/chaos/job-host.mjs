@@ -24,7 +24,7 @@ const locker = createLocker({ backends, label, ttlMs: 3_000, maxTtlMs: 6_000 });
 locker.on("warning", ({ text }) => tell({ warning: text }));
 for (const [name, { jobMs, fails, ...options }] of Object.entries(jobs)) {
   await locker.schedule(name, options, async ({ scheduledAt, lease }) => {
-    const run = { job: name, plannedMs: scheduledAt.getTime(), token: String(lease.token) };
+    const run = { job: name, scheduledMs: scheduledAt.getTime(), token: String(lease.token) };
     tell({ ...run, does: "start" });
     await sleep(jobMs);
     tell({ ...run, does: "end" });

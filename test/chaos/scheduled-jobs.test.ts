@@ -1,6 +1,6 @@
 /**
  * Scheduled jobs on three machines that are killed at random, while all servers reboot and one clock is wrong. No
- * planned time starts twice or beside another one, and each that did not start is reported.
+ * scheduled time starts twice or beside another one, and each that did not start is reported.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +14,7 @@ import { judgeRuns, type Entry, type JudgedRuns } from "../simulation/scheduled-
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { startRedises } from "../tools/servers/start-redis.ts";
 
-/** Planned times of all jobs together. */
+/** Scheduled times of all jobs together. */
 const TIMES = Number(process.env["QUORUM_LOCK_JOB_TIMES"] ?? 500);
 const REBOOT_EVERY_MS = 60_000;
 const PROGRAM = fileURLToPath(new URL("job-host.mjs", import.meta.url));
@@ -35,7 +35,7 @@ const JOBS: Readonly<Record<string, Job>> = {
 
 await describeWithServer("redis-7", "scheduled jobs", () => {
   test(
-    `of ${TIMES} planned times none starts twice or beside another, and each that did not start is reported`,
+    `of ${TIMES} scheduled times none starts twice or beside another, and each that did not start is reported`,
     { timeout: TIMES * 2_000 + 120_000, retry: 0 },
     async () => {
       const servers = await startRedises(3);
@@ -66,7 +66,7 @@ await describeWithServer("redis-7", "scheduled jobs", () => {
       try {
         for (const i of [0, 1, 2]) start(i);
         let rebootAt = Date.now() + REBOOT_EVERY_MS / 2;
-        while (plannedTimes(entries()) < TIMES) {
+        while (scheduledTimes(entries()) < TIMES) {
           await sleep(500 + Math.random() * 5_000);
           if (Date.now() > rebootAt) {
             await Promise.all(servers.map((server) => server.restart("lost")));
@@ -99,8 +99,8 @@ function everyMs({ cron }: Job): number {
 }
 
 /** From the first run of each job to its last. */
-function plannedTimes(entries: readonly Entry[]): number {
-  return judged(entries).reduce((sum, { planned }) => sum + planned, 0);
+function scheduledTimes(entries: readonly Entry[]): number {
+  return judged(entries).reduce((sum, { scheduled }) => sum + scheduled, 0);
 }
 
 function judged(entries: readonly Entry[]): readonly (JudgedRuns & { readonly name: string })[] {

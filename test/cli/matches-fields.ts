@@ -36,6 +36,8 @@ function isOfType(value: unknown, type: string): boolean {
       return value === null;
     case "array":
       return Array.isArray(value);
+    case "object":
+      return typeof value === "object" && value !== null;
     case "token":
       return typeof value === "string" && /^\d+$/.test(value);
     default:

@@ -13,7 +13,7 @@ const LENGTHS: Readonly<Record<string, number>> = {
   "docs/start.md": 500,
   "docs/which-lock.md": 900,
   "docs/working-with-locks.md": 700,
-  "docs/scheduled-jobs.md": 1_100,
+  "docs/scheduled-jobs.md": 1_250,
   "docs/recipes.md": 350,
   "docs/once-for-an-id.md": 500,
   "docs/fencing.md": 900,
@@ -24,10 +24,10 @@ const LENGTHS: Readonly<Record<string, number>> = {
   "docs/choosing-backends.md": 1_000,
   "docs/configuration.md": 700,
   "docs/shutting-down.md": 500,
-  "docs/metrics.md": 500,
+  "docs/metrics.md": 560,
   "docs/runbook.md": 1_600,
   "docs/errors.md": 1_400,
-  "docs/guarantees.md": 700,
+  "docs/guarantees.md": 1_000,
   "docs/cli.md": 400,
   "docs/comparison.md": 430,
   "docs/moving-here.md": 900,
@@ -35,7 +35,7 @@ const LENGTHS: Readonly<Record<string, number>> = {
 };
 const LENGTH_OF_A_SERVER = 300;
 /** Of all pages, with that of one server. */
-const LENGTH_IN_ALL = 14_000;
+const LENGTH_IN_ALL = 14_700;
 /** Some users write a store of their own. */
 const ALSO_READ = ["docs/internals/writing-an-adapter.md"];
 const LENGTH_OF_A_SENTENCE = 25;

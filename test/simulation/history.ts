@@ -101,7 +101,8 @@ export interface RunRecord {
   outcome:
     | "ran"
     | "already-ran"
-    | "overtaken"
+    | "superseded"
+    | "paused"
     | "still-running"
     | "too-few-backends"
     | "unknown"
@@ -109,7 +110,7 @@ export interface RunRecord {
     | "lock-lost"
     | "error"
     | undefined;
-  /** The last run that "already-ran" or "overtaken" named. */
+  /** The last run that "already-ran" or "superseded" named. */
   lastRunAtMs: number | undefined;
 }
 

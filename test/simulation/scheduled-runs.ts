@@ -1,83 +1,95 @@
 /** Judges the runs of scheduled jobs, in virtual time and on real servers. */
 
+/** A warning, a data loss, or the start or end of an attempt. */
 export interface Entry {
   readonly atMs: number;
   readonly warning?: string;
+  readonly isDataLoss?: boolean;
   readonly job?: string;
-  readonly plannedMs?: number;
+  readonly scheduledMs?: number;
   readonly token?: string;
   readonly does?: "start" | "end";
+  readonly hasFailed?: boolean;
+  readonly hasLostLock?: boolean;
 }
 
 export interface JudgedJob {
   readonly name: string;
   readonly everyMs: number;
   readonly retries?: number;
+  /** The times that were rightly not run. */
+  readonly isPaused?: (scheduledMs: number) => boolean;
 }
 
-interface Run {
-  readonly plannedMs: number;
+export interface Attempt {
+  readonly scheduledMs: number;
   readonly token: string;
   readonly startMs: number;
-  readonly endMs: number | undefined;
+  readonly end: Entry | undefined;
 }
 
 export interface JudgedRuns {
-  /** The planned times from the first run to the last. */
-  readonly planned: number;
+  /** The number of scheduled times from the first run to the last. */
+  readonly scheduled: number;
   readonly started: number;
-  /** What started twice or beside another run, and what did not start although nobody said so. */
+  /** What started too often or overlapped, and what was skipped silently. */
   readonly wrong: readonly string[];
 }
 
-function runsOf(entries: readonly Entry[], name: string): readonly Run[] {
+export function attemptsOf(entries: readonly Entry[], name: string): readonly Attempt[] {
   const own = entries.filter(({ job }) => job === name);
-  const ends = new Map(own.filter(({ does }) => does === "end").map((each) => [each.token, each.atMs]));
-  return own.flatMap(({ does, plannedMs = 0, token = "", atMs }) =>
-    does === "start" ? [{ plannedMs, token, startMs: atMs, endMs: ends.get(token) }] : [],
+  const ends = new Map(own.filter(({ does }) => does === "end").map((each) => [each.token, each]));
+  return own.flatMap(({ does, scheduledMs = 0, token = "", atMs }) =>
+    does === "start" ? [{ scheduledMs, token, startMs: atMs, end: ends.get(token) }] : [],
   );
 }
 
-export function judgeRuns(entries: readonly Entry[], { name, everyMs, retries = 0 }: JudgedJob): JudgedRuns {
-  const runs = runsOf(entries, name);
-  const times = [...new Set(runs.map(({ plannedMs }) => plannedMs))].sort((a, b) => a - b);
-  const warnings = entries.flatMap(({ warning }) =>
-    warning?.startsWith(`job "${name}" `) === true ? [warning.slice(name.length + 7)] : [],
-  );
-  const withoutEnd = new Set(
-    warnings.map((text) => Date.parse(/^has no end for (\S+Z):/.exec(text)?.[1] ?? "")),
-  );
-  const missedBefore = (time: number): number => {
-    const told = warnings.map((text) => /^missed (\d+) planned times? before (\S+Z)/.exec(text));
-    return Math.max(
-      0,
-      ...told.map((found) => (Date.parse(found?.[2] ?? "") === time ? Number(found?.[1]) : 0)),
-    );
-  };
+export function judgeRuns(entries: readonly Entry[], job: JudgedJob): JudgedRuns {
+  const { name, everyMs, retries = 0, isPaused } = job;
+  const attempts = attemptsOf(entries, name);
+  const reported = reportedTimes(entries, job);
+  const times = attempts.map(({ scheduledMs }) => scheduledMs);
+  const [firstMs, lastMs] = [Math.min(...times), Math.max(...times)];
   const textOf = (ms: number): string => `${name} of ${new Date(ms).toISOString()}`;
+  const hasLostData = (fromMs: number, toMs: number): boolean =>
+    entries.some(({ isDataLoss, atMs }) => isDataLoss === true && fromMs <= atMs && atMs <= toMs);
+
   const wrong: string[] = [];
-  for (const [i, time] of times.entries()) {
-    const own = runs.filter(({ plannedMs }) => plannedMs === time);
-    if (own.length > retries + 1) wrong.push(`${textOf(time)} started ${own.length} times`);
-    const isCut = own.every(({ endMs }) => endMs === undefined);
-    // Nobody may have run after the last one.
-    if (isCut && i < times.length - 1 && !withoutEnd.has(time))
-      wrong.push(`${textOf(time)} has no end, and nobody told`);
-    const before = times[i - 1];
-    if (before === undefined) continue;
-    const missed = (time - before) / everyMs - 1;
-    // A machine that was killed between its note and the first line of the job has a run without an end.
-    const unseen = [...withoutEnd].filter((ms) => ms > before && ms < time);
-    // Told of too many where servers and machines forgot together that one had started.
-    const told = unseen.reduce((sum, ms) => sum + 1 + missedBefore(ms), missedBefore(time));
-    if (told < missed) wrong.push(`${missed} missed before ${textOf(time)}, and ${told} told`);
+  let scheduled = 0;
+  for (let ms = firstMs; ms <= lastMs; ms += everyMs, scheduled++) {
+    const own = attempts.filter(({ scheduledMs }) => scheduledMs === ms);
+    // A job with retries accepts that a data loss repeats it.
+    const mayRepeat = retries > 0 && hasLostData(ms - 5_000, ms + everyMs);
+    if (own.length > retries + 1 && !mayRepeat) wrong.push(`${textOf(ms)} started ${own.length} times`);
+
+    if (own.length === 0 && !reported.has(ms) && isPaused?.(ms) !== true) {
+      wrong.push(`${textOf(ms)} was skipped silently`);
+    }
   }
-  for (const a of runs) {
-    const beside = runs.find(
-      (b) => b.token !== a.token && b.startMs > a.startMs && b.startMs < (a.endMs ?? 0),
+
+  for (const { scheduledMs, token, startMs, end } of attempts) {
+    if (end === undefined || end.hasLostLock === true) continue;
+    const other = attempts.find(
+      (each) => each.token !== token && each.startMs > startMs && each.startMs < end.atMs,
     );
-    if (beside !== undefined) wrong.push(`${textOf(beside.plannedMs)} ran beside ${textOf(a.plannedMs)}`);
+    if (other !== undefined)
+      wrong.push(`${textOf(other.scheduledMs)} overlapped with ${textOf(scheduledMs)}`);
   }
-  const planned = times.length === 0 ? 0 : ((times.at(-1) ?? 0) - (times[0] ?? 0)) / everyMs + 1;
-  return { planned, started: times.length, wrong };
+  return { scheduled, started: new Set(times).size, wrong };
+}
+
+/** The scheduled times that some warning names as skipped, missed or unfinished. */
+export function reportedTimes(entries: readonly Entry[], { name, everyMs }: JudgedJob): ReadonlySet<number> {
+  const times = new Set<number>();
+  for (const { warning } of entries) {
+    if (warning?.startsWith(`job "${name}" `) !== true) continue;
+
+    const [, named] =
+      /(?:did not run(?: here)?|did not finish its run|not caught up) for (\S+Z)/.exec(warning) ?? [];
+    if (named !== undefined) times.add(Date.parse(named));
+
+    const [, count = "0", before = ""] = /missed (\d+) scheduled times? before (\S+Z)/.exec(warning) ?? [];
+    for (let i = 1; i <= Number(count); i++) times.add(Date.parse(before) - i * everyMs);
+  }
+  return times;
 }

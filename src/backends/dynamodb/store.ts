@@ -8,7 +8,7 @@
  * blocks its key until the TTL has passed, and is nobody's.
  */
 import { randomUUID } from "node:crypto";
-import type { Examination, Finding, ListPage, ListRequest } from "../../backend.js";
+import type { Examination, Finding, ListPage, ListRequest, PageRequest } from "../../backend.js";
 import { BackendError } from "../../errors.js";
 import { keptNow, NOTHING_KEPT, type KeptKey } from "../../protocol/lock-record.js";
 import type { Store, Condition, EpochPlace, Read, Stored, Swapped } from "../shared/store.js";
@@ -42,6 +42,7 @@ type ReadOperation = "batchGetItem" | "scan" | "describeTimeToLive";
 
 const EPOCH_KEY = "mark";
 const RECORD_PREFIX = "key ";
+const JOB_PREFIX = "job ";
 
 export class DynamoStore implements Store<string> {
   readonly epochPlace: EpochPlace;
@@ -60,24 +61,17 @@ export class DynamoStore implements Store<string> {
    * record. A write that follows finds that out afterwards.
    */
   async read(key?: string): Promise<Read<string>> {
-    const { name, table } = this.#options;
+    const { name } = this.#options;
     const ids = key === undefined ? [EPOCH_KEY] : [EPOCH_KEY, RECORD_PREFIX + key];
-    const Keys = ids.map((id) => ({ key: { S: id } }));
-    const input = { RequestItems: { [table]: { Keys, ConsistentRead: true } } };
-    const { date, Responses, UnprocessedKeys = {} } = await this.#fetch("batchGetItem", input);
-    // What is left out because of throttling must not pass for missing.
-    if (Object.keys(UnprocessedKeys).length > 0) {
-      const what = "it read only a part for now (throttled)";
-      throw new BackendError("BACKEND_BUSY", { backend: name, what });
-    }
-    const [epoch, record] = ids.map((id) => Responses?.[table]?.find((item) => textIn(item, "key") === id));
+    const { date, items } = await this.#getItems(ids);
+    const [epoch, record] = items;
     const [theirs, ours] = [textIn(epoch, "region"), await this.#client.config.region()];
     if (theirs !== undefined && theirs !== ours) throw otherRegion(name, theirs, ours);
     const now = clockIn(name, date);
     return {
       now,
       wall: now,
-      epoch: epoch && { value: textIn(epoch, "text") ?? "", version: textIn(epoch, "version") ?? "" },
+      epoch: storedTextOf(epoch),
       origin: "",
       serverId: "",
       key: key === undefined || record === undefined ? undefined : this.#recordIn(record, key),
@@ -110,14 +104,31 @@ export class DynamoStore implements Store<string> {
   }
 
   async list({ prefix, cursor, pageSize }: ListRequest): Promise<ListPage> {
-    const ExclusiveStartKey = cursor === undefined ? undefined : { key: { S: cursor } };
-    const page = { TableName: this.#options.table, Limit: pageSize, ExclusiveStartKey, ConsistentRead: true };
-    const { Items = [], LastEvaluatedKey, date } = await this.#fetch("scan", page);
+    const { Items = [], LastEvaluatedKey, date } = await this.#scan({ cursor, pageSize });
     const now = clockIn(this.#options.name, date);
     const records = Items.flatMap((item) => recordIn(textIn(item, "text") ?? "") ?? []);
     const locked = records.filter(({ value }) => keptNow(value, now).lock !== undefined);
     const keys = locked.map(({ key }) => key).filter((key) => key.startsWith(prefix));
     return { keys, next: textIn(LastEvaluatedKey, "key") };
+  }
+
+  /** Takes two requests, because one would read the two items in any order. */
+  async readJob(name: string): Promise<Read<string>> {
+    const { items } = await this.#getItems([JOB_PREFIX + name]);
+    return { ...(await this.read()), job: storedTextOf(items[0]) };
+  }
+
+  async swapJob(name: string, text: string, { job }: Read<string>): Promise<Swapped> {
+    const written = await this.#write({ key: { S: JOB_PREFIX + name }, text: { S: text } }, job?.version);
+    return written === undefined ? "conflict" : "written";
+  }
+
+  /** Scans the whole table, which has no sort key to query by. */
+  async listJobs(request: PageRequest): Promise<ListPage> {
+    const { Items = [], LastEvaluatedKey } = await this.#scan(request);
+    const ids = Items.map((item) => textIn(item, "key") ?? "");
+    const names = ids.filter((id) => id.startsWith(JOB_PREFIX)).map((id) => id.slice(JOB_PREFIX.length));
+    return { keys: names, next: textIn(LastEvaluatedKey, "key") };
   }
 
   async examine(): Promise<Examination> {
@@ -134,6 +145,28 @@ export class DynamoStore implements Store<string> {
 
   async close(): Promise<void> {
     this.#closed = true;
+  }
+
+  /** Returns the items in the order of `ids`. */
+  async #getItems(
+    ids: readonly string[],
+  ): Promise<{ readonly date: unknown; readonly items: readonly (Item | undefined)[] }> {
+    const { name, table } = this.#options;
+    const Keys = ids.map((id) => ({ key: { S: id } }));
+    const input = { RequestItems: { [table]: { Keys, ConsistentRead: true } } };
+    const { date, Responses, UnprocessedKeys = {} } = await this.#fetch("batchGetItem", input);
+    // What is left out because of throttling must not pass for missing.
+    if (Object.keys(UnprocessedKeys).length > 0) {
+      const what = "it read only a part for now (throttled)";
+      throw new BackendError("BACKEND_BUSY", { backend: name, what });
+    }
+    return { date, items: ids.map((id) => Responses?.[table]?.find((item) => textIn(item, "key") === id)) };
+  }
+
+  #scan({ cursor, pageSize }: PageRequest): Promise<Answer> {
+    const ExclusiveStartKey = cursor === undefined ? undefined : { key: { S: cursor } };
+    const page = { TableName: this.#options.table, Limit: pageSize, ExclusiveStartKey, ConsistentRead: true };
+    return this.#fetch("scan", page);
   }
 
   #recordIn(item: Item, key: string): Stored<KeptKey, string> {
@@ -196,6 +229,11 @@ function recordItem(key: string, kept: KeptKey): Item {
   const forgetAt = Math.ceil(Math.max(kept.forgetAt, kept.lock?.expiresAt ?? 0) / 1_000);
   const text = formatRecord(key, kept);
   return { key: { S: RECORD_PREFIX + key }, text: { S: text }, forgetAt: { N: String(forgetAt) } };
+}
+
+/** The epoch record or a job record. */
+function storedTextOf(item: Item | undefined): Stored<string, string> | undefined {
+  return item && { value: textIn(item, "text") ?? "", version: textIn(item, "version") ?? "" };
 }
 
 function textIn(item: Item | undefined, attribute: string): string | undefined {

@@ -2,7 +2,7 @@
 import type { Examination, Finding } from "../../backend.js";
 import { DOCS } from "../../errors.js";
 import { good, problem, warning } from "../shared/findings.js";
-import { keyStart } from "./keys.js";
+import { jobsKey, keyStart } from "./keys.js";
 
 /** Facts about a server, as they were read. */
 export interface Observed {
@@ -91,6 +91,9 @@ type Kind = "needed" | "useful";
 
 const NO_WAKE_UPS = `waiters are not called when a lock is free, and ask now and then (${DOCS}/adapters/redis)`;
 
+const JOB_COMMANDS = "+hget +hset +hscan";
+const NO_JOBS = `scheduled jobs need ${JOB_COMMANDS}`;
+
 /** Commands with well-formed arguments, and the words for the finding. Words in capitals stand for keys. */
 const QUESTIONS: readonly (readonly [command: string, kind: Kind, words: string])[] = [
   ["evalsha s 0", "needed", "evalsha"],
@@ -107,6 +110,9 @@ const QUESTIONS: readonly (readonly [command: string, kind: Kind, words: string]
   ["pexpire LOCK 1", "needed", "pexpire"],
   ["pexpire COUNTER 1", "needed", "pexpire"],
   ["time", "needed", "time"],
+  ["hget JOBS j", "useful", NO_JOBS],
+  ["hset JOBS j v", "useful", NO_JOBS],
+  ["hscan JOBS 0", "useful", NO_JOBS],
   ["scan 0", "useful", "list needs +scan"],
   ["config get appendfsync", "useful", "check needs +config|get to see whether it is durable"],
   ["subscribe CHANNEL", "useful", NO_WAKE_UPS],
@@ -125,6 +131,7 @@ export function accessQuestions(of: Pick<Observed, "prefix" | "keyPrefix">): rea
     LOCK: `${start}:l`,
     COUNTER: `${start}:f`,
     QUEUE: `${start}:w`,
+    JOBS: `${keyPrefix}${jobsKey(keyStart(prefix))}`,
     EPOCH: `${keyPrefix}${prefix}:mark`,
     CHANNEL: `${prefix}:i:x`,
   };
@@ -147,7 +154,7 @@ function accessFinding({ prefix, keyPrefix, user, rights: answers, rules }: Obse
   // The server refuses a pattern beside the one for all keys.
   const hasAllKeys = rules.some((rule) => rule?.includes("~*"));
   const keys = hasAllKeys ? "" : `~${keyPrefix}${keyStart(prefix)}* ~${keyPrefix}${prefix}:mark `;
-  const remedy = `ACL SETUSER ${user} ${keys}${[...commands].join(" ")}`;
+  const remedy = `ACL SETUSER ${user} ${keys}${[...commands].join(" ")} ${JOB_COMMANDS}`;
   if (answers.length !== QUESTIONS.length) {
     return warning("access", `the server does not tell what user ${user} may do`, remedy);
   }

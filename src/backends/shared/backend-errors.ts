@@ -58,6 +58,11 @@ export function noRecord(backend: string, key: string): BackendError {
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
+export function newerJobFormat(backend: string, job: string): BackendError {
+  const what = `the record of job ${show(job)} was written by a newer version of quorum-lock; upgrade this client`;
+  return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
+}
+
 /** For an epoch record of which a part is missing. */
 export function brokenEpoch(backend: string, where: string, why: string): BackendError {
   const what = `its epoch record ${where} is broken: ${why}. Stop all clients, wait until the longest TTL has passed, delete it, start`;

@@ -6,9 +6,13 @@ export type { AcquireRequest, ExtendRequest } from "../../protocol/lock-record.j
 export type ReleaseReply = "released" | "not-owner";
 
 /** The keys to list. */
-export interface ListRequest {
+export interface ListRequest extends PageRequest {
   /** The beginning of the keys; "" for all. */
   readonly prefix: string;
+}
+
+/** One page of a listing. */
+export interface PageRequest {
   /** {@link ListPage.next} of the page before; undefined for the first page. */
   readonly cursor: string | undefined;
   /** About how many keys to read for one page, so that no page blocks a busy store. */

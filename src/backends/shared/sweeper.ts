@@ -2,7 +2,7 @@
  * Deletes rows whose retention has passed, in the background of other traffic: at most one small page a
  * second, and a pause after the end of the table.
  */
-import { bytesOf, keyAfter, type ReadPage } from "./sql-server.js";
+import { bytesOf, isLockRow, keyAfter, type ReadPage } from "./sql-server.js";
 
 export interface SweeperOptions {
   readonly retentionMs: number;
@@ -29,7 +29,7 @@ export function createSweeper({ retentionMs, read, forget }: SweeperOptions): (k
   async function sweep(after: Buffer): Promise<void> {
     let pauseMs = roundEveryMs;
     try {
-      const rows = await read(keyAfter(after), PAGE_SIZE);
+      const rows = (await read(keyAfter(after), PAGE_SIZE)).filter(isLockRow);
       const old = rows.filter(({ isOld }) => isOld).map(({ key }) => key);
       if (old.length > 0) await forget(old);
       const isEnd = rows.length < PAGE_SIZE;

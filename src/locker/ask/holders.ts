@@ -61,8 +61,9 @@ export class Holders {
   }
 }
 
-export async function isHeld(core: LockerCore, key: string): Promise<boolean> {
-  return (await heldStatus(core, key)).state === "held";
+/** False only if a quorum has answered, and no server that answered has a lock. Rejects with `CLOSED`. */
+export async function mayBeHeld(core: LockerCore, key: string): Promise<boolean> {
+  return (await heldStatus(core, key)).state !== "free";
 }
 
 /** Resolves as soon as a quorum shows one owner, or when all backends answered. Rejects with `CLOSED`. */

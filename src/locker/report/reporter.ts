@@ -80,6 +80,11 @@ export class Reporter {
     };
   }
 
+  /** True while metrics are being exported. */
+  get isObserved(): boolean {
+    return this.#observers.length > 0;
+  }
+
   /** An event costs ten times as much to build as a lock costs to count. */
   tellObservers(tell: (observer: LockObserver) => void): void {
     for (const observer of this.#observers) quietly(() => tell(observer));

@@ -30,7 +30,7 @@ export interface Restarts {
   readonly kept?: (() => Promise<void>) | undefined;
 }
 
-/** One store, its clock, and unused keys. A case leaves only locks and counters behind. */
+/** One store, its clock, and unused keys. A case leaves only locks, counters and job records behind. */
 export interface ConformanceContext {
   /** The backend of the sessions, for the cases that test the methods of its store. */
   readonly backend?: Backend | undefined;

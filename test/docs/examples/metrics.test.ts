@@ -24,7 +24,7 @@ const ALERTS = join(EXAMPLES, "prometheus-alerts.yaml");
 interface Dashboard {
   readonly panels: readonly {
     readonly title: string;
-    readonly targets: readonly { readonly expr: string }[];
+    readonly targets?: readonly { readonly expr: string }[];
   }[];
 }
 interface Rules {
@@ -35,7 +35,7 @@ interface Rules {
 
 const { panels } = JSON.parse(readFileSync(join(EXAMPLES, "grafana-dashboard.json"), "utf8")) as Dashboard;
 const rules = (parse(readFileSync(ALERTS, "utf8")) as Rules).groups.flatMap((group) => group.rules);
-const queries = panels.flatMap(({ title, targets }) => targets.map(({ expr }) => ({ title, expr })));
+const queries = panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => ({ title, expr })));
 
 /** A query as Grafana sends it. */
 function sent(expr: string): string {
@@ -43,7 +43,7 @@ function sent(expr: string): string {
 }
 
 function namesIn(text: string): readonly string[] {
-  return [...new Set(text.match(/\bdlock_(?:lock|backend)_\w+/g))].sort();
+  return [...new Set(text.match(/\bdlock_(?:lock|backend|job)_\w+/g))].sort();
 }
 
 await describeWithServer("prometheus", "the dashboard and the alerts", (name) => {
@@ -60,9 +60,25 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     cycles++;
   }
 
+  /** A job that has failed once and then succeeded, so that it has every metric and raises no alert. */
+  async function startJob(): Promise<void> {
+    let runs = 0;
+    const job = await locker.schedule("yearly", { cron: "0 0 29 2 *" }, () => {
+      if (++runs === 1) throw new Error("no disk");
+    });
+    await expect(job.trigger()).rejects.toThrow("no disk");
+    await job.trigger();
+    await waitUntil(
+      { what: "the schedule", timeoutMs: 10_000 },
+      async () => locker.status().jobs[0]?.cron !== undefined,
+    );
+  }
+
   beforeAll(async () => {
     locker = createLocker({ backends, ttlMs: 1_000 });
+    locker.on("warning", () => undefined);
     page = createMetricsPage(locker, { groupKey: (key) => key.slice(0, key.indexOf(":")) });
+    await startJob();
     server = createServer((_request, response) => {
       response.setHeader("content-type", page.contentType);
       response.end(page.text());
@@ -103,7 +119,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     if ("missing" in found) throw new Error(found.missing);
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["check", "metrics"], { input: page.text(), encoding: "utf8" })).toBe("");
-    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/5 rules found/);
+    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/7 rules found/);
   });
 
   test("Prometheus counts as many locks as this test", async () => {
@@ -142,17 +158,18 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     for (const backend of backends.slice(1)) backend.kill();
     // Nothing fails yet: it waits.
     const waiting = locker.acquire("invoice:1", { waitMs: 60_000 });
-    await waitUntil(
-      { what: "all alerts", timeoutMs: 30_000, detail: () => page.text() },
-      async () => (await alerts()).length === rules.length,
-    );
-    expect(await alerts()).toEqual([
+    // `job-alerts.test.ts` covers the other two.
+    const expected = [
       "LockLost",
       "LockServerDown",
       "LocksUnavailable",
       "ScheduledJobFailed",
-      "ScheduledJobOverdue",
-    ]);
+      "ScheduledJobSkipped",
+    ];
+    await waitUntil({ what: "all alerts", timeoutMs: 30_000, detail: () => page.text() }, async () => {
+      const found = await alerts();
+      return expected.every((alert) => found.includes(alert));
+    });
     for (const backend of backends) backend.revive();
     await (await waiting).release();
     await waitUntil(

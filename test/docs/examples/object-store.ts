@@ -6,6 +6,7 @@ const DEADLINE_MS = 10_000;
 
 export function objectStore(bucket: string, { name = bucket }: { readonly name?: string } = {}): Backend {
   const pathOf = (key: string): string => `keys/${Buffer.from(key).toString("base64url")}`;
+  const jobPathOf = (job: string): string => `jobs/${Buffer.from(job).toString("base64url")}`;
   const fault = (code: "BACKEND_TIMEOUT" | "BACKEND_REFUSED", what: string, cause?: unknown): BackendError =>
     new BackendError(code, { backend: name, what }, cause);
 
@@ -61,6 +62,14 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     swapEpoch: (text, seen) => write("mark", text, seen),
     async list() {
       throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it lists no keys" });
+    },
+    async readJob(job) {
+      const { object } = await get(jobPathOf(job));
+      return { ...(await readEpoch()), job: object };
+    },
+    swapJob: (job, text, seen) => write(jobPathOf(job), text, seen.job?.version),
+    async listJobs() {
+      throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it lists no jobs" });
     },
     examine: async () => ({
       server: "object store",

@@ -31,7 +31,7 @@ export function checkRuns({ runs, assumptions }: History): readonly Violation[] 
     if (
       assumptions.calm &&
       run.outcome !== undefined &&
-      !["ran", "already-ran", "overtaken"].includes(run.outcome)
+      !["ran", "already-ran", "superseded"].includes(run.outcome)
     ) {
       found(`${text(run)} was left out, though nothing went wrong: ${run.outcome}`);
     }

@@ -231,7 +231,7 @@ describe("a key with a line", () => {
     expect(extendKey(locked, { ...RAISE, owner: "o" }, NOW).next?.queue).toBe(queue);
     expect(extendKey(locked, extend, NOW).next?.queue).toBe(queue);
     expect(extendKey(kept({ queue }), extend, NOW)).toMatchObject({ answer: "recreated", next: { queue } });
-    expect(raiseCounter(locked, { token: 30n }, NOW).next?.queue).toBe(queue);
+    expect(raiseCounter(locked, 30n, NOW).next?.queue).toBe(queue);
   });
 
   it("goes to the next when the one for whom it is kept leaves; others only leave the line", () => {

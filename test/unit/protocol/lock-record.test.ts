@@ -157,12 +157,12 @@ describe("what ends a lock", () => {
 
 describe("a raised counter", () => {
   it("raises the counter and never lowers it, and leaves the lock alone", () => {
-    expect(raiseCounter(LIVE, { token: 20n }, NOW)).toEqual({
+    expect(raiseCounter(LIVE, 20n, NOW)).toEqual({
       answer: 20n,
       next: { lock: LIVE.lock, counter: 20n, forgetAt: FORGET_AT },
     });
-    expect(raiseCounter(LIVE, { token: 2n }, NOW).answer).toBe(9n);
-    expect(raiseCounter(undefined, { token: 2n }, NOW).next).toEqual({
+    expect(raiseCounter(LIVE, 2n, NOW).answer).toBe(9n);
+    expect(raiseCounter(undefined, 2n, NOW).next).toEqual({
       lock: undefined,
       counter: 2n,
       forgetAt: FORGET_AT,

@@ -15,7 +15,7 @@ interface Change {
 
 const CHANGES: readonly Change[] = [
   { file: "tally", find: 'vote.fence < token ? "behind" : "ahead"', put: '"behind"', seenIn: "tally" },
-  { file: "last-run", find: "due >= deciding", put: "due > 0", seenIn: "tallyLastRun" },
+  { file: "last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   { file: "set-change", find: "if (least + aim.quorum > all.length)", put: "", seenIn: "nextStep" },
 ];
 

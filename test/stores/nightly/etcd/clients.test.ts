@@ -65,20 +65,6 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
     expect((await keysOf(running, "ql/f/")).length).toBe(100);
   });
 
-  test("a job that runs in a new process each time leaves one lease for its last run", async ({
-    server,
-    inService,
-  }) => {
-    const running = await server("etcd-3.5");
-    const lifeMs = 40 * 86_400_000;
-    for (let run = 1n; run <= 5n; run++) {
-      const session = await inService(running);
-      expect(await session.raiseCounter("job#last-run", run, lifeMs)).toBe(run);
-      await session.close();
-    }
-    expect(await leasesOf(running)).toBe(1);
-  });
-
   test("repeated attempts at a held key make no leases", async ({ server, inService }) => {
     const running = await server("etcd-3.5");
     const session = await inService(running, SLOW);

@@ -1,5 +1,6 @@
 /** A MongoDB without a replica set. */
 import { expect } from "vitest";
+import { NO_JOB } from "../../../../src/protocol/job-record.js";
 import { mongodb } from "../../../../src/backends/mongodb.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
@@ -20,7 +21,9 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
 
     await adminCommand(server, { configureFailPoint: "pauseJournalFlusherBeforeFlush", mode: "alwaysOn" });
 
-    for (const request of [() => acquire(opened, "k"), () => opened.raiseCounter("run", 7n, 60_000)]) {
+    const record = { ...NO_JOB, claim: { scheduledMs: 1_000, revision: 1 } };
+    const claim = (): Promise<unknown> => opened.mergeJob("job", { record, claimAgeMs: 0, mustWrite: true });
+    for (const request of [() => acquire(opened, "k"), () => opened.raiseCounter("other", 7n), claim]) {
       await expectFault(request(), "BACKEND_TIMEOUT");
       await expectFault(request(), "BACKEND_TIMEOUT");
     }

@@ -1,8 +1,7 @@
 /** A scheduled time starts at most once, on however many hosts. */
 import { describe, expect, it, vi } from "vitest";
 import { BackendError, type RunOnceOptions, type RunOutcome } from "../../../src/index.js";
-import { lastRunKey } from "../../../src/locker/ask/last-runs.js";
-import { createStage, startedClient, startedStage, type Client, type Stage } from "./stage.ts";
+import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.ts";
 
 const DAY = 86_400_000;
 const HOUR = 3_600_000;
@@ -31,14 +30,14 @@ function now(stage: Stage): Date {
   return new Date(Math.floor(stage.time.process().wallMs() / 1_000) * 1_000);
 }
 
-/** The last run that each backend remembers. */
-function records(stage: Stage): Promise<readonly bigint[]> {
+/** The claim that each backend stores. */
+function claims(stage: Stage): Promise<readonly (number | undefined)[]> {
   return Promise.all(
-    stage.memories.map(async (_, i) => (await stage.session(i).inspect(lastRunKey("nightly"))).counter),
+    stage.memories.map(async (_, i) => (await stage.session(i).peekJob("nightly")).record.claim?.scheduledMs),
   );
 }
 
-describe("a planned time", () => {
+describe("a scheduled time", () => {
   it("is known to be running long before its job ends", async () => {
     const stage = createStage();
     const [one, two] = [await startedClient(stage), await startedClient(stage)];
@@ -80,7 +79,7 @@ describe("a planned time", () => {
     const earlier = new Date(scheduledAt.getTime() - HOUR);
     for (const [at, reason] of [
       [scheduledAt, "already-ran"],
-      [earlier, "overtaken"],
+      [earlier, "superseded"],
     ] as const) {
       expect(await stage.wait(start(stage, two, { scheduledAt: at, ran }))).toMatchObject({
         reason,
@@ -107,50 +106,32 @@ describe("a planned time", () => {
     expect(await stage.wait(again)).toMatchObject({ reason: "already-ran" });
   });
 
-  it("is recorded by nobody who waits, lest a backend that forgot a newer run remembers an old one", async () => {
+  it("counts as already run, not as superseded, while it is in the history", async () => {
+    const { stage, ...host } = await startedStage();
+    const earlier = now(stage);
+    await stage.wait(start(stage, host, { scheduledAt: earlier, ran: [] }));
+    await stage.time.advance(HOUR);
+    await stage.wait(start(stage, host, { scheduledAt: now(stage), ran: [] }));
+
+    const outcome = await stage.wait(start(stage, host, { scheduledAt: earlier, ran: [] }));
+
+    expect(outcome).toMatchObject({ reason: "already-ran" });
+    expect(host.events("jobSkipped")).toEqual([
+      { job: "nightly", scheduledAt: earlier, reason: "already-ran" },
+    ]);
+  });
+
+  it("is started by another host if the one that claimed it lost the lock before the start", async () => {
     const stage = createStage();
-    const [holder, waiter] = [await startedClient(stage), await startedClient(stage)];
-    const before = BigInt(now(stage).getTime() - HOUR) * 1000n;
-    for (const i of [0, 2]) await stage.session(i).raiseCounter(lastRunKey("nightly"), before);
-    const lease = await stage.wait(holder.locker.acquire("nightly", { keepAlive: true }));
-    const outcome = await stage.wait(start(stage, waiter, { scheduledAt: now(stage), ran: [], waitMs: 500 }));
-    expect(outcome).toMatchObject({ reason: "still-running" });
-    expect(await records(stage)).toEqual([before, 0n, before]);
-    await stage.wait(lease.release());
-  });
+    const [one, two] = [await startedClient(stage), await startedClient(stage)];
+    for (const link of one.links) link.setDelay({ toMs: [1, 1], backMs: [0, 0] });
+    // The read takes one millisecond, so the claim is in flight by then.
+    one.locker.on("acquired", () => void stage.time.sleep(2.5).then(() => one.process.suspend(5_000)));
+    const options = { scheduledAt: now(stage), waitMs: 0, ran: [] };
 
-  it("is recorded once on each connection, since a server that is new by then may have forgotten a newer run", async () => {
-    const { stage, ...host } = await startedStage();
-    const link = host.links[1];
-    // Its answer to the record is still on its way when the job starts.
-    link?.setDelay({ toMs: [2, 2], backMs: [2, 2] });
-    const outcome = host.locker.runOnce("nightly", { scheduledAt: now(stage) }, () => {
-      link?.kill();
-      stage.memories[1]?.restart("lost");
-      link?.revive();
-    });
-    expect(await stage.wait(outcome)).toMatchObject({ ran: true });
-    await stage.time.advance(1_000);
-    expect((await records(stage)).map((number) => number > 0n)).toEqual([true, false, true]);
-  });
-
-  it("is recorded by nobody who lost the lock meanwhile", async () => {
-    const { stage, ...host } = await startedStage();
-    const refuse = (error: BackendError | undefined): void =>
-      host.links.forEach((link) => link.refuse(error));
-    const what = "it is still loading its data";
-    host.locker.on("acquired", () => {
-      // Behind the read, which takes a millisecond, and ahead of the record.
-      const refusal = new BackendError("BACKEND_LOADING", { backend: "b1", what });
-      void stage.time.sleep(1.5).then(() => refuse(refusal));
-    });
-    host.locker.on("lost", () => refuse(undefined));
-    for (const link of host.links) link.setDelay({ toMs: [1, 1], backMs: [0, 0] });
-    const outcome = start(stage, host, { scheduledAt: now(stage), ran: [], waitMs: 500 });
-    await stage.time.advance(1_200);
-    expect(host.events("lost")).toHaveLength(1);
-    expect(await records(stage)).toEqual([0n, 0n, 0n]);
-    await stage.wait(outcome);
+    expect(await stage.wait(start(stage, one, options))).toMatchObject({ reason: "lock-lost" });
+    expect(await claims(stage)).toContain(options.scheduledAt.getTime());
+    expect(await stage.wait(start(stage, two, options))).toMatchObject({ ran: true });
   });
 
   it("starts after a lock that was lost is given back, since a backend may still have it", async () => {
@@ -311,9 +292,9 @@ describe("a run that no backend has memory to record, while the lock is extended
       const refusal = new BackendError("BACKEND_OUT_OF_MEMORY", { backend: memory.name, what: "it is full" });
       vi.spyOn(memory, "open").mockImplementation((deployment) => {
         const store = open(deployment);
-        const swap = store.swap.bind(store);
-        vi.spyOn(store, "swap").mockImplementation((...asked) =>
-          isFull ? Promise.reject(refusal) : swap(...asked),
+        const swapJob = store.swapJob.bind(store);
+        vi.spyOn(store, "swapJob").mockImplementation((...asked) =>
+          isFull ? Promise.reject(refusal) : swapJob(...asked),
         );
         return store;
       });
@@ -333,15 +314,18 @@ describe("a run that no backend has memory to record, while the lock is extended
   it("keeps its lock after the job until it is recorded, for one TTL at most", async () => {
     const stage = full();
     const host = await startedClient(stage);
-    const run = (): Promise<RunOutcome<string>> =>
-      start(stage, host, { scheduledAt: now(stage), ifInterrupted: "rerun", ran: [] });
+    const run = (): Promise<RunOutcome<void>> => {
+      isFull = false;
+      const options = { scheduledAt: now(stage), ifInterrupted: "rerun" } as const;
+      return host.locker.runOnce("nightly", options, () => void (isFull = true));
+    };
     const recorded = run();
     await stage.time.advance(800);
     expect(await stage.owners("nightly")).not.toContain(undefined);
     isFull = false;
     expect(await stage.wait(recorded)).toMatchObject({ ran: true });
     expect(host.events("warning")).toEqual([]);
-    isFull = true;
+    await stage.time.advance(1_000);
     const given = run();
     expect(await stage.lasting(given)).toBeLessThan(1_300);
     expect(await given).toMatchObject({ ran: true });
@@ -366,7 +350,10 @@ describe("a run that no backend has memory to record, while the lock is extended
     void stage.time.sleep(50).then(() => abort.abort());
     const ran: string[] = [];
     const options = { scheduledAt: now(stage), ifInterrupted: "rerun", ran } as const;
+    isFull = false;
     const outcome = start(stage, host, { ...options, signal: abort.signal, jobMs: 100 });
+    await stage.time.advance(60);
+    isFull = true;
     await stage.time.advance(600);
     isFull = false;
     expect(await stage.wait(outcome)).toMatchObject({ ran: true });
@@ -394,7 +381,8 @@ describe("a key of which no backend remembers a run", () => {
     const ran: string[] = [];
     const first = await stage.wait(start(stage, host, { scheduledAt: now(stage), ifUnknown, ran }));
     expect(first).toMatchObject(outcome);
-    await stage.time.advance(1_000);
+    // More than two clock skews.
+    await stage.time.advance(3_000);
     const next = await stage.wait(start(stage, host, { scheduledAt: now(stage), ifUnknown, ran }));
     expect(next).toMatchObject({ ran: true });
   });
@@ -405,7 +393,7 @@ describe("a key of which no backend remembers a run", () => {
     const [earlier, later] = [new Date(now(stage).getTime() - HOUR), now(stage)];
     await stage.wait(start(stage, host, { scheduledAt: earlier, ifUnknown: "skip", ran }));
     const next = await stage.wait(start(stage, host, { scheduledAt: later, ifUnknown: "skip", ran }));
-    expect(next).toMatchObject({ reason: "overtaken" });
+    expect(next).toMatchObject({ reason: "unknown" });
     expect(ran).toEqual([]);
   });
 });

@@ -1,72 +1,12 @@
-/** Scheduled jobs in virtual time: summer time, overlaps, deployments, retries and catch-up. */
+/** Scheduled jobs in virtual time: daylight saving time, overlaps, rollouts, retries and catch-up. */
 import { describe, expect, it, vi } from "vitest";
 import { createLocker } from "../../../src/api/create-locker.js";
-import type { Locker } from "../../../src/api/locker.js";
-import type { Backend, Deployment } from "../../../src/backend.js";
-import type { Store } from "../../../src/backends/shared/store.js";
 import { memory } from "../../../src/backends/memory.js";
-import type { ScheduledFunction, ScheduledJob, ScheduleOptions } from "../../../src/recipes/schedule.js";
-import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../src/testing/index.js";
-
-import { changed } from "../../tools/vitest/changed.js";
-
-const HOUR = 3_600_000;
-const LIMIT = { limitMs: 120_000 };
-/** True time 0 of a virtual world. */
-const START = 1_800_000_000_000;
-
-interface Host {
-  readonly process: VirtualProcess;
-  readonly locker: Locker;
-  readonly warnings: string[];
-  schedule(options: ScheduleOptions, job?: ScheduledFunction, name?: string): Promise<ScheduledJob>;
-}
-
-/** Calls `onRequest` for each request to the store of a backend. */
-function counted<T extends Backend>(backend: T, onRequest: () => void): T {
-  const open = (deployment: Deployment): Store<unknown> => {
-    const store = backend.open(deployment);
-    return changed(store, {
-      read: (...asked) => (onRequest(), store.read(...asked)),
-      swap: (...asked) => (onRequest(), store.swap(...asked)),
-    });
-  };
-  return changed(backend, { open } as Partial<T>);
-}
-
-/** A world that begins at `now`. Every host notes its runs in `runs`. */
-function world(now: string, onRequest: () => void = () => undefined) {
-  const wallOffsetMs = Date.parse(now) - START;
-  const drain = (): Promise<void> => new Promise((done) => setImmediate(done));
-  const time: VirtualTime = createVirtualTime({ seed: 1, drain });
-  const backends = [1, 2, 3].map(() =>
-    counted(memory({ clock: time.backendClock({ wallOffsetMs }) }), onRequest),
-  );
-  const runs: string[] = [];
-  let hosts = 0;
-  const host = (aheadMs = 0): Host => {
-    const process = time.process({ wallOffsetMs: wallOffsetMs + aheadMs });
-    const label = `web-${++hosts}`;
-    const locker = createLocker({ backends, system: process, label });
-    const warnings: string[] = [];
-    locker.on("warning", ({ text }) => warnings.push(text));
-    const note: ScheduledFunction = ({ scheduledAt }) => void runs.push(text(scheduledAt));
-    return {
-      process,
-      locker,
-      warnings,
-      schedule: (options, job = note, name = "report") => locker.schedule(name, options, job),
-    };
-  };
-  return { time, runs, host, backends };
-}
-
-function text(date: Date | undefined): string {
-  return date?.toISOString().slice(5, 16) ?? "never";
-}
+import type { ScheduledFunction } from "../../../src/index.js";
+import { HOUR, LIMIT, START, text, world, type Host } from "./world.ts";
 
 describe("a scheduled job", () => {
-  it("runs once at each planned time, also when summer time begins and ends", async () => {
+  it("runs once at each scheduled time, also when summer time begins and ends", async () => {
     const berlin = { cron: "30 2,14 * * *", timeZone: "Europe/Berlin" };
     const spring = world("2027-03-28T00:50Z");
     for (const host of [spring.host(), spring.host(300), spring.host(-300)]) await host.schedule(berlin);
@@ -120,13 +60,13 @@ describe("a scheduled job", () => {
     );
     await time.advance(HOUR);
     expect(told).toEqual(["06-01T03:00 06-01T07:00"]);
-    expect(second.warnings.join()).toContain("missed 3 planned times before 2027-06-01T07:00:00Z");
+    expect(second.warnings.join()).toContain("missed 3 scheduled times before 2027-06-01T07:00:00Z");
     const [job] = await time.until(second.locker.jobs(), { limitMs: 10_000 });
     expect(job).toMatchObject({ name: "report", state: "succeeded", label: "web-2", missed: 3 });
     expect(text(job?.nextRunAt)).toBe("06-01T08:00");
   });
 
-  it("does not overlap with itself, and starts the latest planned time after a long run", async () => {
+  it("does not overlap with itself, and starts the latest scheduled time after a long run", async () => {
     const { time, host } = world("2027-06-01T02:59Z");
     const log: string[] = [];
     const job: ScheduledFunction = async ({ scheduledAt }) => {
@@ -295,7 +235,7 @@ describe("a scheduled job", () => {
     await only.schedule({ cron: "* * * * *" }, () => new Promise(() => undefined));
     await time.advance(3.8 * 60_000);
     expect(only.warnings).toEqual([
-      expect.stringContaining("was not started here for 2027-01-20T03:01:00Z: an earlier run has not ended"),
+      expect.stringContaining("did not run for 2027-01-20T03:01:00Z: an earlier run had not ended"),
       expect.stringContaining("for 2027-01-20T03:02:00Z"),
     ]);
   });
@@ -328,16 +268,6 @@ describe("a scheduled job", () => {
     await each.schedule({ cron: "* * * * *" });
     await time.advance(60_000);
     expect(runs.at(-1)).toBe("01-20T03:02");
-  });
-
-  it("leaves a lock alone that has the name of its note", async () => {
-    const { time, host } = world("2027-01-20T02:59:30Z");
-    const lease = await time.until(host().locker.acquire("report#last-run-note", { keepAlive: true }), {
-      limitMs: 10_000,
-    });
-    await host().schedule({ cron: "* * * * *" });
-    await time.advance(3 * 60_000);
-    expect(lease.signal.aborted).toBe(false);
   });
 
   it("shows on every machine that the one that ran it died", async () => {
@@ -387,7 +317,7 @@ describe("a scheduled job", () => {
 
   it.each([
     [{ cron: "0 3 31 4 *" }, "there is no such day"],
-    [{ cron: new Date(START) as unknown as string }, "must be a text"],
+    [{ cron: new Date(START) as unknown as string }, "must be a string"],
     [{ cron: "0 3 * * *", timeZone: "" }, "option timeZone must be"],
   ])("is refused if it would never run, or by the zone of each machine: %j", async (options, text) => {
     const refused = world("2027-01-20T02:59Z").host().schedule(options);
@@ -443,9 +373,7 @@ describe("a scheduled job", () => {
     const locker = createLocker({ backends: [memory()] });
     try {
       const ran = vi.fn<ScheduledFunction>();
-      const registered = new Promise<unknown>((done) => locker.on("released", done));
       await locker.schedule("report", { cron: "0 3 * * *" }, ran);
-      await registered;
       await vi.advanceTimersByTimeAsync(60_000);
       await vi.waitFor(() => expect(ran).toHaveBeenCalledOnce(), 60_000);
       expect(text(ran.mock.lastCall?.[0].scheduledAt)).toBe("01-20T03:00");
@@ -468,7 +396,7 @@ describe("a scheduled job", () => {
     await often.schedule({ cron: "*/5 * * * *" });
     await rarely.schedule({ cron: "*/10 * * * *" });
     await time.advance(HOUR / 2);
-    expect([...often.warnings, ...rarely.warnings].join()).toContain("another schedule on other machines");
+    expect([...often.warnings, ...rarely.warnings].join()).toContain("has another schedule on web-");
   });
 
   it("shows the next time of the new version, though a machine with the old one still ran it", async () => {
@@ -512,12 +440,12 @@ describe("a scheduled job", () => {
     expect(moved.warnings).toEqual([expect.stringContaining("is not caught up for 2027-01-20T03:20:00Z")]);
   });
 
-  it("warns once, long before its time, if too few servers answer", async () => {
+  it("warns once, long before its time, if too few backends answer", async () => {
     const { time, host } = world("2027-01-20T12:00Z", () => expect.unreachable());
     const only = host();
     await only.schedule({ cron: "0 3 * * *" });
     await time.advance(HOUR / 4);
-    expect(only.warnings).toEqual([expect.stringContaining("too few servers answer")]);
+    expect(only.warnings).toEqual([expect.stringContaining("too few backends answer")]);
   });
 
   it("ends its run before a locker that drains is closed", async () => {

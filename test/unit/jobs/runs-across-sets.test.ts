@@ -1,7 +1,7 @@
 /** A job runs once, whatever happens to the set of servers meanwhile. */
 import { describe, expect, it } from "vitest";
 import type { RunOnceOptions } from "../../../src/index.js";
-import { createStage, type Client, type Stage } from "./stage.ts";
+import { createStage, type Client, type Stage } from "../locker/stage.ts";
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOUR = 3_600_000;
@@ -64,7 +64,7 @@ it("runs a job though one server that decides is dead, once the new ones have an
   expect(await run(old)).toMatchObject({ reason: "already-ran" });
 });
 
-it('leaves out one run after one server became three under ifUnknown "skip", and runs the next', async () => {
+it('skips no run under ifUnknown "skip" when one server has become three before its period', async () => {
   const stage = createStage({ n: 3 });
   const outcomes: unknown[] = [];
   const run = async ({ locker }: Client): Promise<void> => {
@@ -77,7 +77,8 @@ it('leaves out one run after one server became three under ifUnknown "skip", and
   await run(old);
   const young = stage.client(QUICK);
   await stage.wait(young.locker.changeServers());
+  await stage.time.advance(HOUR);
   await run(young);
   await run(young);
-  expect(outcomes).toEqual([false, true, false, true]);
+  expect(outcomes).toEqual([false, true, true, true]);
 });

@@ -1,0 +1,34 @@
+/** Many scheduled jobs in one process: how long they take to start, and what they cost while they wait. */
+import { execFile } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+const HOST = fileURLToPath(new URL("../job-host.mjs", import.meta.url));
+const ROUND_TRIP_MS = 20;
+
+/** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
+export async function manyJobs({ quick, startServer, startDetour }) {
+  const server = await startServer("postgres");
+  const detour = await startDetour(server, ROUND_TRIP_MS);
+  const url = server.url.replace(`:${server.port}`, `:${detour.port}`);
+  const measure = async (task) => {
+    const { stdout } = await promisify(execFile)(process.execPath, [HOST, JSON.stringify({ url, ...task })]);
+    return JSON.parse(stdout);
+  };
+
+  const count = quick ? 20 : 1_000;
+  const burst = await measure({ kind: "burst", count, leadMs: quick ? 8_000 : 20_000 });
+  const idleMs = quick ? 500 : 40_000;
+  const one = await measure({ kind: "idle", count: 1, idleMs });
+  const many = await measure({ kind: "idle", count: 200, idleMs });
+
+  return {
+    columns: ["", "measured"],
+    rows: [
+      [`of ${count.toLocaleString("en-US")} jobs due in the same second, started`, burst.started],
+      ["seconds until the last one started", burst.lastStartMs / 1_000],
+      ["warnings and backend faults", burst.warnings.length],
+      ["resident memory that 200 idle schedules add to one, MB", (many.rssBytes - one.rssBytes) / 1e6],
+    ],
+  };
+}

@@ -1,0 +1,44 @@
+/** A process with many scheduled jobs on PostgreSQL, for cases/many-jobs.mjs. Prints its result as JSON. */
+import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
+import { postgres } from "../dist/lib/backends/postgres.js";
+import { createLocker } from "../dist/lib/index.js";
+
+const BURST_MS_MAX = 90_000;
+
+const { url, kind, count, leadMs, idleMs } = JSON.parse(process.argv[2]);
+const locker = createLocker({ backends: [postgres(new pg.Pool({ connectionString: url }))] });
+const warnings = [];
+locker.on("warning", ({ text }) => warnings.push(text));
+locker.on("backendFault", ({ error }) => warnings.push(error.message));
+
+console.log(JSON.stringify(await (kind === "burst" ? burst() : idle())));
+process.exit();
+
+/** All jobs are new, and due `leadMs` after the process has started. */
+async function burst() {
+  const due = new Date(Math.ceil((Date.now() + leadMs) / 1_000) * 1_000);
+  const cron = `${due.getUTCSeconds()} ${due.getUTCMinutes()} ${due.getUTCHours()} * * *`;
+  let [started, lastStartMs] = [0, 0];
+  for (let i = 0; i < count; i++) {
+    await locker.schedule(`burst-${i}`, { cron }, () => {
+      started++;
+      lastStartMs = Date.now() - due.getTime();
+    });
+  }
+
+  const isOver = () => started === count || Date.now() - due.getTime() > BURST_MS_MAX;
+  while (!isOver()) await sleep(100);
+  await locker.close({ drainMs: 10_000 });
+  return { started, lastStartMs, warnings };
+}
+
+/** Every job has an expression of its own, and a time zone. The garbage collector is not forced to run. */
+async function idle() {
+  for (let i = 0; i < count; i++) {
+    const cron = `${i % 60} ${Math.floor(i / 60)} 29 2 *`;
+    await locker.schedule(`idle-${i}`, { cron, timeZone: "Europe/Berlin" }, () => undefined);
+  }
+  await sleep(idleMs);
+  return { rssBytes: process.memoryUsage.rss() };
+}

@@ -1,0 +1,187 @@
+/** The scheduled times of a cron expression. The package croner does the calendar arithmetic. */
+import type * as Croner from "croner";
+import { InvalidOptionError, messageOf, MissingPackageError } from "../errors.js";
+import { CRON_LENGTH_MAX } from "../protocol/job-limits.js";
+
+type CronClass = typeof Croner.Cron;
+
+export interface CronText {
+  readonly cron: string;
+  readonly timeZone: string;
+}
+
+/** The two scheduled times around a moment, in milliseconds since 1970. */
+interface Interval {
+  /** At or before the moment; -Infinity if there is none. */
+  readonly lastMs: number;
+  /** After the moment; Infinity if there is none. */
+  readonly nextMs: number;
+}
+
+const TIMES_TO_COMPARE = 10;
+const HALF_YEAR_MS = 182 * 86_400_000;
+/** A parsed expression takes about 80 kB, because croner has a flag for each of 10,000 years. So few are kept. */
+const PARSED_MAX = 16;
+
+const parsed = new Map<string, Croner.Cron>();
+const validTimeZones = new Set<string>();
+
+/** Rejects with `INVALID_OPTION` or `MISSING_PACKAGE`. */
+export async function parseCron({ cron, timeZone }: CronText): Promise<CronSchedule> {
+  if (typeof cron !== "string") throw new InvalidOptionError("cron", 'a string such as "0 3 * * *"', cron);
+  checkTimeZone(timeZone);
+  return new CronSchedule(await loadCroner(), { cron, timeZone });
+}
+
+export class CronSchedule implements CronText {
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly #Cron: CronClass;
+  #interval: Interval | undefined;
+
+  /** Throws `INVALID_OPTION`. */
+  constructor(Cron: CronClass, { cron, timeZone }: CronText) {
+    this.#Cron = Cron;
+    this.cron = cron.trim().replace(/\s+/g, " ");
+    this.timeZone = timeZone;
+
+    const problem = this.#problem();
+    if (problem !== undefined) {
+      throw new InvalidOptionError("cron", `a cron expression such as "0 3 * * *" (${problem})`, cron);
+    }
+  }
+
+  /** Caches its result, because a schedule asks about the same interval until the next run. */
+  around(ms: number): Interval {
+    const cached = this.#interval;
+    if (cached !== undefined && cached.lastMs <= ms && ms < cached.nextMs) return cached;
+
+    const [last] = this.#parsed().previousRuns(1, new Date(ms + 1));
+    this.#interval = { lastMs: last?.getTime() ?? -Infinity, nextMs: this.next(ms) };
+    return this.#interval;
+  }
+
+  /** The first scheduled time after `ms`; Infinity if there is none. */
+  next(ms: number): number {
+    const cached = this.#interval;
+    if (cached !== undefined && cached.lastMs <= ms && ms < cached.nextMs) return cached.nextMs;
+    if (ms === Infinity) return Infinity;
+    return this.#parsed().nextRun(new Date(ms))?.getTime() ?? Infinity;
+  }
+
+  /** The number of scheduled times strictly between two moments, up to `countMax`. */
+  countBetween(afterMs: number, beforeMs: number, countMax: number): number {
+    let count = 0;
+    for (let ms = this.next(afterMs); ms < beforeMs && count < countMax; ms = this.next(ms)) count++;
+    return count;
+  }
+
+  /** True if `other` yields the same times for the foreseeable future, however it is spelled. */
+  isEquivalent(other: CronText, nowMs: number): boolean {
+    if (other.cron === this.cron && other.timeZone === this.timeZone) return true;
+    const theirs = this.#tryParse(other);
+    if (theirs === undefined) return false;
+
+    // Two time zones may differ only during daylight saving time.
+    return [nowMs, nowMs + HALF_YEAR_MS].every((fromMs) => {
+      let ms = fromMs;
+      for (let i = 0; i < TIMES_TO_COMPARE; i++) {
+        if (theirs.next(ms) !== this.next(ms)) return false;
+        ms = this.next(ms);
+      }
+      return true;
+    });
+  }
+
+  #tryParse(text: CronText): CronSchedule | undefined {
+    try {
+      return new CronSchedule(this.#Cron, text);
+    } catch {
+      // Another version accepted it, so it is not the same schedule.
+      return undefined;
+    }
+  }
+
+  #problem(): string | undefined {
+    if (this.cron.length > CRON_LENGTH_MAX || !/^[ !#-[\]-~]*$/.test(this.cron)) {
+      return `at most ${CRON_LENGTH_MAX} ASCII characters, without quotes or backslashes`;
+    }
+    const dialectProblem = dialectProblemOf(this.cron);
+    if (dialectProblem !== undefined) return dialectProblem;
+    try {
+      // A date in the past is fine, because its job may have to be caught up.
+      return this.next(0) === Infinity ? "there is no such day" : undefined;
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+
+  #parsed(): Croner.Cron {
+    const id = `${this.timeZone} ${this.cron}`;
+    const cached = parsed.get(id);
+    if (cached !== undefined) return cached;
+
+    // Without this rule, "0 2,14 * * *" runs twice when daylight saving time ends, and not at 2:00 when it begins.
+    const options = { timezone: this.timeZone, fixedTimeRule: "no-wildcard" } as const;
+    const cron = new this.#Cron(withExplicitRanges(this.cron), options);
+    if (parsed.size >= PARSED_MAX) parsed.clear();
+    parsed.set(id, cron);
+    return cron;
+  }
+}
+
+/** Finds the expressions of Amazon EventBridge and Quartz that would silently mean something else here. */
+function dialectProblemOf(cron: string): string | undefined {
+  if (/^(cron|rate|at)\(/i.test(cron)) return "this is the syntax of EventBridge; write only the five fields";
+
+  const fields = cron.split(" ");
+  if (fields.length < 6) return undefined;
+
+  // EventBridge has the minute first and the year last, and always a "?" for one of its two day fields.
+  const [, , hour = "", day = "", month = "", weekday = ""] = fields;
+  if (hour === "?" || month === "?") {
+    return "it looks like EventBridge, but here the first of six fields is the second; remove the year, and name the weekdays";
+  }
+
+  // Quartz requires the "?" whenever a weekday is given, and only Quartz has a seventh field.
+  const mayBeQuartz = day === "?" || fields.length === 7;
+  const hasWeekdayNumber = /(^|[,-])\d/.test(weekday);
+  if (mayBeQuartz && (hasWeekdayNumber || weekday.toUpperCase() === "L")) {
+    return "Quartz counts Sunday as 1, but here Monday is 1; name the weekdays, as in MON-FRI";
+  }
+  return undefined;
+}
+
+/** The last value of each field, from the second to the year. */
+const FIELD_ENDS = ["59", "59", "23", "31", "12", "6", "9999"];
+
+/** Rewrites "0/15" as "0-59/15", and "?" as "*". Both mean the same in every dialect that has them. */
+function withExplicitRanges(cron: string): string {
+  const fields = cron.split(" ");
+  if (fields.length < 5) return cron;
+
+  const ends = fields.length === 5 ? FIELD_ENDS.slice(1) : FIELD_ENDS;
+  return fields
+    .map((field, i) => (field === "?" ? "*" : field.replace(/(?<=^|,)(\w+)\//g, `$1-${ends[i]}/`)))
+    .join(" ");
+}
+
+/** Croner takes an empty zone for the host's, and two hosts in different zones would run the job twice. */
+function checkTimeZone(timeZone: string): void {
+  // A formatter takes tens of kilobytes outside of the heap, which the garbage collector is slow to free.
+  if (validTimeZones.has(timeZone)) return;
+  try {
+    Intl.DateTimeFormat("en", { timeZone });
+  } catch {
+    throw new InvalidOptionError("timeZone", 'the name of a time zone, such as "Europe/Berlin"', timeZone);
+  }
+  validTimeZones.add(timeZone);
+}
+
+async function loadCroner(): Promise<CronClass> {
+  try {
+    return (await import("croner")).Cron;
+  } catch (cause) {
+    throw new MissingPackageError(["croner"], "cron expressions need", { cause });
+  }
+}

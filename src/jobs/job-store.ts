@@ -1,0 +1,187 @@
+/** Reads and writes the record of a job on a quorum of servers. Every function rejects only with `CLOSED`. */
+import { isDeepStrictEqual } from "node:util";
+import type { BackendSession } from "../backend.js";
+import { InvalidKeyError, show } from "../errors.js";
+import { checkKey } from "../keys.js";
+import { mayBeHeld } from "../locker/ask/holders.js";
+import { gather } from "../locker/ask/query.js";
+import type { LockerCore } from "../locker/membership/core.js";
+import type { JobObservation } from "../locker/report/job.js";
+import type { JobCopy, JobUpdate } from "../protocol/job-copy.js";
+import { isJob, latestStarted, mergeJobs, NO_JOB, type JobRecord } from "../protocol/job-record.js";
+import { mayHoldLock } from "../protocol/job-status.js";
+import {
+  agreedClaimAgeMs,
+  copiesIn,
+  judgeRun,
+  mergeCopies,
+  type CopyReply,
+  type RunRequest,
+  type RunVerdict,
+} from "../protocol/last-run.js";
+import { elapsedMs, type Instant } from "../protocol/time.js";
+
+export interface ReadOptions {
+  /** What the caller knows already. It is merged into the result. */
+  readonly known?: JobRecord | undefined;
+  /** The run to get a verdict for. */
+  readonly request?: RunRequest | undefined;
+  /**
+   * - "quorum": enough for a verdict.
+   * - "history": also waits for the other servers if part of the quorum has no record, as after a restart.
+   * - "all": waits for every server.
+   *
+   * No mode waits for a server that is known to be down once a quorum has answered.
+   */
+  readonly waitFor: "quorum" | "history" | "all";
+  /** Writes nothing, not even a missing epoch record. */
+  readonly isReadOnly?: boolean | undefined;
+}
+
+export interface JobSnapshot {
+  /** The merge of all copies that arrived. */
+  readonly record: JobRecord;
+  /** "unanswered" without a request. */
+  readonly verdict: Exclude<RunVerdict, "pending">;
+  readonly hasQuorum: boolean;
+  readonly copies: readonly JobCopy[];
+  /** Describes the first corrupt copy. */
+  readonly corruption: string | undefined;
+  readonly claimAgeMs: number;
+  readonly readAt: Instant;
+}
+
+/** SQL stores put a marker in front of the name, in a column of 512 bytes. */
+const NAME_BYTES_MAX = 500;
+
+/** True if a valid key is short enough to name a job. */
+export function isJobName(key: string): boolean {
+  return Buffer.byteLength(key) <= NAME_BYTES_MAX;
+}
+
+/** Returns the name, or throws `INVALID_KEY`. */
+export function checkJobName(name: string): string {
+  if (isJobName(checkKey(name))) return name;
+  throw new InvalidKeyError(`at most ${NAME_BYTES_MAX} bytes in UTF-8 for a job`, name);
+}
+
+export function readJob(core: LockerCore, name: string, options: ReadOptions): Promise<JobSnapshot> {
+  const { system, clockWatch, membership, resolved } = core;
+  const { known = NO_JOB, request, waitFor, isReadOnly = false } = options;
+  const voters = membership.deciding();
+
+  const read = async (session: BackendSession): Promise<{ copy: JobCopy; receivedAt: Instant }> => ({
+    copy: await (isReadOnly ? session.peekJob(name) : session.readJob(name)),
+    receivedAt: system.now(),
+  });
+
+  const isWorthWaiting = (replies: readonly CopyReply[]): boolean => {
+    const copies = copiesIn(replies);
+    if (copies.length < membership.quorum) return replies.includes(undefined);
+    const hasHistory = copies.filter(({ record }) => isJob(record)).length >= membership.quorum;
+    if (waitFor === "quorum" || (waitFor === "history" && hasHistory)) return false;
+    return replies.some((reply, i) => reply === undefined && voters[i]?.state() !== "faulty");
+  };
+
+  return gather(core, read, (received): JobSnapshot | undefined => {
+    // The verdict compares each copy with the current time, so an early copy is aged to the same moment.
+    const readAt = system.now();
+    const replies = received.map((each) =>
+      typeof each === "object"
+        ? { ...each.copy, intactForMs: each.copy.intactForMs + elapsedMs(each.receivedAt, readAt) }
+        : each,
+    );
+    if (isWorthWaiting(replies)) return undefined;
+
+    const { quorum } = membership;
+    const merged = mergeCopies(replies, known);
+    const clocks = {
+      wallMs: system.wallMs(),
+      timeOfDayMs: clockWatch.timeOfDayMs(),
+      clockSkewMs: resolved.deployment.clockSkewMs,
+    };
+    const verdict =
+      request === undefined ? "unanswered" : judgeRun(request, { replies, merged }, { quorum, clocks });
+    if (verdict === "pending") return undefined;
+
+    const copies = copiesIn(replies);
+    const [corruption] = replies.flatMap((reply, i) =>
+      typeof reply === "object" && reply.corruption !== undefined
+        ? `the record on ${voters[i]?.backend.name} is corrupt: ${reply.corruption}`
+        : [],
+    );
+    const claimAgeMs = agreedClaimAgeMs(replies, merged, clocks.wallMs);
+    return {
+      record: merged,
+      verdict,
+      hasQuorum: copies.length >= quorum,
+      copies,
+      corruption,
+      claimAgeMs,
+      readAt,
+    };
+  });
+}
+
+export interface WriteResult {
+  /** True if a quorum has merged the update. */
+  readonly isWritten: boolean;
+  /** The update, merged with the servers' copies. */
+  readonly record: JobRecord;
+}
+
+/** Merges an update into every server's copy. Resolves once a quorum has it, or cannot get it. */
+export function writeJob(core: LockerCore, name: string, update: JobUpdate): Promise<WriteResult> {
+  const { quorum } = core.membership;
+  return gather(
+    core,
+    (session) => session.mergeJob(name, update),
+    (replies) => {
+      const records = replies.filter((reply) => typeof reply === "object");
+      const outstanding = replies.filter((reply) => reply === undefined).length;
+      if (records.length < quorum && records.length + outstanding >= quorum) return undefined;
+      return { isWritten: records.length >= quorum, record: records.reduce(mergeJobs, update.record) };
+    },
+  );
+}
+
+/** Writes `record`, which was derived from `snapshot`, unless every copy in the snapshot already equals it. */
+export async function writeBack(
+  core: LockerCore,
+  name: string,
+  { snapshot, record }: { readonly snapshot: JobSnapshot; readonly record: JobRecord },
+): Promise<WriteResult> {
+  const { copies, corruption } = snapshot;
+  const isCurrent =
+    corruption === undefined && copies.every((copy) => isDeepStrictEqual(copy.record, record));
+  if (isCurrent) return { isWritten: true, record };
+
+  reportCorruption(core, name, snapshot);
+  const isSameClaim = record.claim?.scheduledMs === snapshot.record.claim?.scheduledMs;
+  const claimAgeMs = isSameClaim ? snapshot.claimAgeMs + elapsedMs(snapshot.readAt, core.system.now()) : 0;
+  return writeJob(core, name, { record, claimAgeMs, mustWrite: false });
+}
+
+/** Call this before a write, which replaces the corrupt copy. */
+export function reportCorruption(core: LockerCore, name: string, { corruption }: JobSnapshot): void {
+  if (corruption === undefined) return;
+  core.reporter.alert(
+    `job ${show(name)}: ${corruption}. It is being replaced, so a pause or some history may be lost`,
+  );
+}
+
+/** Adds whether the run that started last still holds the lock. */
+export async function observeJob(
+  core: LockerCore,
+  name: string,
+  snapshot: JobSnapshot,
+): Promise<JobObservation> {
+  const { record, corruption } = snapshot;
+  if (!mayHoldLock(record)) return { record, corruption, isLocked: false };
+  if (await mayBeHeld(core, name)) return { record, corruption, isLocked: true };
+
+  // The run may have finished between the two reads, and another one may even have started.
+  const later = await readJob(core, name, { known: record, waitFor: "quorum", isReadOnly: true });
+  const isNewRun = latestStarted(later.record.runs)?.revision !== latestStarted(record.runs)?.revision;
+  return { record: mergeJobs(record, later.record), corruption, isLocked: isNewRun || !later.hasQuorum };
+}

@@ -1,0 +1,298 @@
+/**
+ * Starts a run of a job at most once. A lock alone only keeps runs from overlapping, so the servers also record the
+ * last run. The order of the steps is what makes this safe:
+ *
+ * 1. Acquire the job's lock.
+ * 2. Read the job's record from a quorum, and decide whether the run is due.
+ * 3. Write the claim to a quorum.
+ * 4. Check that the lock is still held.
+ * 5. Start the job.
+ *
+ * Any host that acquires the lock after step 4 reads the claim. A host that was frozen before step 4 finds its lock lost.
+ */
+import {
+  AbortedError,
+  ClosedError,
+  LockHeldError,
+  NoQuorumError,
+  QuarantinedError,
+  type LeaseLostError,
+} from "../errors.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import { lossOf, runUnder } from "../locker/hold/run-under.js";
+import type { LockerCore } from "../locker/membership/core.js";
+import { onCalendar } from "../locker/time/system.js";
+import { createInterruption, either, pause, type Interruption } from "../locker/time/waiting.js";
+import type { ResolvedAcquire } from "../options/calls.js";
+import { attemptsStarted, isPaused, runFor, type JobRecord } from "../protocol/job-record.js";
+import { periodClaimMs, type RunIdentity } from "../protocol/last-run.js";
+import { after, elapsedMs, type Instant } from "../protocol/time.js";
+import { jobQueueOf, type Slot } from "./job-queue.js";
+import { checkJobName, readJob, writeBack, type JobSnapshot } from "./job-store.js";
+import { resolveRun, type ResolvedRun, type RunOnceOptions } from "./run-once-options.js";
+import { RunTracker, type ScheduleHooks } from "./run-tracker.js";
+
+/** The outcome of `runOnce`. */
+export type RunOutcome<T> =
+  | { readonly ran: true; readonly result: T }
+  | {
+      readonly ran: false;
+      /**
+       * - "already-ran": the run has started, here or on another host.
+       * - "superseded": a run for a later time has started, and the history has none for this time. If this time is
+       *   recent, check the clocks of the hosts.
+       */
+      readonly reason: "already-ran" | "superseded";
+      /** The scheduled time of the latest run, or its start under `everyMs`. */
+      readonly lastRunAt: Date;
+    }
+  | {
+      readonly ran: false;
+      /**
+       * - "paused": an operator has paused the job.
+       * - "still-running": the job's lock was held for the whole wait.
+       * - "too-few-backends": too few backends answered, or too many are quarantined.
+       * - "unknown": the servers cannot know whether the run has started, and `ifUnknown` is "skip".
+       * - "clock-ahead": by the servers' clocks, the scheduled time has not come yet.
+       * - "lock-lost": this process was frozen or lost the quorum just before it would have started the job.
+       */
+      readonly reason:
+        | "paused"
+        | "still-running"
+        | "too-few-backends"
+        | "unknown"
+        | "clock-ahead"
+        | "lock-lost";
+      /** The error of the lock, if the lock was the obstacle. */
+      readonly error?: LockHeldError | NoQuorumError | QuarantinedError | LeaseLostError;
+    };
+
+/** @internal */
+export type NotRun = Extract<RunOutcome<never>, { readonly ran: false }>;
+
+/** @internal */
+export interface JobContext {
+  readonly core: LockerCore;
+  readonly acquire: (key: string, options: ResolvedAcquire) => Promise<HeldLease>;
+}
+
+/** @internal */
+export interface Run extends JobContext, ResolvedRun {
+  readonly name: string;
+  readonly hooks: ScheduleHooks | undefined;
+}
+
+/** While another host has the lock, the record is polled at growing intervals. */
+const POLL_INTERVAL_MS_MIN = 50;
+const POLL_INTERVAL_MS_MAX = 1_000;
+const READ_RETRY_DELAY_MS = 100;
+const CLOCK_RETRY_DELAY_MS = 1_000;
+/** A job that is still waiting for its lock after this time gives its slot in the job queue to the next one. */
+const SLOT_WAIT_MS_MAX = 1_000;
+
+/** See `Locker.runOnce`. @internal */
+export async function runOnce<T>(
+  context: JobContext & { readonly hooks?: ScheduleHooks },
+  name: string,
+  options: RunOnceOptions,
+  job: (lease: HeldLease) => T | Promise<T>,
+): Promise<RunOutcome<T>> {
+  const { core, acquire, hooks } = context;
+  const run: Run = { core, acquire, hooks, name: checkJobName(name), ...resolveRun(core, options) };
+
+  const started = await startWithinWait(run);
+  if (!(started instanceof RunTracker)) {
+    const { reason } = started;
+    core.reporter.emit("jobSkipped", () => ({ job: name, scheduledAt: options.scheduledAt, reason }));
+    return started;
+  }
+
+  const successTimeoutMs = run.retry.attemptsMax > 1 ? run.lock.ttlMs : 0;
+  const result = await runUnder(started.lease, (lease) => started.track(() => job(lease), successTimeoutMs));
+  return { ran: true, result };
+}
+
+/** Repeats `tryStart` while that can help and `waitMs` lasts. Time spent in the job queue does not count. */
+async function startWithinWait(run: Run): Promise<RunTracker | NotRun> {
+  const { core, lock } = run;
+  const { system } = core;
+  const interruption = either(core.draining, lock.signal);
+
+  for (let leftMs = lock.waitMs; ;) {
+    const slot = await jobQueueOf(core).enter("start", interruption);
+    if (slot === undefined) throw interruptionError(run);
+
+    const triedAt = system.now();
+    const started = await tryStart({ ...run, lock: { ...lock, waitMs: leftMs } }, slot);
+    if (started instanceof RunTracker) return started;
+
+    const mustWaitForClock = started.reason === "clock-ahead" && leftMs >= CLOCK_RETRY_DELAY_MS;
+    if (mustWaitForClock) await pause(system, CLOCK_RETRY_DELAY_MS, interruption);
+
+    leftMs = Math.max(0, leftMs - elapsedMs(triedAt, system.now()));
+    const mayLockAgain = started.reason === "lock-lost" && leftMs > 0;
+    if (!mustWaitForClock && !mayLockAgain) return started;
+  }
+}
+
+/** Takes the first four steps. On success, the caller must release the tracker's lease. Leaves `slot`. @internal */
+export async function tryStart(run: Run, slot: Slot): Promise<RunTracker | NotRun> {
+  try {
+    const lease = await lockUnlessDone(run, slot);
+    if ("ran" in lease) return lease;
+
+    let started: RunTracker | NotRun | undefined;
+    try {
+      started = await claimRun(run, lease);
+      return started;
+    } finally {
+      if (!(started instanceof RunTracker)) await lease.release();
+    }
+  } finally {
+    slot.leave();
+  }
+}
+
+/** Waits for the lock, but gives up as soon as the record shows that the holder has started this very run. */
+async function lockUnlessDone(run: Run, slot: Slot): Promise<HeldLease | NotRun> {
+  const { name, lock } = run;
+  const isFound = createInterruption();
+  const isWaitOver = createInterruption();
+  let found: NotRun | undefined;
+
+  if (lock.waitMs > 0) {
+    const onFound = (outcome: NotRun | undefined): void => {
+      found = outcome;
+      if (outcome !== undefined) isFound.interrupt();
+    };
+    // Polling fails only if the locker is closed, which the acquire reports.
+    pollUntilDone(run, slot, isWaitOver).then(onFound, () => undefined);
+  }
+
+  try {
+    return await run.acquire(name, { ...lock, until: isFound });
+  } catch (error) {
+    if (error instanceof AbortedError && found !== undefined) return found;
+    if (error instanceof LockHeldError) {
+      return (await findDone(run)) ?? { ran: false, reason: "still-running", error };
+    }
+    if (error instanceof NoQuorumError || error instanceof QuarantinedError) {
+      return { ran: false, reason: "too-few-backends", error };
+    }
+    throw error;
+  } finally {
+    isWaitOver.interrupt();
+  }
+}
+
+async function pollUntilDone(run: Run, slot: Slot, isWaitOver: Interruption): Promise<NotRun | undefined> {
+  const { system } = run.core;
+  const startedAt = system.now();
+  for (let delayMs = POLL_INTERVAL_MS_MIN; ; delayMs = Math.min(2 * delayMs, POLL_INTERVAL_MS_MAX)) {
+    await pause(system, delayMs, isWaitOver);
+    if (isWaitOver.interrupted()) return undefined;
+    if (elapsedMs(startedAt, system.now()) >= SLOT_WAIT_MS_MAX) slot.leave();
+
+    const found = await findDone(run);
+    if (found !== undefined) return found;
+  }
+}
+
+/** A read without the lock. It can show that a run is done or paused, but never that it may start. */
+async function findDone(run: Run): Promise<NotRun | undefined> {
+  const { verdict, record, hasQuorum } = await readRecord(run);
+  if (verdict === "done") return doneOutcome(record, run.identity);
+  return hasQuorum && isPaused(record) ? { ran: false, reason: "paused" } : undefined;
+}
+
+/** Steps 2 to 4. */
+async function claimRun(run: Run, lease: HeldLease): Promise<RunTracker | NotRun> {
+  const { core, name, identity, lock, hooks } = run;
+  const untilAt = after(core.system.now(), lock.ttlMs);
+
+  const snapshot = await readUnderLock(run, lease, untilAt);
+  const lossAfterRead = lossOf(lease);
+  if (lossAfterRead !== undefined) return { ran: false, reason: "lock-lost", error: lossAfterRead };
+  if (lock.signal?.aborted === true) throw interruptionError(run);
+
+  const obstacle = obstacleOf(run, lease, snapshot);
+  if (obstacle !== undefined) {
+    const record = hooks?.amend(snapshot.record) ?? snapshot.record;
+    if (snapshot.hasQuorum) await writeBack(core, name, { snapshot, record });
+    return obstacle;
+  }
+
+  const scheduledMs =
+    identity.kind === "scheduled"
+      ? identity.atMs
+      : periodClaimMs(snapshot.record, { wallMs: core.system.wallMs(), token: lease.token });
+  const tracker = new RunTracker({ lease, snapshot, scheduledMs, hooks });
+  const isClaimed = await tracker.start(untilAt, lock.signal);
+
+  // Host A is frozen here until its lock expires. Host B then reads before A's claim has arrived, and starts the run.
+  const loss = lossOf(lease);
+  if (isClaimed && loss === undefined && !tracker.isPaused) return tracker;
+
+  if (tracker.isPaused) {
+    await tracker.withdraw("it was paused just before the start");
+    return { ran: false, reason: "paused" };
+  }
+  await tracker.withdraw("its host lost the lock or the quorum just before the start");
+  if (lock.signal?.aborted) throw interruptionError(run);
+  return loss === undefined
+    ? { ran: false, reason: "too-few-backends" }
+    : { ran: false, reason: "lock-lost", error: loss };
+}
+
+/** Reads until a quorum answers, the time is up, the lock is lost or the signal aborts. */
+async function readUnderLock(run: Run, lease: HeldLease, untilAt: Instant): Promise<JobSnapshot> {
+  const { system, closing } = run.core;
+  const interruption = either(closing, run.lock.signal);
+  for (;;) {
+    const snapshot = await readRecord(run);
+    if (snapshot.verdict !== "unanswered" || system.now() >= untilAt) return snapshot;
+    await pause(system, READ_RETRY_DELAY_MS, interruption);
+    if (interruption.interrupted() || lease.remainingMs === 0) return snapshot;
+  }
+}
+
+async function readRecord(run: Run): Promise<JobSnapshot> {
+  const { core, name, hooks } = run;
+  const snapshot = await readJob(core, name, { request: run, known: hooks?.known(), waitFor: "quorum" });
+  hooks?.onRecord(snapshot.record);
+  return snapshot;
+}
+
+/** Why the run must not start; undefined if it may. */
+function obstacleOf(run: Run, lease: HeldLease, { verdict, record }: JobSnapshot): NotRun | undefined {
+  if (verdict === "unanswered") return { ran: false, reason: "too-few-backends" };
+  if (verdict === "done") return doneOutcome(record, run.identity);
+  if (isPaused(record)) return { ran: false, reason: "paused" };
+  if (isAhead(run, lease.token)) return { ran: false, reason: "clock-ahead" };
+  if (verdict === "due" || run.ifUnknown === "run") return undefined;
+  return { ran: false, reason: verdict === "unknown" ? "unknown" : "too-few-backends" };
+}
+
+/** A claim that is made too early would keep every host from the scheduled times before it. */
+function isAhead({ identity, core }: Run, token: bigint): boolean {
+  if (identity.kind !== "scheduled") return false;
+  const { clockSkewMs } = core.resolved.deployment;
+
+  // The servers keep tokens within one skew of their own clocks, unless an operator has raised the token.
+  const serversMs = onCalendar(core.system, Number(token / 1000n)) + clockSkewMs;
+  return identity.atMs > Math.min(serversMs, core.clockWatch.timeOfDayMs()) + clockSkewMs;
+}
+
+/** The outcome for the verdict "done". @internal */
+export function doneOutcome(record: JobRecord, identity: RunIdentity): NotRun {
+  const claimedMs = record.claim?.scheduledMs ?? 0;
+  const isSuperseded =
+    identity.kind === "scheduled" &&
+    claimedMs > identity.atMs &&
+    attemptsStarted(runFor(record, identity.atMs)) === 0;
+  return { ran: false, reason: isSuperseded ? "superseded" : "already-ran", lastRunAt: new Date(claimedMs) };
+}
+
+function interruptionError({ name, lock: { signal } }: Run): Error {
+  return signal?.aborted === true ? new AbortedError(name, signal.reason) : new ClosedError();
+}

@@ -1,0 +1,125 @@
+/** The public types of `schedule`, and the validation of its options. */
+import { InvalidOptionError, refuseUnknownOptions, whole } from "../errors.js";
+import type { LockerCore } from "../locker/membership/core.js";
+import type { Lease } from "../locker/report/lease.js";
+import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
+import { LIMITS } from "../options/limits.js";
+import type { RetryPolicy } from "../protocol/last-run.js";
+import { parseCron, type CronSchedule } from "./cron.js";
+
+/** Options of `Locker.schedule`. */
+export interface ScheduleOptions extends Pick<AcquireOptions, "ttlMs" | "label"> {
+  /**
+   * A cron expression such as "0 3 * * *". With six fields, the first is the second. Expressions of EventBridge and
+   * Quartz that would mean something else here are rejected. Needs the package croner.
+   */
+  readonly cron: string;
+  /** An IANA time zone such as "Europe/Berlin". Default: "UTC", whatever the zone of the host is. */
+  readonly timeZone?: string | undefined;
+  /**
+   * How late a run may still start, in milliseconds, as long as the next one is not due. Default: one hour. From 10
+   * seconds to 40 days.
+   */
+  readonly catchUpMs?: number | undefined;
+  /**
+   * How often a run is retried after it failed, timed out or lost its host; at most 100. Default 0, because a payment
+   * must not be repeated. With retries, a run that has succeeded may also start again if its host dies right afterwards,
+   * or if the servers lose their data.
+   */
+  readonly retries?: number | undefined;
+  /**
+   * How long one attempt may take, in milliseconds. Then its `signal` aborts, and it is recorded as timed out. The lock
+   * is kept until the job returns, so a job that ignores its signal blocks later runs but never overlaps with them.
+   * Default: no limit.
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** What a scheduled job is called with. */
+export interface ScheduledRun {
+  /** The scheduled time, which is the same on every host. */
+  readonly scheduledAt: Date;
+  /** The scheduled time of the previous run that started, if it is known. Earlier than usual if runs were missed. */
+  readonly previousRunAt: Date | undefined;
+  /** 1 for the first attempt, and higher for a retry. */
+  readonly attempt: number;
+  readonly lease: Lease;
+  /** Aborts when the lock is lost, or with an error named "TimeoutError" after `timeoutMs`. */
+  readonly signal: AbortSignal;
+}
+
+export type ScheduledFunction = (run: ScheduledRun) => unknown;
+
+/** A job that this process schedules. */
+export interface ScheduledJob {
+  readonly name: string;
+  /** The next time in the schedule, even while the job is paused. Undefined if there is none, and after `stop`. */
+  readonly nextRunAt: Date | undefined;
+  /**
+   * Runs the job here and now, under its lock and without retries, even while it is paused. The history lists it as a
+   * manual run, which does not replace a scheduled one. Rejects with the job's error, or as `withLock` does.
+   */
+  trigger(scheduledAt?: Date): Promise<void>;
+  /**
+   * Starts no more runs or retries in this process. Resolves once the run in progress here, if any, has ended and
+   * released its lock. Called from within that run, it resolves at once.
+   */
+  stop(): Promise<void>;
+}
+
+/** @internal */
+export interface ResolvedSchedule {
+  readonly times: CronSchedule;
+  readonly catchUpMs: number;
+  readonly retry: RetryPolicy;
+  readonly timeoutMs: number | undefined;
+  readonly lock: ResolvedAcquire;
+  readonly job: ScheduledFunction;
+}
+
+/** @internal */
+export const CATCH_UP_MS_DEFAULT = 3_600_000;
+/** Hosts are not all equally fast. */
+const CATCH_UP_MS_MIN = 10_000;
+const RETRIES_MAX = 100;
+
+const OPTIONS: ReadonlySet<string> = new Set<keyof ScheduleOptions>([
+  "cron",
+  "timeZone",
+  "catchUpMs",
+  "retries",
+  "timeoutMs",
+  "ttlMs",
+  "label",
+]);
+
+/** Rejects with `INVALID_OPTION` or `MISSING_PACKAGE`. @internal */
+export async function resolveSchedule(
+  core: LockerCore,
+  options: ScheduleOptions,
+  job: ScheduledFunction,
+): Promise<ResolvedSchedule> {
+  refuseUnknownOptions(options, OPTIONS, "the options of schedule");
+  const {
+    cron,
+    timeZone = "UTC",
+    catchUpMs = CATCH_UP_MS_DEFAULT,
+    retries = 0,
+    timeoutMs,
+    ...lock
+  } = options;
+  if (typeof job !== "function") throw new InvalidOptionError("job", "a function", job);
+
+  whole("catchUpMs", catchUpMs, { min: CATCH_UP_MS_MIN, max: LIMITS.lookbackMsMax });
+  whole("retries", retries, { min: 0, max: RETRIES_MAX });
+  if (timeoutMs !== undefined) whole("timeoutMs", timeoutMs, { min: 1, max: LIMITS.timeoutMsMax });
+
+  return {
+    catchUpMs,
+    retry: { attemptsMax: retries + 1, isFailureFinal: true },
+    timeoutMs,
+    lock: resolveAcquire(lock, core.resolved, { keepAlive: true, isJob: true }),
+    job,
+    times: await parseCron({ cron, timeZone }),
+  };
+}

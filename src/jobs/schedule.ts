@@ -1,0 +1,486 @@
+/**
+ * One scheduled job on one host. Every host sleeps until the next scheduled time and then tries to start the run, and
+ * `run-once.ts` lets only one of them succeed.
+ *
+ * One rule covers restarts, overlaps and outages: the latest scheduled time may start until the next one is due or the
+ * catch-up window closes. A run that has started may be retried, by any host, until the next one is due.
+ */
+import { ClosedError, describeError, InvalidOptionError, LeaseLostError } from "../errors.js";
+import { runUnder } from "../locker/hold/run-under.js";
+import type { LockerCore } from "../locker/membership/core.js";
+import { shortHash } from "../locker/report/events.js";
+import type { JobReport } from "../locker/report/job.js";
+import { calendarOf } from "../locker/time/system.js";
+import { anyOf, createInterruption, either, pause, type Interruption } from "../locker/time/waiting.js";
+import {
+  attemptsStarted,
+  isPaused,
+  latestStarted,
+  runFor,
+  type JobRecord,
+  type RunEntry,
+} from "../protocol/job-record.js";
+import { mayHoldLock } from "../protocol/job-status.js";
+import { mayStartAgain } from "../protocol/last-run.js";
+import { elapsedMs } from "../protocol/time.js";
+import { attemptOnce, attemptRun, type RunEnd } from "./attempts.js";
+import { jobQueueOf, type Slot } from "./job-queue.js";
+import type { JobSnapshot } from "./job-store.js";
+import { JobView } from "./job-view.js";
+import { LocalRuns } from "./local-runs.js";
+import { doneOutcome, tryStart, type JobContext, type NotRun, type Run } from "./run-once.js";
+import { RunTracker, startManualRun, type ScheduleHooks } from "./run-tracker.js";
+import type { ResolvedSchedule, ScheduledJob } from "./schedule-options.js";
+import type { ServerProbe } from "./server-probe.js";
+import { countMissed, hasSchedule, isPausedAt } from "./stored-schedule.js";
+import { formatTime, missedText, warnAboutJob } from "./warn.js";
+
+export interface ScheduleContext extends JobContext {
+  readonly probe: ServerProbe;
+  readonly onStop: () => void;
+}
+
+/** The result of one try to start a run. */
+type Step =
+  | { readonly kind: "settled" }
+  | { readonly kind: "skipped"; readonly reason: string }
+  /** Another try may succeed. */
+  | { readonly kind: "blocked"; readonly reason: string };
+
+const SETTLED: Step = { kind: "settled" };
+
+/** The wall clock may be set while a host sleeps. */
+const SLEEP_MS_MAX = 30_000;
+const JITTER_MS_MAX = 1_000;
+const START_RETRY_DELAY_MS_MIN = 1_000;
+const START_RETRY_DELAY_MS_MAX = 30_000;
+/** The longest time between two reads of the record. */
+const SYNC_INTERVAL_MS_MAX = 3_600_000;
+/** A job that runs at least this often starts on new servers without a warning. */
+const FREQUENT_MS = 60_000;
+/** How long after the start of a host new servers may still be bootstrapping. */
+const BOOTSTRAP_MS_MAX = 10_000;
+
+const REASONS = {
+  "still-running": "an earlier run had not ended, or another client held its lock",
+  "too-few-backends": "too few backends answered",
+  "lock-lost": "this host was frozen or lost the quorum just before the start",
+  "clock-ahead": "the clock of this host is ahead of the servers",
+  unknown: "the servers lost data or were changed around that time, so it may already have run",
+  superseded: "a later run had already started",
+  late: "no host started it within catchUpMs",
+  queued: "this host was still starting other jobs when the next run was due",
+} as const;
+
+export class Schedule implements ScheduledJob {
+  readonly name: string;
+  readonly #context: ScheduleContext;
+  readonly #core: LockerCore;
+  readonly #options: ResolvedSchedule;
+  readonly #view: JobView;
+  readonly #localRuns = new LocalRuns();
+  readonly #stopping = new AbortController();
+  readonly #stopped: Interruption;
+  /** The scheduled times that this host is trying to start, or is running. */
+  readonly #pursued = new Set<number>();
+  /** Interrupted when the next scheduled time is due. */
+  #superseded = createInterruption();
+  #isRefreshing = false;
+  #hasWarnedOfNoQuorum = false;
+  /** The revision of the last unfinished run that was reported. */
+  #reportedRevision: number | undefined;
+
+  constructor(context: ScheduleContext, name: string, options: ResolvedSchedule) {
+    const { core } = context;
+    const { job } = options;
+    this.name = name;
+    this.#context = context;
+    this.#core = core;
+    this.#options = { ...options, job: (run) => this.#localRuns.callJob(() => job(run)) };
+    this.#view = new JobView(core, name, options);
+    this.#stopped = either(core.draining, this.#stopping.signal);
+    this.#inBackground(this.#keepTime());
+  }
+
+  get nextRunAt(): Date | undefined {
+    const nextMs = this.#stopped.interrupted() ? Infinity : this.#options.times.around(this.#nowMs()).nextMs;
+    return nextMs === Infinity ? undefined : new Date(nextMs);
+  }
+
+  async trigger(scheduledAt: Date = new Date(this.#nowMs())): Promise<void> {
+    if (!(scheduledAt instanceof Date) || Number.isNaN(scheduledAt.getTime())) {
+      throw new InvalidOptionError("scheduledAt", "a valid Date", scheduledAt);
+    }
+    await this.#localRuns.track(() => this.#runManually(scheduledAt.getTime()));
+  }
+
+  async stop(): Promise<void> {
+    if (!this.#stopping.signal.aborted) {
+      this.#stopping.abort();
+      this.#context.onStop();
+    }
+    await this.#localRuns.settled();
+  }
+
+  /** @internal */
+  report(): JobReport {
+    return this.#view.report();
+  }
+
+  /** Reads the record again if this host's view of it is older than `ageMsMax`, or is likely to have changed. @internal */
+  refresh(ageMsMax: number): void {
+    const { syncedAt } = this.#view;
+    const ageMs = syncedAt === undefined ? Infinity : elapsedMs(syncedAt, this.#core.system.now());
+    if (this.#isRefreshing || ageMs < Math.min(ageMsMax, this.#syncIntervalMs())) return;
+
+    this.#isRefreshing = true;
+    this.#inBackground(this.#refreshNow().finally(() => (this.#isRefreshing = false)));
+  }
+
+  /** A run in progress may end or die, and an operator may repeat a failed one. Both get less likely with time. */
+  #syncIntervalMs(): number {
+    const { state, problems, startedAt, pausedAt } = this.#view.report();
+    // If the servers lose a resume before this host has seen it, this host restores the pause.
+    if (pausedAt !== undefined) return 0;
+
+    const mayChange = state === "running" || state === "retrying" || problems.length > 0;
+    if (!mayChange) return SYNC_INTERVAL_MS_MAX;
+    return Math.min((this.#nowMs() - (startedAt?.getTime() ?? 0)) / 2, SYNC_INTERVAL_MS_MAX);
+  }
+
+  async #refreshNow(): Promise<void> {
+    const slot = await jobQueueOf(this.#core).enter("background", this.#stopped);
+    if (slot === undefined) return;
+    const { hasQuorum } = await this.#view.syncAndObserve().finally(() => slot.leave());
+
+    if (hasQuorum) {
+      const { record } = this.#view;
+      if (this.#view.report().state === "unfinished") this.#reportUnfinished(latestStarted(record.runs));
+      this.#retryAbandonedRun();
+    } else if (!this.#hasWarnedOfNoQuorum && !this.#stopped.interrupted()) {
+      this.#hasWarnedOfNoQuorum = true;
+      this.#warn("cannot run while too few backends answer; run quorum-lock check");
+    }
+  }
+
+  /** Sleeps from one scheduled time to the next. */
+  async #keepTime(): Promise<void> {
+    const { probe } = this.#context;
+    let previousMs: number | undefined;
+
+    while (!this.#stopped.interrupted()) {
+      const { lastMs, nextMs } = this.#options.times.around(this.#nowMs());
+      // The time may also move backwards, when a clock that was ahead is corrected.
+      if (lastMs !== previousMs) {
+        previousMs = lastMs;
+        this.#superseded.interrupt();
+        this.#superseded = createInterruption();
+        this.#inBackground(this.#pursue(lastMs));
+      }
+
+      const sleepMs = probe.prepareFor(nextMs - this.#nowMs());
+      await pause(calendarOf(this.#core.system), Math.min(sleepMs, SLEEP_MS_MAX), this.#stopped);
+    }
+  }
+
+  /** Sees to it that a scheduled time is run, here or on another host, or else reported as skipped. */
+  async #pursue(scheduledMs: number): Promise<void> {
+    if (this.#pursued.has(scheduledMs)) return;
+    this.#pursued.add(scheduledMs);
+    try {
+      const step = await this.#tryUntilSettled(scheduledMs, anyOf(this.#stopped, this.#superseded));
+      if (step.kind !== "settled" && !this.#stopped.interrupted())
+        await this.#reportSkip(scheduledMs, step.reason);
+
+      // This time still counts as pursued, so the refresh cannot start the next round without a delay.
+      const { record, syncedAt } = this.#view;
+      if (syncedAt === undefined || mayHoldLock(record)) await this.#refreshNow();
+    } finally {
+      this.#pursued.delete(scheduledMs);
+    }
+  }
+
+  async #tryUntilSettled(scheduledMs: number, interruption: Interruption): Promise<Step> {
+    const { times, catchUpMs } = this.#options;
+    // The first probe bootstraps new servers, and shows whether the clock of this host is wrong.
+    await this.#context.probe.first;
+    if (scheduledMs === -Infinity) return SETTLED;
+
+    const windowMs = Math.min(times.next(scheduledMs) - scheduledMs, catchUpMs);
+    const leftMs = (): number => scheduledMs + catchUpMs - this.#nowMs();
+    await pause(this.#core.system, this.#jitterMs(windowMs), interruption);
+
+    let step: Step = { kind: "blocked", reason: REASONS.queued };
+    let delayMs = Math.min(START_RETRY_DELAY_MS_MIN, windowMs / 4);
+    for (let isFirstTry = true; ; isFirstTry = false) {
+      // Decided before the queue, whose delay must not cost a run.
+      const isLate = leftMs() <= 0 && !this.#hasStarted(scheduledMs);
+      if (isLate && !isFirstTry) return step;
+
+      const slot = await jobQueueOf(this.#core).enter("start", interruption);
+      if (slot === undefined) return step;
+      step = await this.#localRuns.track(() => this.#tryOnce(scheduledMs, { slot, isLate }));
+      if (step.kind !== "blocked") return step;
+
+      const windowLeftMs = this.#hasStarted(scheduledMs) ? Infinity : Math.max(0, leftMs());
+      await pause(calendarOf(this.#core.system), Math.min(delayMs, windowLeftMs), interruption);
+      delayMs = Math.min(1.5 * delayMs, START_RETRY_DELAY_MS_MAX);
+    }
+  }
+
+  /** Without jitter, the host whose clock is slightly ahead would get all the work. */
+  #jitterMs(windowMs: number): number {
+    const { system, resolved } = this.#core;
+    // A test that fakes the clock expects the run at once.
+    if (Math.abs(calendarOf(system).wallMs() - system.wallMs()) > 1_000) return 0;
+    const fraction = Number.parseInt(shortHash(`${resolved.ownerSuffix} ${this.name}`), 16) / 2 ** 32;
+    return fraction * Math.min(JITTER_MS_MAX, windowMs / 10);
+  }
+
+  /** Resolves when the run has ended, if it starts here. */
+  async #tryOnce(scheduledMs: number, { slot, isLate }: { slot: Slot; isLate: boolean }): Promise<Step> {
+    const run = this.#runFor(scheduledMs);
+    try {
+      // Most hosts come second, and a read is cheaper than a lock.
+      const step = this.#decideWithoutLock(run, await this.#view.sync(run), { scheduledMs, isLate });
+      if (step !== undefined) return step;
+
+      const started = await tryStart(run, slot);
+      if (!(started instanceof RunTracker)) return this.#stepAfter(started, scheduledMs);
+
+      const end = await this.#runAttempts(started, scheduledMs);
+      return end === "finished" ? SETTLED : { kind: "blocked", reason: REASONS["lock-lost"] };
+    } catch (error) {
+      // Settings that differ from the servers', for example. An operator may fix that in time.
+      return { kind: "blocked", reason: describeError(error) };
+    } finally {
+      slot.leave();
+    }
+  }
+
+  /** Returns undefined if this host should try to start the run. */
+  #decideWithoutLock(
+    run: Run,
+    snapshot: JobSnapshot,
+    { scheduledMs, isLate }: { readonly scheduledMs: number; readonly isLate: boolean },
+  ): Step | undefined {
+    const { verdict, hasQuorum } = snapshot;
+    const { record } = this.#view;
+    const latestMs = this.#nowMs() + 2 * this.#core.resolved.deployment.clockSkewMs;
+    // The servers have just shown that the clock of this host is ahead.
+    if (scheduledMs > latestMs) return SETTLED;
+    if (!hasQuorum) return this.#stepAfter({ ran: false, reason: "too-few-backends" }, scheduledMs);
+
+    // Ignoring such a claim is not an option: to a host whose clock is behind, every real claim is in the future.
+    const claimedMs = record.claim?.scheduledMs ?? -Infinity;
+    if (claimedMs > latestMs) {
+      this.#warn(
+        `did not run for ${formatTime(scheduledMs)}: a run for ${formatTime(claimedMs)} is recorded, so a clock is ` +
+          "or was wrong. Fix the clock; if that time has not come yet, then run quorum-lock jobs --forget",
+      );
+      return SETTLED;
+    }
+
+    if (verdict === "done") return this.#stepAfter(doneOutcome(record, run.identity), scheduledMs);
+
+    const isRetry = this.#hasStarted(scheduledMs);
+    const isHeldBack = isRetry ? isPaused(record) : isPausedAt(record, scheduledMs, latestMs);
+    if (isHeldBack) return this.#stepAfter({ ran: false, reason: "paused" }, scheduledMs);
+    if (isRetry) return undefined;
+
+    if (!this.#isExpected(scheduledMs)) {
+      if (!isLate) this.#explainNoCatchUp(scheduledMs, snapshot);
+      return SETTLED;
+    }
+    return isLate ? { kind: "skipped", reason: REASONS.late } : undefined;
+  }
+
+  /** False for a time before this schedule existed. A rollout must not start a job that is new, or has been moved. */
+  #isExpected(scheduledMs: number): boolean {
+    const { record, startedMs } = this.#view;
+    if (scheduledMs > startedMs) return true;
+    const sinceMs = record.schedule?.sinceMs ?? Infinity;
+    return scheduledMs > sinceMs && hasSchedule(record, this.#options.times, this.#nowMs());
+  }
+
+  #explainNoCatchUp(scheduledMs: number, { copies }: JobSnapshot): void {
+    const what = `is not caught up for ${formatTime(scheduledMs)}`;
+    if (this.#view.record.claim !== undefined) {
+      this.#warn(`${what}: it had another schedule at that time`);
+      return;
+    }
+
+    // The job is provably new only if the servers would still have its previous run. Otherwise, a reboot that empties
+    // Redis and spans the scheduled time looks exactly like a first deployment.
+    const { lastMs: previousMs } = this.#options.times.around(scheduledMs - 1);
+    const neededMs = this.#nowMs() - (previousMs === -Infinity ? scheduledMs : previousMs);
+    const isNew =
+      copies.filter(({ intactForMs }) => intactForMs >= neededMs).length >= this.#core.membership.quorum;
+    if (!isNew && !this.#isFrequent(scheduledMs)) {
+      this.#warn(`${what}: the servers are new, or have lost their data. Ignore this if the job is new`);
+    }
+  }
+
+  #stepAfter(outcome: NotRun, scheduledMs: number): Step {
+    const { reason } = outcome;
+    switch (reason) {
+      case "already-ran":
+      case "paused":
+        if (scheduledMs > this.#view.startedMs) this.#emitSkipped(scheduledMs, reason);
+        return SETTLED;
+      case "superseded":
+        return scheduledMs > this.#view.startedMs ? { kind: "skipped", reason: REASONS[reason] } : SETTLED;
+      case "unknown":
+        return this.#isOnNewServers(scheduledMs) ? SETTLED : { kind: "skipped", reason: REASONS[reason] };
+      case "too-few-backends": {
+        const cause = this.#core.membership.problem() ?? outcome.error;
+        return { kind: "blocked", reason: cause === undefined ? REASONS[reason] : describeError(cause) };
+      }
+      case "still-running":
+      case "lock-lost":
+      case "clock-ahead":
+        return { kind: "blocked", reason: REASONS[reason] };
+    }
+  }
+
+  /** True for the first seconds of a frequent job whose servers were bootstrapped by this very host's start. */
+  #isOnNewServers(scheduledMs: number): boolean {
+    const { record, startedMs } = this.#view;
+    const isAtStart = scheduledMs - startedMs <= BOOTSTRAP_MS_MAX;
+    return record.claim === undefined && isAtStart && this.#isFrequent(scheduledMs);
+  }
+
+  #isFrequent(scheduledMs: number): boolean {
+    return this.#options.times.next(scheduledMs) - scheduledMs <= FREQUENT_MS;
+  }
+
+  #hasStarted(scheduledMs: number): boolean {
+    return attemptsStarted(runFor(this.#view.record, scheduledMs)) > 0;
+  }
+
+  /** Picks up a run that has retries left, even if it was started under another schedule. */
+  #retryAbandonedRun(): void {
+    const { times, retry } = this.#options;
+    const { record } = this.#view;
+    if (retry.attemptsMax === 1 || record.claim === undefined || isPaused(record)) return;
+
+    const { scheduledMs } = record.claim;
+    const nowMs = this.#nowMs();
+    const isCurrent =
+      scheduledMs <= nowMs && nowMs < times.next(Math.max(scheduledMs, record.schedule?.sinceMs ?? 0));
+    if (isCurrent && this.#hasStarted(scheduledMs) && mayStartAgain(record, scheduledMs, retry)) {
+      this.#inBackground(this.#pursue(scheduledMs));
+    }
+  }
+
+  async #reportSkip(scheduledMs: number, reason: string): Promise<void> {
+    const sync = (): Promise<unknown> => jobQueueOf(this.#core).run("background", () => this.#view.sync());
+    await sync();
+    const isIrrelevant =
+      isPausedAt(this.#view.record, scheduledMs, this.#nowMs()) || scheduledMs > this.#nowMs();
+    if (isIrrelevant || this.#hasStarted(scheduledMs) || !this.#isExpected(scheduledMs)) return;
+
+    // Without a quorum, this host cannot know what the others did.
+    const where = this.#view.syncedAt === undefined ? " here" : "";
+    this.#warn(`did not run${where} for ${formatTime(scheduledMs)}: ${reason}`);
+    this.#view.addSkip(scheduledMs, reason);
+    await sync();
+  }
+
+  #runFor(scheduledMs: number): Run {
+    const { retry, lock } = this.#options;
+    return {
+      core: this.#core,
+      acquire: this.#context.acquire,
+      name: this.name,
+      identity: { kind: "scheduled", atMs: scheduledMs },
+      retry,
+      // A job with retries has declared that it can safely start again.
+      ifUnknown: retry.attemptsMax > 1 ? "run" : "skip",
+      lock: { ...lock, waitMs: 0, signal: this.#stopping.signal },
+      hooks: this.#hooks((record) => this.#reportGaps(record, scheduledMs)),
+    };
+  }
+
+  #hooks(countMissedBefore: ScheduleHooks["countMissed"]): ScheduleHooks {
+    const view = this.#view;
+    return {
+      known: () => view.record,
+      amend: (record) => view.withNextRun(record),
+      countMissed: countMissedBefore,
+      onRecord: (record) => view.learn(record),
+    };
+  }
+
+  /** Reports what went wrong since the previous run while no host was there to report it. Returns the missed times. */
+  #reportGaps(record: JobRecord, scheduledMs: number): number {
+    for (const run of record.runs) this.#reportUnfinished(run);
+
+    const missed = countMissed(record, this.#options.times, scheduledMs);
+    if (missed > 0) this.#warn(missedText(missed, scheduledMs));
+    return missed;
+  }
+
+  /** The caller knows that `run` does not hold the lock. */
+  #reportUnfinished(run: RunEntry | undefined): void {
+    if (run?.outcome !== "running" || run.scheduledMs === undefined) return;
+    if (run.revision === this.#reportedRevision) return;
+    this.#reportedRevision = run.revision;
+    this.#warn(
+      `did not finish its run for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
+    );
+  }
+
+  async #runAttempts(tracker: RunTracker, scheduledMs: number): Promise<RunEnd> {
+    const { lease } = tracker;
+    try {
+      return await runUnder(lease, () =>
+        attemptRun(this.#options, tracker, { scheduledMs, stopped: this.#stopped }),
+      );
+    } catch (error) {
+      if (!(error instanceof LeaseLostError)) throw error;
+      this.#warn(`lost its lock while it ran for ${formatTime(scheduledMs)}`, error);
+      return error.result as RunEnd;
+    } finally {
+      this.#view.onLocalRunEnded(lease.token);
+    }
+  }
+
+  async #runManually(scheduledMs: number): Promise<void> {
+    const lease = await this.#context.acquire(this.name, this.#options.lock);
+    const runJob = async (): Promise<unknown> => {
+      const tracker = (await startManualRun(
+        lease,
+        this.#hooks(() => 0),
+      )) as RunTracker;
+      const result = await attemptOnce(this.#options, tracker, { scheduledMs, willRetry: false });
+      if (result.hasFailed) throw result.error;
+      await tracker.succeed(0);
+      return result.value;
+    };
+    await runUnder(lease, runJob).finally(() => this.#view.onLocalRunEnded(lease.token));
+  }
+
+  /** Nobody awaits `work`, so an unexpected error must become a warning rather than crash the process. */
+  #inBackground(work: Promise<void>): void {
+    work.catch((error: unknown) => {
+      if (!(error instanceof ClosedError)) this.#warn("hit an internal error; please report this", error);
+    });
+  }
+
+  #emitSkipped(scheduledMs: number, reason: NotRun["reason"]): void {
+    this.#core.reporter.emit("jobSkipped", () => ({
+      job: this.name,
+      scheduledAt: new Date(scheduledMs),
+      reason,
+    }));
+  }
+
+  #warn(what: string, error?: unknown): void {
+    warnAboutJob(this.#core, this.name, what, error);
+  }
+
+  #nowMs(): number {
+    return this.#core.clockWatch.timeOfDayMs();
+  }
+}

@@ -1,0 +1,97 @@
+/** All scheduled jobs of one locker, and the background work that they share. */
+import { ClosedError, InvalidOptionError } from "../errors.js";
+import { withoutTokens, type JobReport } from "../locker/report/job.js";
+import type { Timer } from "../protocol/time.js";
+import { checkJobName } from "./job-store.js";
+import type { JobContext } from "./run-once.js";
+import {
+  resolveSchedule,
+  type ScheduledFunction,
+  type ScheduledJob,
+  type ScheduleOptions,
+} from "./schedule-options.js";
+import { Schedule } from "./schedule.js";
+import { ServerProbe } from "./server-probe.js";
+
+const POLL_INTERVAL_MS = 30_000;
+/** With metrics, the records of up to 200 jobs are read at every poll. More jobs are read less often. */
+const METRICS_AGE_MS_PER_JOB = 150;
+
+export class Scheduler {
+  readonly #context: JobContext;
+  /** A name maps to undefined while its options are being checked. */
+  readonly #schedules = new Map<string, Schedule | undefined>();
+  /** Both exist only while there are schedules. */
+  #probe: ServerProbe | undefined;
+  #pollTimer: Timer | undefined;
+
+  constructor(context: JobContext) {
+    this.#context = context;
+  }
+
+  /** See `Locker.schedule`. */
+  async add(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<ScheduledJob> {
+    const { core } = this.#context;
+    if (this.#schedules.has(checkJobName(name))) {
+      throw new InvalidOptionError("name", "a name that this locker does not schedule already", name);
+    }
+
+    this.#schedules.set(name, undefined);
+    try {
+      const resolved = await resolveSchedule(core, options, job);
+      if (core.draining.interrupted()) throw new ClosedError();
+
+      const context = { ...this.#context, probe: this.#startPolling(), onStop: () => this.#remove(name) };
+      const schedule = new Schedule(context, name, resolved);
+      this.#schedules.set(name, schedule);
+      return schedule;
+    } catch (error) {
+      this.#remove(name);
+      throw error;
+    }
+  }
+
+  reports(): readonly JobReport[] {
+    return this.#all().map((schedule) => withoutTokens(schedule.report()));
+  }
+
+  /** Called after this locker has changed the record of a job. */
+  refresh(name: string): void {
+    this.#schedules.get(name)?.refresh(0);
+  }
+
+  close(): void {
+    if (this.#pollTimer !== undefined) this.#context.core.system.cancelTimer(this.#pollTimer);
+    this.#pollTimer = undefined;
+    this.#probe = undefined;
+  }
+
+  #all(): readonly Schedule[] {
+    return [...this.#schedules.values()].filter((schedule) => schedule !== undefined);
+  }
+
+  #remove(name: string): void {
+    this.#schedules.delete(name);
+    if (this.#schedules.size === 0) this.close();
+  }
+
+  #startPolling(): ServerProbe {
+    if (this.#probe !== undefined) return this.#probe;
+    const { system, reporter } = this.#context.core;
+    // A server that has restarted or joined gets the records back while the hosts that know them are still running.
+    const probe = new ServerProbe(this.#context.core, () => this.#refreshAll(0));
+
+    const poll = (): void => {
+      probe.probeIfOlderThan(POLL_INTERVAL_MS / 2);
+      this.#refreshAll(reporter.isObserved ? this.#schedules.size * METRICS_AGE_MS_PER_JOB : Infinity);
+      this.#pollTimer = system.startTimer("watch", POLL_INTERVAL_MS, poll);
+    };
+    this.#pollTimer = system.startTimer("watch", POLL_INTERVAL_MS, poll);
+    this.#probe = probe;
+    return probe;
+  }
+
+  #refreshAll(ageMsMax: number): void {
+    for (const schedule of this.#all()) schedule.refresh(ageMsMax);
+  }
+}

@@ -1,0 +1,316 @@
+/**
+ * The record of a job: its schedule, its pause, the scheduled time that was claimed last, and its recent runs.
+ *
+ * Every server has a copy, and nobody ever replaces a copy: writers merge into it, field by field. So a host that lost
+ * its lock and writes late can complete its own run, but cannot undo a pause or hide a newer attempt. Any host may
+ * write back what it knows at any time. This is a state-based CRDT (Shapiro et al., "Conflict-free Replicated Data
+ * Types", 2011).
+ *
+ * Times are in milliseconds since 1970. Changes are ordered by revisions, not by times; see {@link nextRevision}.
+ */
+
+export interface JobRecord {
+  readonly claim: Claim | undefined;
+  readonly schedule: StoredSchedule | undefined;
+  readonly pause: Pause | undefined;
+  /** The most recent first. */
+  readonly runs: readonly RunEntry[];
+  readonly lastSuccess: RunEntry | undefined;
+  readonly lastFailure: RunEntry | undefined;
+  readonly tombstone: Tombstone | undefined;
+}
+
+/** The latest scheduled time for which a lock holder was about to start the job. Earlier times never start again. */
+export interface Claim {
+  /** For a job with a period instead of scheduled times, approximately when the run started. */
+  readonly scheduledMs: number;
+  readonly revision: number;
+}
+
+export interface StoredSchedule {
+  readonly cron: string;
+  readonly timeZone: string;
+  /** The schedule applies to the times after this one, so a rollout does not catch up on earlier ones. */
+  readonly sinceMs: number;
+  /** The first scheduled time that has been neither run nor skipped; Infinity if there is none. */
+  readonly nextMs: number;
+  /** The host that stored it. */
+  readonly label: string;
+  readonly revision: number;
+}
+
+export interface Pause {
+  readonly pausedMs: number;
+  /** Undefined while the job is paused. */
+  readonly resumedMs: number | undefined;
+  readonly label: string;
+  readonly revision: number;
+}
+
+/**
+ * - "running": no result has been recorded.
+ * - "retrying": the attempt failed, and its host is about to start another.
+ * - "unfinished": its host died or lost the lock.
+ * - "ended": it finished without reporting a result.
+ * - "skipped": it never started.
+ */
+export const OUTCOMES = [
+  "running",
+  "unfinished",
+  "retrying",
+  "skipped",
+  "ended",
+  "timed-out",
+  "failed",
+  "succeeded",
+] as const;
+export type Outcome = (typeof OUTCOMES)[number];
+
+/** The latest attempt of one run. */
+export interface RunEntry {
+  /** Undefined for a manual run. */
+  readonly scheduledMs: number | undefined;
+  /** Counts from 1. It is 0 for a scheduled time that was skipped without being claimed. */
+  readonly attempt: number;
+  readonly outcome: Outcome;
+  readonly startedMs: number;
+  /** Undefined until the job has returned, even after a timeout. */
+  readonly endedMs: number | undefined;
+  readonly label: string;
+  /** The fencing token; 0 without a lock. */
+  readonly token: number;
+  /** The number of scheduled times between the previous run and this one that never started. */
+  readonly missed: number;
+  /** The error message, or the reason for a skip. */
+  readonly reason: string | undefined;
+  readonly revision: number;
+}
+
+/** What `jobs --forget` leaves behind, so that a stale copy cannot bring the job back. */
+export interface Tombstone {
+  /** Everything up to this revision is deleted, except the claim. */
+  readonly revision: number;
+  /** Set once a claim in the future has been deleted. */
+  readonly voided: VoidedClaims | undefined;
+}
+
+/** The claims below a revision that are for a time after `afterMs`. */
+export interface VoidedClaims {
+  readonly afterMs: number;
+  readonly revision: number;
+}
+
+export const RUNS_MAX = 10;
+
+export const NO_JOB: JobRecord = {
+  claim: undefined,
+  schedule: undefined,
+  pause: undefined,
+  runs: [],
+  lastSuccess: undefined,
+  lastFailure: undefined,
+  tombstone: undefined,
+};
+
+/** Merges two copies, or a copy and some changed fields. The order of the arguments does not matter. */
+export function mergeJobs(first: JobRecord, second: Partial<JobRecord>): JobRecord {
+  const tombstone = mergeTombstones(first.tombstone, second.tombstone);
+  const a = afterTombstone(first, tombstone);
+  const b = afterTombstone({ ...NO_JOB, ...second }, tombstone);
+
+  return {
+    claim: greater(a.claim, b.claim, compareClaims),
+    schedule: greater(a.schedule, b.schedule, compareSchedules),
+    pause: greater(a.pause, b.pause, comparePauses),
+    runs: mergeRuns([...a.runs, ...b.runs]),
+    lastSuccess: greater(a.lastSuccess, b.lastSuccess, compareAttempts),
+    lastFailure: greater(a.lastFailure, b.lastFailure, compareAttempts),
+    tombstone,
+  };
+}
+
+/** Adds a run, or a later state of a run. */
+export function withRun(record: JobRecord, run: RunEntry): JobRecord {
+  return mergeJobs(record, {
+    runs: [run],
+    lastSuccess: run.outcome === "succeeded" ? run : undefined,
+    lastFailure: isFailure(run) ? run : undefined,
+  });
+}
+
+/** Adds a scheduled time that no host has claimed. If some host did run it after all, that run takes precedence. */
+export function withSkip(
+  record: JobRecord,
+  skip: { readonly scheduledMs: number; readonly reason: string; readonly label: string },
+  nowMs: number,
+): JobRecord {
+  const revision = nextRevision(record, nowMs * 1000);
+  const unclaimed = { attempt: 0, token: 0, missed: 0, startedMs: nowMs, endedMs: undefined };
+  return withRun(record, { ...skip, ...unclaimed, outcome: "skipped", revision });
+}
+
+/**
+ * A revision above all those in `record`: a Lamport clock that starts from `floor`, which is a fencing token or the
+ * time in microseconds. A plain counter would start over after a data loss, and a host that writes back an old pause
+ * would then override a newer resume.
+ */
+export function nextRevision(record: JobRecord, floor: number): number {
+  const { claim, schedule, pause, runs, lastSuccess, lastFailure, tombstone } = record;
+  const parts = [claim, schedule, pause, lastSuccess, lastFailure, tombstone, ...runs];
+  return Math.max(floor, ...parts.map((part) => (part?.revision ?? 0) + 1));
+}
+
+/**
+ * Deletes everything but the claim, without which the last run would start again. A claim in the future, left by a host
+ * with a wrong clock, is moved back to the present.
+ */
+export function withTombstone(record: JobRecord, nowMs: number, toleranceMs: number): JobRecord {
+  const revision = nextRevision(record, nowMs * 1000);
+  const latestMs = nowMs + toleranceMs;
+  const isClaimInFuture = record.claim !== undefined && record.claim.scheduledMs > latestMs;
+
+  if (!isClaimInFuture) return mergeJobs(record, { tombstone: { revision, voided: undefined } });
+  return mergeJobs(record, {
+    tombstone: { revision, voided: { afterMs: latestMs, revision } },
+    claim: { scheduledMs: nowMs, revision },
+  });
+}
+
+/**
+ * Records that the runs for which `isAbandoned` holds will get no result from their hosts. If such a host was only
+ * frozen, its late result still takes precedence.
+ */
+export function withAbandonedRuns(record: JobRecord, isAbandoned: (run: RunEntry) => boolean): JobRecord {
+  return record.runs
+    .filter((run) => isInProgress(run) && isAbandoned(run))
+    .map((run): RunEntry => ({ ...run, outcome: run.outcome === "running" ? "unfinished" : "failed" }))
+    .reduce(withRun, record);
+}
+
+/** False for a name that was never used as a job, or was forgotten. */
+export function isJob({ schedule, pause, runs }: JobRecord): boolean {
+  return schedule !== undefined || pause !== undefined || runs.length > 0;
+}
+
+export function isPaused({ pause }: JobRecord): boolean {
+  return pause !== undefined && pause.resumedMs === undefined;
+}
+
+export function runFor({ runs }: JobRecord, scheduledMs: number): RunEntry | undefined {
+  return runs.find((run) => run.scheduledMs === scheduledMs);
+}
+
+/** How often the job's code may have been called for this run. */
+export function attemptsStarted(run: RunEntry | undefined): number {
+  return run === undefined || run.outcome === "skipped" ? 0 : run.attempt;
+}
+
+/** The run that started last. Only that one can still hold the lock. */
+export function latestStarted(runs: readonly RunEntry[]): RunEntry | undefined {
+  return runs
+    .filter(({ outcome }) => outcome !== "skipped")
+    .reduce<RunEntry | undefined>((latest, run) => greater(latest, run, compareAttempts), undefined);
+}
+
+export function isInProgress({ outcome }: RunEntry): boolean {
+  return outcome === "running" || outcome === "retrying";
+}
+
+export function isFailure({ outcome }: RunEntry): boolean {
+  return outcome === "failed" || outcome === "timed-out" || outcome === "unfinished";
+}
+
+/** Where a run belongs in the history. */
+export function positionMs(run: RunEntry): number {
+  return run.scheduledMs ?? run.startedMs;
+}
+
+function afterTombstone(record: JobRecord, tombstone: Tombstone | undefined): JobRecord {
+  if (tombstone === undefined) return record;
+  const { revision, voided } = tombstone;
+  const kept = <Part extends { readonly revision: number }>(part: Part | undefined): Part | undefined =>
+    part !== undefined && part.revision > revision ? part : undefined;
+
+  // Any other claim survives. A run may have been claimed while the operator's command was in flight, and deleting
+  // that claim would let a late host start the run again.
+  const { claim } = record;
+  const isVoid =
+    claim !== undefined &&
+    voided !== undefined &&
+    claim.revision < voided.revision &&
+    claim.scheduledMs > voided.afterMs;
+
+  return {
+    claim: isVoid ? undefined : claim,
+    schedule: kept(record.schedule),
+    pause: kept(record.pause),
+    runs: record.runs.filter(kept),
+    lastSuccess: kept(record.lastSuccess),
+    lastFailure: kept(record.lastFailure),
+    tombstone,
+  };
+}
+
+function mergeRuns(all: readonly RunEntry[]): readonly RunEntry[] {
+  const byRun = new Map<string, RunEntry>();
+  for (const run of all) {
+    const id = run.scheduledMs === undefined ? `manual ${run.token}` : `scheduled ${run.scheduledMs}`;
+    const other = byRun.get(id);
+    if (other === undefined || compareAttempts(run, other) > 0) byRun.set(id, run);
+  }
+  const sorted = [...byRun.values()].sort((a, b) => positionMs(b) - positionMs(a) || compareAttempts(b, a));
+
+  // A hung run causes one skip after another. They must not push the hung run itself out of the history.
+  const latest = latestStarted(sorted);
+  const recent = sorted.slice(0, RUNS_MAX);
+  return latest === undefined || recent.includes(latest) ? recent : [...recent.slice(0, -1), latest];
+}
+
+function compareAttempts(a: RunEntry, b: RunEntry): number {
+  const detailsOf = ({ label, scheduledMs, startedMs, missed, reason }: RunEntry): string =>
+    `${label} ${scheduledMs} ${startedMs} ${missed} ${reason}`;
+  return (
+    // A host that could not reach the servers reports a skip, although another host may have run the job.
+    Math.sign(a.attempt) - Math.sign(b.attempt) ||
+    a.revision - b.revision ||
+    a.token - b.token ||
+    a.attempt - b.attempt ||
+    OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.outcome) ||
+    (a.endedMs ?? 0) - (b.endedMs ?? 0) ||
+    compareTexts(detailsOf(a), detailsOf(b))
+  );
+}
+
+function compareClaims(a: Claim, b: Claim): number {
+  return a.scheduledMs - b.scheduledMs || a.revision - b.revision;
+}
+
+function compareSchedules(a: StoredSchedule, b: StoredSchedule): number {
+  const textOf = ({ label, cron, timeZone, sinceMs }: StoredSchedule): string =>
+    `${label} ${cron} ${timeZone} ${sinceMs}`;
+  return a.revision - b.revision || compareTexts(textOf(a), textOf(b)) || (a.nextMs > b.nextMs ? 1 : -1);
+}
+
+function comparePauses(a: Pause, b: Pause): number {
+  const textOf = ({ label, pausedMs, resumedMs }: Pause): string => `${label} ${pausedMs} ${resumedMs}`;
+  return a.revision - b.revision || compareTexts(textOf(a), textOf(b));
+}
+
+function mergeTombstones(a: Tombstone | undefined, b: Tombstone | undefined): Tombstone | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return {
+    revision: Math.max(a.revision, b.revision),
+    voided: greater(a.voided, b.voided, (x, y) => x.revision - y.revision || x.afterMs - y.afterMs),
+  };
+}
+
+/** Breaks ties, so that all servers choose the same winner. */
+function compareTexts(a: string, b: string): number {
+  if (a === b) return 0;
+  return a > b ? 1 : -1;
+}
+
+function greater<T>(a: T | undefined, b: T | undefined, compare: (a: T, b: T) => number): T | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return compare(a, b) >= 0 ? a : b;
+}

@@ -1,0 +1,67 @@
+/** Hosts that schedule jobs on three servers, in virtual time. */
+import { createLocker } from "../../../src/api/create-locker.js";
+import type { Locker } from "../../../src/api/locker.js";
+import type { Backend, Deployment } from "../../../src/backend.js";
+import type { Store } from "../../../src/backends/shared/store.js";
+import { memory } from "../../../src/backends/memory.js";
+import type { ScheduledFunction, ScheduledJob, ScheduleOptions } from "../../../src/jobs/schedule-options.js";
+import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../src/testing/index.js";
+
+import { changed } from "../../tools/vitest/changed.js";
+
+export const HOUR = 3_600_000;
+export const LIMIT = { limitMs: 120_000 };
+/** True time 0 of a virtual world. */
+export const START = 1_800_000_000_000;
+
+export interface Host {
+  readonly process: VirtualProcess;
+  readonly locker: Locker;
+  readonly warnings: string[];
+  schedule(options: ScheduleOptions, job?: ScheduledFunction, name?: string): Promise<ScheduledJob>;
+}
+
+/** Calls `onRequest` for each request to the store of a backend. */
+function counted<T extends Backend>(backend: T, onRequest: () => void): T {
+  const open = (deployment: Deployment): Store<unknown> => {
+    const store = backend.open(deployment);
+    return changed(store, {
+      read: (...asked) => (onRequest(), store.read(...asked)),
+      readJob: (...asked) => (onRequest(), store.readJob(...asked)),
+      swapJob: (...asked) => (onRequest(), store.swapJob(...asked)),
+      swap: (...asked) => (onRequest(), store.swap(...asked)),
+    });
+  };
+  return changed(backend, { open } as Partial<T>);
+}
+
+/** A world that begins at `now`. Every host notes its runs in `runs`. */
+export function world(now: string, onRequest: () => void = () => undefined) {
+  const wallOffsetMs = Date.parse(now) - START;
+  const drain = (): Promise<void> => new Promise((done) => setImmediate(done));
+  const time: VirtualTime = createVirtualTime({ seed: 1, drain });
+  const backends = [1, 2, 3].map(() =>
+    counted(memory({ clock: time.backendClock({ wallOffsetMs }) }), onRequest),
+  );
+  const runs: string[] = [];
+  let hosts = 0;
+  const host = (aheadMs = 0): Host => {
+    const process = time.process({ wallOffsetMs: wallOffsetMs + aheadMs });
+    const label = `web-${++hosts}`;
+    const locker = createLocker({ backends, system: process, label });
+    const warnings: string[] = [];
+    locker.on("warning", ({ text }) => warnings.push(text));
+    const note: ScheduledFunction = ({ scheduledAt }) => void runs.push(text(scheduledAt));
+    return {
+      process,
+      locker,
+      warnings,
+      schedule: (options, job = note, name = "report") => locker.schedule(name, options, job),
+    };
+  };
+  return { time, runs, host, backends };
+}
+
+export function text(date: Date | undefined): string {
+  return date?.toISOString().slice(5, 16) ?? "never";
+}
