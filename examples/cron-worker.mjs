@@ -3,14 +3,12 @@
  *
  *     QUORUM_LOCK_BACKENDS=redis://a,redis://b,redis://c node cron-worker.mjs
  *
- * Without QUORUM_LOCK_BACKENDS it locks between the processes of this machine.
+ * Set QUORUM_LOCK_BACKENDS first. To try it on one machine, use sqlite:locks.db.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { createLocker } from "quorum-lock";
-import { loadConfig } from "quorum-lock/config";
+import { openLocker } from "quorum-lock/config";
 
-const config = await loadConfig({ embedded: true });
-const locker = createLocker(config.options);
+const locker = await openLocker();
 
 // For a daily, weekly or monthly job, the day tells which run it is.
 const today = new Date(new Date().setHours(0, 0, 0, 0));
@@ -26,7 +24,6 @@ if (outcome.ran) {
 }
 
 await locker.close();
-await config.close();
 
 /** Your job. The signal aborts when the lock is lost: pass it to whatever waits. */
 async function writeReport(signal) {

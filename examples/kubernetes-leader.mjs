@@ -3,12 +3,10 @@
  * kubernetes-leader.yaml is the Deployment.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { createLocker } from "quorum-lock";
-import { loadConfig } from "quorum-lock/config";
+import { openLocker } from "quorum-lock/config";
 
 const name = process.env.HOSTNAME ?? `process ${process.pid}`;
-const config = await loadConfig({ embedded: true });
-const locker = createLocker(config.options);
+const locker = await openLocker();
 
 // Kubernetes sends SIGTERM before it ends a pod.
 const stopping = new AbortController();
@@ -24,4 +22,3 @@ await locker.lead("leader", { signal: stopping.signal }, async ({ signal }) => {
 });
 
 await locker.close();
-await config.close();

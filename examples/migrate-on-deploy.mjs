@@ -3,15 +3,13 @@
  *
  *     QUORUM_LOCK_BACKENDS=postgres://db/app node migrate-on-deploy.mjs && node server.mjs
  *
- * Without QUORUM_LOCK_BACKENDS it locks between the processes of this machine. If your migrations are a command, you
- * need no program: `npx quorum-lock run --key migrate --wait 10m -- npx prisma migrate deploy`
+ * To try it on one machine, use sqlite:locks.db as the backend. If your migrations are a command, you
+ * need no script: `npx quorum-lock run --key migrate --wait 10m -- npx prisma migrate deploy`
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { createLocker } from "quorum-lock";
-import { loadConfig } from "quorum-lock/config";
+import { openLocker } from "quorum-lock/config";
 
-const config = await loadConfig({ embedded: true });
-const locker = createLocker(config.options);
+const locker = await openLocker();
 
 await locker.withLock("migrate", { waitMs: 10 * 60_000 }, async (lease) => {
   for (const step of ["create accounts", "add currency", "index owner"]) {
@@ -24,7 +22,6 @@ await locker.withLock("migrate", { waitMs: 10 * 60_000 }, async (lease) => {
 console.log("the schema is up to date");
 
 await locker.close();
-await config.close();
 
 /** This file stands for the table in which your database keeps what was migrated. */
 function doneSteps() {

@@ -5,11 +5,10 @@
  *     npm install quorum-lock pg ioredis
  *     DATABASE_URL=postgres://… QUORUM_LOCK_BACKENDS=redis://a,redis://b,redis://c node payment-service.mjs
  *
- * Without QUORUM_LOCK_BACKENDS it locks between the processes of this machine.
+ * Set QUORUM_LOCK_BACKENDS first. To try it on one machine, use sqlite:locks.db.
  */
 import pg from "pg";
-import { createLocker } from "quorum-lock";
-import { loadConfig } from "quorum-lock/config";
+import { openLocker } from "quorum-lock/config";
 import { guardPostgres, postgresMarksSchema } from "quorum-lock/guard/postgres";
 
 const database = new pg.Pool({
@@ -20,8 +19,7 @@ const database = new pg.Pool({
 // Without listeners, a connection that breaks would end this process.
 database.on("error", console.error);
 database.on("connect", (client) => client.on("error", console.error));
-const config = await loadConfig({ embedded: true });
-const locker = createLocker(config.options);
+const locker = await openLocker();
 
 // Once, in a migration.
 await database.query(postgresMarksSchema());
@@ -51,5 +49,4 @@ const answers = await Promise.all([pay("2026-11", 4_200), pay("2026-11", 4_200)]
 console.log(answers.sort().join(", "));
 
 await locker.close();
-await config.close();
 await database.end();

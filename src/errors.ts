@@ -95,6 +95,43 @@ export type ErrorCode =
   | "GUARD_BLOCKED"
   | BackendErrorCode;
 
+/**
+ * The union of all error classes, discriminated by `code`.
+ *
+ * @example
+ * ```ts
+ * import { QuorumLockError } from "quorum-lock";
+ *
+ * function retryAfterMs(error: unknown): number | undefined {
+ *   return error instanceof QuorumLockError && error.code === "LOCK_HELD" ? error.retryAfterMs : undefined;
+ * }
+ * ```
+ */
+export type AnyQuorumLockError =
+  | InvalidOptionError
+  | InvalidKeyError
+  | ConfigError
+  | MissingPackageError
+  | SameBackendError
+  | ConfigMismatchError
+  | BackendError
+  | LockHeldError
+  | NoQuorumError
+  | QuarantinedError
+  | AbortedError
+  | ClosedError
+  | LeaseLostError
+  | StaleTokenError
+  | NoTransactionError
+  | MarksMissingError
+  | MarkBrokenError
+  | GuardBlockedError;
+
+/** The union for the base class, and the instance type for any other class. */
+type InstanceOf<Class extends { readonly prototype: unknown }> = QuorumLockError extends Class["prototype"]
+  ? AnyQuorumLockError
+  : Class["prototype"];
+
 /** A mark on the errors of every copy of this package. */
 const OURS = Symbol.for("quorum-lock.error");
 
@@ -114,11 +151,18 @@ export abstract class QuorumLockError extends Error {
     Object.defineProperty(this.prototype, OURS, { value: true });
   }
 
-  /** Compares codes, since a process may load several copies of this package, each with its own classes. */
-  static override [Symbol.hasInstance](value: unknown): boolean {
+  /**
+   * Compares codes, since a process may load several copies of this package, each with its own classes. From
+   * TypeScript 5.3 on, `error instanceof QuorumLockError` yields {@link AnyQuorumLockError}, which `code` narrows.
+   */
+  static override [Symbol.hasInstance]<Class extends { readonly prototype: unknown }>(
+    this: Class,
+    value: unknown,
+  ): value is InstanceOf<Class> {
     if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
     if (typeof value !== "object" || value === null || !(OURS in value)) return false;
-    return this === QuorumLockError || this === classOf(Reflect.get(value, "code") as string);
+    const self: unknown = this;
+    return self === QuorumLockError || self === classOf(Reflect.get(value, "code") as string);
   }
 
   /** For logs. Tokens are text, since JSON has no bigint. */

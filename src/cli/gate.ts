@@ -10,6 +10,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import type { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
+import { helperEnvironment } from "../locker/hold/helper-environment.js";
 import { CommandLineError, EXIT, signalExitCode } from "./exit-codes.js";
 
 export interface Command {
@@ -71,7 +72,6 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
  * pipe, so that `ps` does not show it.
  */
 function byRelay(env: NodeJS.ProcessEnv) {
-  // NODE_OPTIONS are for the command, not for the relay.
-  const { NODE_OPTIONS: _options, ...startEnv } = env;
+  const startEnv = helperEnvironment(env);
   return { file: process.execPath, args: [RELAY], startEnv, word: JSON.stringify(env) };
 }

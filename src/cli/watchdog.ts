@@ -3,6 +3,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { helperEnvironment } from "../locker/hold/helper-environment.js";
 import type { EndingInstants } from "./ending-times.js";
 import type { ProcessGroup } from "./process-group.js";
 
@@ -68,8 +69,7 @@ export class Watchdog {
 
   #start(): ChildProcess {
     this.#startedAtMs = performance.now();
-    // Options such as --inspect are for the command.
-    const { NODE_OPTIONS: _options, ...env } = process.env;
+    const env = helperEnvironment(process.env);
     const child = spawn(process.execPath, [PROGRAM], {
       // In its own session, which Ctrl-C and the end of the terminal do not reach.
       detached: true,

@@ -20,7 +20,7 @@ export async function openBackends(all: readonly BackendSettings[]): Promise<Ope
     await Promise.all(opened.map(closeInTime));
   };
   try {
-    for (const settings of all) opened.push(await open(settings));
+    for (const [index, settings] of all.entries()) opened.push(await open(settings, index));
   } catch (error) {
     await close();
     throw error;
@@ -28,11 +28,14 @@ export async function openBackends(all: readonly BackendSettings[]): Promise<Ope
   return { backends: opened.map(({ backend }) => backend), close };
 }
 
-async function open(settings: BackendSettings): Promise<OpenedBackend> {
+async function open(settings: BackendSettings, index: number): Promise<OpenedBackend> {
   // The scheme was checked when the settings were read.
   const kind = kindOf(settings.scheme) as Kind;
   try {
-    const opened = await kind.open(settings);
+    const opened = await kind.open(settings, index);
+    // Another thread would open an empty memory of its own, and renew nothing.
+    if (settings.kind === "memory") return opened;
+
     // Printing a backend must not show the password in its client.
     Object.defineProperty(opened.backend, "client", { enumerable: false });
     const data: BackendData = { kind: "settings", client: settings, options: {} };

@@ -31,6 +31,7 @@ import { jobQueueOf, type Slot } from "./job-queue.js";
 import { checkJobName, readJob, writeBack, type JobSnapshot } from "./job-store.js";
 import { resolveRun, type ResolvedRun, type RunOnceOptions } from "./run-once-options.js";
 import { RunTracker, type ScheduleHooks } from "./run-tracker.js";
+import { warnIfHostLocal } from "./warn.js";
 
 /** The outcome of `runOnce`. */
 export type RunOutcome<T> =
@@ -99,6 +100,7 @@ export async function runOnce<T>(
 ): Promise<RunOutcome<T>> {
   const { core, acquire, hooks } = context;
   const run: Run = { core, acquire, hooks, name: checkJobName(name), ...resolveRun(core, options) };
+  warnIfHostLocal(core, name);
 
   const started = await startWithinWait(run);
   if (!(started instanceof RunTracker)) {

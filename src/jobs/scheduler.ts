@@ -12,6 +12,7 @@ import {
 } from "./schedule-options.js";
 import { Schedule } from "./schedule.js";
 import { ServerProbe } from "./server-probe.js";
+import { warnIfHostLocal } from "./warn.js";
 
 const POLL_INTERVAL_MS = 30_000;
 /** With metrics, the records of up to 200 jobs are read at every poll. More jobs are read less often. */
@@ -40,6 +41,7 @@ export class Scheduler {
     try {
       const resolved = await resolveSchedule(core, options, job);
       if (core.draining.interrupted()) throw new ClosedError();
+      warnIfHostLocal(core, name);
 
       const context = { ...this.#context, probe: this.#startPolling(), onStop: () => this.#remove(name) };
       const schedule = new Schedule(context, name, resolved);

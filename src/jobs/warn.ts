@@ -9,6 +9,18 @@ export function warnAboutJob({ reporter }: LockerCore, name: string, what: strin
   else process.emitWarning(text, { code: "QUORUM_LOCK_JOB", detail: describeStack(error) });
 }
 
+const warnedAboutFallback = new WeakSet<LockerCore>();
+
+/** Warns once per locker: with host-local locks, each replica of a service runs each job. */
+export function warnIfHostLocal(core: LockerCore, name: string): void {
+  const isHostLocal = core.resolved.backends.some(({ isFallback }) => isFallback === true);
+  if (!isHostLocal || warnedAboutFallback.has(core)) return;
+
+  warnedAboutFallback.add(core);
+  const what = "will run on every host, because no backend is configured and its lock is local to this host";
+  warnAboutJob(core, name, `${what}. Set QUORUM_LOCK_BACKENDS`);
+}
+
 /** Such as "2027-01-20T03:00:00Z". */
 export function formatTime(ms: number): string {
   return new Date(ms).toISOString().replace(".000", "");

@@ -1,6 +1,7 @@
 /** The program of the second thread (`locker/hold/second-thread.ts`). It gets the leases in shared memory. */
 import { parentPort, workerData } from "node:worker_threads";
 import { reopen } from "../config/reopen.js";
+import { describeError } from "../errors.js";
 import { Extender, leaseClock, LOOK_EVERY_MS, openCore, type OpenedLocker } from "../locker/hold/extender.js";
 import { LeaseTable } from "../locker/hold/lease-table.js";
 import type { LockerData } from "../locker/hold/second-thread.js";
@@ -21,8 +22,9 @@ async function open(locker: number): Promise<OpenedLocker | undefined> {
       core: openCore({ ...data.options, backends }, data.set, system),
       close: () => opened.forEach(({ close }) => void close?.()),
     };
-  } catch {
-    // A client that cannot be imported here, for instance. The first thread tells that nobody extended the lock.
+  } catch (error) {
+    // For instance, a client that exists only inside the application's bundle. The main thread logs the warning.
+    parentPort?.postMessage(describeError(error));
     return undefined;
   }
 }

@@ -16,12 +16,16 @@ const holdChannel: TracingChannel<unknown, HoldMessage> = tracingChannel("quorum
 export class Reporter {
   readonly #system: System;
   readonly #log: EventLog | undefined;
-  readonly #warnProcess: ((text: string) => void) | undefined;
+  readonly #warnProcess: ((text: string, code: string) => void) | undefined;
   readonly #listeners = new Map<LockerEventName, ReadonlySet<(event: never) => void>>();
   #observers: readonly LockObserver[] = [];
 
   /** `warnProcess` gets the alerts that nobody listens to. */
-  constructor(logger: Logger | undefined, system: System, warnProcess?: (text: string) => void) {
+  constructor(
+    logger: Logger | undefined,
+    system: System,
+    warnProcess?: (text: string, code: string) => void,
+  ) {
     this.#warnProcess = warnProcess;
     this.#system = system;
     this.#log = logger && new EventLog(logger, system);
@@ -58,9 +62,9 @@ export class Reporter {
   }
 
   /** A warning that must also reach somebody who has neither a logger nor a listener. */
-  alert(text: string): void {
+  alert(text: string, code = "QUORUM_LOCK_MEMBERSHIP"): void {
     if (this.hears("warning")) this.warn(text);
-    else this.#warnProcess?.(text);
+    else this.#warnProcess?.(text, code);
   }
 
   /** True for a lease that breaks no invariant. Otherwise people are asked to report it. */

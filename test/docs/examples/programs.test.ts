@@ -24,7 +24,7 @@ afterAll(() => rm(state, { recursive: true, force: true }));
 
 function start(example: string, env: NodeJS.ProcessEnv = {}): ChildProcess {
   return spawn(process.execPath, [join(EXAMPLES, example)], {
-    env: { ...process.env, XDG_STATE_HOME: state, ...env },
+    env: { ...process.env, QUORUM_LOCK_BACKENDS: `sqlite:${join(state, "locks.db")}`, ...env },
     stdio: ["ignore", "pipe", "inherit"],
   });
 }

@@ -1,0 +1,42 @@
+/** `openLocker`: a locker from the environment, which owns its clients. */
+import { createLockerOwning } from "../api/create-locker.js";
+import type { Locker } from "../api/locker.js";
+import { refuseUnknownOptions } from "../errors.js";
+import type { LockerOptions } from "../options/locker.js";
+import { loadConfig, LOAD_CONFIG_OPTIONS, type LoadConfigOptions } from "./load-config.js";
+
+/** Options of {@link openLocker}. They override environment variables, which override the file. */
+export interface OpenLockerOptions extends LoadConfigOptions {
+  /** Receives the locker's events, as in `createLocker`. Default: none. */
+  readonly logger?: LockerOptions["logger"];
+}
+
+const OPTIONS: ReadonlySet<string> = new Set([...LOAD_CONFIG_OPTIONS, "logger"]);
+
+/**
+ * Opens a locker on the backends in `QUORUM_LOCK_BACKENDS` or `quorum-lock.yaml` (docs/configuration.md). It
+ * connects in the background, and its `close()` also closes the clients.
+ *
+ * Rejects with `INVALID_CONFIG` if no backend is configured or a setting is wrong, with `INVALID_OPTION`, or with
+ * `MISSING_PACKAGE` if a client is not installed.
+ *
+ * @example
+ * ```ts
+ * import { openLocker } from "quorum-lock/config";
+ *
+ * const locker = await openLocker({ backends: ["memory:"] }); // without options, reads QUORUM_LOCK_BACKENDS
+ * await locker.withLock("invoice:42", (lease) => console.log(lease.token));
+ * await locker.close();
+ * ```
+ */
+export async function openLocker(options: OpenLockerOptions = {}): Promise<Locker> {
+  refuseUnknownOptions(options, OPTIONS, "the options of openLocker()");
+  const { logger, ...configOptions } = options;
+  const config = await loadConfig(configOptions);
+  try {
+    return createLockerOwning({ ...config.options, logger }, () => config.close());
+  } catch (error) {
+    await config.close();
+    throw error;
+  }
+}
