@@ -161,8 +161,7 @@ export abstract class QuorumLockError extends Error {
   ): value is InstanceOf<Class> {
     if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
     if (typeof value !== "object" || value === null || !(OURS in value)) return false;
-    const self: unknown = this;
-    return self === QuorumLockError || self === classOf(Reflect.get(value, "code") as string);
+    return Object.is(this, QuorumLockError) || Object.is(this, classOf(Reflect.get(value, "code") as string));
   }
 
   /** For logs. Tokens are text, since JSON has no bigint. */

@@ -24,6 +24,7 @@ async function open(locker: number): Promise<OpenedLocker | undefined> {
     };
   } catch (error) {
     // For instance, a client that exists only inside the application's bundle. The main thread logs the warning.
+    // eslint-disable-next-line unicorn/require-post-message-target-origin -- A port has no origin.
     parentPort?.postMessage(describeError(error));
     return undefined;
   }

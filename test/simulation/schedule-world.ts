@@ -228,6 +228,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   async "a host with a wrong clock has claimed a run in the future"(world, dueMs) {
     await world.claimInFuture();
     await world.advanceTo(dueMs + 10_000);
+    world.requireWarning(/is recorded, so a clock/, dueMs);
     await world.forEachJob((locker, job) => locker.forgetJob(job));
     world.expect(dueMs + PERIOD_MS, "runs");
     await world.advanceTo(dueMs + PERIOD_MS);

@@ -11,6 +11,8 @@ const PAUSE_SPREAD = 0.4;
 const TICKET_PAUSES = 1.2;
 /** Repetitions after a split vote, without a wait. Each time fewer are left to split it. */
 const SPLIT_TRIES_MAX = 6;
+/** A lock counts as the same one if it has aged by this part of the time between two attempts. The rest is jitter. */
+const STEADY_PART = 0.75;
 
 /** The pause before the next attempt. Where a wake-up is expected, asking is only a backstop. */
 export function nextPauseMs(
@@ -37,6 +39,23 @@ export function splitPauseMs({ system }: LockerCore, votes: readonly VoteReport[
   if (splits > SPLIT_TRIES_MAX) return Infinity;
   const answered = votes.filter(({ vote }) => vote === "held" || vote === "granted");
   return Math.max(1, ...answered.map(({ elapsedMs }) => elapsedMs)) * (0.5 + splits * random);
+}
+
+/**
+ * True if a quorum of backends still has the locks that they had an attempt ago, `elapsedMs` earlier: their remaining
+ * time has run down. The votes of a split would have been released by now, so this is a holder that lacks one backend.
+ */
+export function isHeldSteadily(
+  { quorum }: LockerCore,
+  earlier: readonly VoteReport[],
+  later: readonly VoteReport[],
+  elapsedMs: number,
+): boolean {
+  const steady = later.filter(({ backend, vote, remainingMs = Infinity }) => {
+    const before = earlier.find((each) => each.backend === backend && each.vote === "held");
+    return vote === "held" && remainingMs <= (before?.remainingMs ?? 0) - STEADY_PART * elapsedMs;
+  });
+  return steady.length >= quorum;
 }
 
 /** The time for which the servers keep the ticket of a waiter. */

@@ -3,13 +3,16 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
-import { NPM_INSTALL_MS_MAX, npmInstall } from "../package/installed.ts";
+import { NPM_INSTALL_MS_MAX, npmInstall, root } from "../package/installed.ts";
 import { SAID, SERVICE } from "../package/service.ts";
 
 test.runIf(isCi())(
   "Next.js takes all of the package into a page",
   async () => {
     const site = await npmInstall({
+      "@types/node": "20.19.43",
+      "@types/react": "19",
+      typescript: "5.9.3",
       ioredis: "6.0.0",
       next: "16.5.2",
       react: "19.3.1",
@@ -20,6 +23,12 @@ test.runIf(isCi())(
     const page = "export default async () => <p>{await main()}</p>;";
     await site.write("app/layout.js", layout);
     await site.write("app/page.js", `import { main } from "../service.mjs";\n${page}`);
+    // The recipe from the docs must build without any backend.
+    const recipes = await readFile(join(root, "docs/recipes.md"), "utf8");
+    const [, recipe = ""] = /## Next\.js.*?```ts\n(.*?)```/s.exec(recipes) ?? [];
+    await site.write("locker.ts", recipe);
+    const route = `export const POST = async () => (await getLocker()).withLock("pay", () => new Response("paid"));`;
+    await site.write("app/pay/route.js", `import { getLocker } from "../../locker.ts";\n${route}`);
     await site.run("node_modules/.bin/next", ["build"], {
       NEXT_TELEMETRY_DISABLED: "1",
       NODE_ENV: "production",

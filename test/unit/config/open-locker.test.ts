@@ -1,0 +1,88 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, type AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { openLocker, type OpenLockerOptions } from "../../../src/config/index.js";
+import type { Locker } from "../../../src/index.js";
+
+async function open(env: Record<string, string>, options: OpenLockerOptions = {}): Promise<Locker> {
+  const locker = await openLocker({ file: false, env, ...options });
+  onTestFinished(() => locker.close());
+  return locker;
+}
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "quorum-lock-open-"));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+test("rejects when no backend is configured", async () => {
+  await expect(open({})).rejects.toMatchObject({
+    code: "INVALID_CONFIG",
+    message: expect.stringContaining("QUORUM_LOCK_BACKENDS"),
+  });
+});
+
+test("names itself for an unknown option", async () => {
+  await expect(openLocker({ ttl: 1 } as never)).rejects.toThrow(/openLocker\(\)/);
+});
+
+test("close() closes the clients", async () => {
+  let connections = 0;
+  const server = createServer((socket) => {
+    connections++;
+    socket.resume().on("error", () => undefined);
+    socket.on("close", () => connections--);
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  onTestFinished(() => void server.close());
+  const locker = await open({
+    QUORUM_LOCK_BACKENDS: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`,
+  });
+  await vi.waitUntil(() => connections > 0, 5_000);
+
+  await locker.close();
+  await vi.waitUntil(() => connections === 0, 5_000);
+});
+
+test.each(["memory:", "memory:,memory:,memory:"])("lockers on %s exclude each other", async (backends) => {
+  const env = { QUORUM_LOCK_BACKENDS: backends };
+  const [first, second] = [await open(env), await open(env)];
+  await first.acquire("invoice");
+  expect(await second.tryAcquire("invoice")).toMatchObject({ acquired: false, reason: "held" });
+});
+
+test("memory: forgets everything once its last locker is closed", async () => {
+  const scheduledAt = new Date(Math.floor(Date.now() / 1_000) * 1_000);
+  for (let i = 0; i < 2; i++) {
+    const locker = await open({ QUORUM_LOCK_BACKENDS: "memory:" });
+    expect(await locker.runOnce("report", { scheduledAt }, () => i)).toEqual({ ran: true, result: i });
+    await locker.close();
+  }
+});
+
+test("memory: does not satisfy requireQuorum", async () => {
+  await expect(open({ QUORUM_LOCK_BACKENDS: "memory:" }, { requireQuorum: true })).rejects.toThrow(
+    /one process/,
+  );
+});
+
+async function warningsOfTwoJobs(locker: Locker): Promise<readonly string[]> {
+  const warnings: string[] = [];
+  locker.on("warning", ({ text }) => warnings.push(text));
+  await locker.schedule("report", { cron: "0 3 * * *" }, () => undefined);
+  await locker.schedule("invoices", { cron: "0 4 * * *" }, () => undefined);
+  return warnings;
+}
+
+test("scheduled jobs warn once on the host-local fallback", async () => {
+  const locker = await open({ XDG_STATE_HOME: temporaryFolder() }, { embedded: true });
+  expect(await warningsOfTwoJobs(locker)).toEqual([expect.stringMatching(/"report" will run on every host/)]);
+});
+
+test("scheduled jobs do not warn on a SQLite file that the user chose", async () => {
+  const env = { QUORUM_LOCK_BACKENDS: `sqlite:${join(temporaryFolder(), "locks.db")}` };
+  expect(await warningsOfTwoJobs(await open(env, { embedded: true }))).toEqual([]);
+});
