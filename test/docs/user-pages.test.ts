@@ -14,6 +14,7 @@ const LENGTHS: Readonly<Record<string, number>> = {
   "docs/which-lock.md": 900,
   "docs/working-with-locks.md": 700,
   "docs/scheduled-jobs.md": 1_250,
+  "docs/nestjs.md": 600,
   "docs/recipes.md": 350,
   "docs/once-for-an-id.md": 500,
   "docs/fencing.md": 900,
@@ -35,7 +36,7 @@ const LENGTHS: Readonly<Record<string, number>> = {
 };
 const LENGTH_OF_A_SERVER = 300;
 /** Of all pages, with that of one server. */
-const LENGTH_IN_ALL = 14_700;
+const LENGTH_IN_ALL = 15_200;
 /** Some users write a store of their own. */
 const ALSO_READ = ["docs/internals/writing-an-adapter.md"];
 const LENGTH_OF_A_SENTENCE = 25;

@@ -68,6 +68,7 @@ describe("examples", () => {
       "bullmq",
       "croner",
       "node-cron",
+      "@nestjs/common",
       "@opentelemetry/api",
     ]);
   });
@@ -117,6 +118,7 @@ describe("examples", () => {
       "--target",
       "es2023",
       "--strict",
+      "--experimentalDecorators",
       "--noEmit",
       "--types",
       "node",

@@ -1,0 +1,53 @@
+/** The options of `LockModule`, and their validation. */
+import type { FactoryProvider, ModuleMetadata } from "@nestjs/common";
+import type { OpenLockerOptions } from "../config/index.js";
+import { InvalidOptionError, whole } from "../errors.js";
+import { LIMITS } from "../options/limits.js";
+
+/** Options of `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
+export interface LockModuleOptions extends Omit<OpenLockerOptions, "embedded"> {
+  /** The IANA time zone of every `@Cron` job that has none of its own. Default: "UTC", whatever the host's zone is. */
+  readonly timeZone?: string | undefined;
+  /** If false, this instance schedules no `@Cron` jobs, which suits tests and scripts. Default: true. */
+  readonly cronJobs?: boolean | undefined;
+  /** How long a shutdown waits for running jobs and held locks in total, in milliseconds. Default: 20,000. */
+  readonly drainMs?: number | undefined;
+}
+
+/** Options of `LockModule.forRootAsync`. */
+export interface LockModuleAsyncOptions {
+  /** The modules that export the providers in `inject`. */
+  readonly imports?: ModuleMetadata["imports"] | undefined;
+  /** The providers to pass to `useFactory`. */
+  readonly inject?: FactoryProvider["inject"] | undefined;
+  readonly useFactory: FactoryProvider<LockModuleOptions>["useFactory"];
+}
+
+/** @internal */
+export interface ResolvedModuleOptions {
+  readonly timeZone: string | undefined;
+  readonly cronJobs: boolean;
+  readonly drainMs: number;
+  readonly locker: OpenLockerOptions;
+}
+
+/** Kubernetes kills a pod 30 seconds after SIGTERM by default, and the other modules need some time too. */
+const DRAIN_MS_DEFAULT = 20_000;
+
+/** Throws `INVALID_OPTION`. `openLocker` checks its own options, and `locker.schedule` the time zone. @internal */
+export function resolveModuleOptions(options: LockModuleOptions): ResolvedModuleOptions {
+  if (typeof options !== "object" || options === null) {
+    throw new InvalidOptionError("options", "an object", options);
+  }
+  const { timeZone, cronJobs = true, drainMs = DRAIN_MS_DEFAULT, ...locker } = options;
+
+  if (typeof cronJobs !== "boolean") throw new InvalidOptionError("cronJobs", "true or false", cronJobs);
+  whole("drainMs", drainMs, { min: 0, max: LIMITS.waitMsMax });
+  if ("embedded" in locker) {
+    const rule =
+      'omitted, because with host-local locks every host runs every job (for tests, use backends: ["memory:"])';
+    throw new InvalidOptionError("embedded", rule, locker.embedded);
+  }
+
+  return { timeZone, cronJobs, drainMs, locker };
+}

@@ -1,0 +1,227 @@
+/** `quorum-lock/nestjs` with the real NestJS. `test/docs/nightly/nestjs.test.ts` adds TypeORM, HTTP and SIGTERM. */
+import { Global, Logger, Module, Scope, type LoggerService, type ModuleMetadata } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import type { Locker, ScheduledRun } from "../../../src/index.js";
+import {
+  Cron,
+  InjectLocker,
+  LOCKER,
+  LockModule,
+  type CronOptions,
+  type LockModuleOptions,
+} from "../../../src/nestjs/index.js";
+
+const EVERY_SECOND = "* * * * * *";
+const YEARLY = "0 0 1 1 *";
+const WAIT_MS = 30_000;
+
+/** NestJS has one logger per process, so tests that run concurrently look for their own job names. */
+const lines: string[] = [];
+const logAt =
+  (level: string) =>
+  (...parts: unknown[]): void =>
+    void lines.push(`${level} ${parts.join(" ")}`);
+const logger: LoggerService = { log: logAt("log"), warn: logAt("warn"), error: logAt("error") };
+const linesWith = (text: string): string[] => lines.filter((line) => line.includes(text));
+afterAll(() => Logger.overrideLogger(false));
+
+function moduleOf(metadata: ModuleMetadata): new () => object {
+  class TestModule {
+    readonly metadata = metadata;
+  }
+  Module(metadata)(TestModule);
+  return TestModule;
+}
+
+function start(metadata: ModuleMetadata): ReturnType<typeof NestFactory.createApplicationContext> {
+  return NestFactory.createApplicationContext(moduleOf(metadata), { logger, abortOnError: false });
+}
+
+function lockModule(options: LockModuleOptions = {}): ReturnType<typeof LockModule.forRoot> {
+  return LockModule.forRoot({ file: false, env: {}, backends: ["memory:"], ...options });
+}
+
+/** A class `Tasks` whose method `run` is decorated. */
+function tasks(
+  cron: string,
+  options: CronOptions = {},
+  job: (run: ScheduledRun) => unknown = () => undefined,
+) {
+  class Tasks {
+    readonly #job = job;
+    run(run: ScheduledRun): unknown {
+      return this.#job(run);
+    }
+  }
+  Cron(cron, options)(Tasks.prototype, "run");
+  return Tasks;
+}
+
+/** The names of the jobs that an application schedules. */
+async function jobsOf(metadata: ModuleMetadata): Promise<readonly string[]> {
+  const app = await start({ imports: [lockModule()], ...metadata });
+  const names = app
+    .get<Locker>(LOCKER)
+    .status()
+    .jobs.map(({ name }) => name);
+  await app.close();
+  return names;
+}
+
+function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
+  let open = (): void => undefined;
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  return { opened, open };
+}
+
+describe("startup", () => {
+  test("fails without a backend, rather than falling back to host-local locks", async () => {
+    const imports = [LockModule.forRoot({ file: false, env: {} })];
+    await expect(start({ imports })).rejects.toMatchObject({ code: "INVALID_CONFIG" });
+  });
+
+  test("the plain module reads the environment, and provides its locker to every module", async () => {
+    vi.stubEnv("QUORUM_LOCK_BACKENDS", "memory:");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    class Payments {
+      readonly locker: Locker;
+      constructor(locker: Locker) {
+        this.locker = locker;
+      }
+    }
+    InjectLocker()(Payments, undefined, 0);
+
+    const app = await start({ imports: [moduleOf({ providers: [Payments] }), LockModule] });
+    const { locker } = app.get(Payments);
+    expect(await locker.withLock("invoice", () => "paid")).toBe("paid");
+    expect(linesWith("invoice")).toEqual([]);
+
+    await app.close();
+    await expect(locker.acquire("invoice")).rejects.toMatchObject({ code: "CLOSED" });
+  });
+
+  test("forRootAsync takes its options from other providers", async () => {
+    const config = moduleOf({ providers: [{ provide: "zone", useValue: "Asia/Tokyo" }], exports: ["zone"] });
+    const useFactory = async (timeZone: string) => ({ env: {}, backends: ["memory:"], timeZone });
+    await jobsOf({
+      imports: [LockModule.forRootAsync({ imports: [config], inject: ["zone"], useFactory })],
+      providers: [tasks(YEARLY, { name: "inherits" }), tasks(YEARLY, { name: "overrides", timeZone: "UTC" })],
+    });
+    expect(linesWith('"inherits"')).toEqual([expect.stringContaining("(Asia/Tokyo)")]);
+    expect(linesWith('"overrides"')).toEqual([expect.stringContaining("(UTC)")]);
+  });
+
+  test.each([
+    ["Europe/London", 1],
+    ["UTC", 0],
+  ])("on a host in %s, a job without a time zone causes %i warnings", async (zone, warnings) => {
+    vi.stubEnv("TZ", zone);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await jobsOf({ providers: [tasks(YEARLY, { name: zone })] });
+    expect(linesWith(`"${zone}" are in UTC`)).toHaveLength(warnings);
+  });
+
+  test("finds jobs in controllers, inherited methods and aliased providers, once each", async () => {
+    const Aliased = tasks(YEARLY);
+    class Inheriting extends tasks(YEARLY) {}
+    class Overriding extends tasks(YEARLY) {
+      override run(): void {}
+    }
+    const names = await jobsOf({
+      controllers: [tasks(YEARLY, { name: "controller" })],
+      providers: [Aliased, { provide: "alias", useExisting: Aliased }, Inheriting, Overriding],
+    });
+    expect(names.toSorted()).toEqual(["Inheriting.run", "Tasks.run", "controller"]);
+  });
+
+  test("schedules neither disabled jobs, nor any job with cronJobs: false", async () => {
+    expect(await jobsOf({ providers: [tasks(YEARLY, { disabled: true })] })).toEqual([]);
+    expect(await jobsOf({ imports: [lockModule({ cronJobs: false })], providers: [tasks(YEARLY)] })).toEqual(
+      [],
+    );
+  });
+
+  const scoped = (scope: Scope): ModuleMetadata => ({
+    providers: [{ provide: "tasks", useClass: tasks(YEARLY), scope }],
+  });
+  test.each<[string, string, ModuleMetadata]>([
+    ["two jobs with one name", "name", { providers: [tasks(YEARLY), tasks(YEARLY)] }],
+    ["an invalid expression", "cron", { providers: [tasks("daily")] }],
+    ["a request-scoped provider", "scope", scoped(Scope.REQUEST)],
+    ["a transient provider", "scope", scoped(Scope.TRANSIENT)],
+    ["a second LockModule", "imports", { imports: [lockModule(), moduleOf({ imports: [LockModule] })] }],
+    ["host-local locks", "embedded", { imports: [lockModule({ embedded: true } as LockModuleOptions)] }],
+    ["a negative drainMs", "drainMs", { imports: [lockModule({ drainMs: -1 })] }],
+  ])("fails for %s", async (_, option, metadata) => {
+    await expect(jobsOf(metadata)).rejects.toMatchObject({ code: "INVALID_OPTION", option });
+  });
+
+  test("@Cron rejects unsupported options and static methods", () => {
+    expect(() => Cron(YEARLY, { utcOffset: 60 } as CronOptions)).toThrow("utcOffset");
+    expect(() => Cron(YEARLY)(tasks(YEARLY), "run")).toThrow("static");
+  });
+});
+
+describe.concurrent("a running job", () => {
+  test("that fails is logged through the logger of NestJS, with its stack", async () => {
+    const Tasks = tasks(EVERY_SECOND, { name: "failing" }, () => Promise.reject(new Error("disk full")));
+    const app = await start({ imports: [lockModule()], providers: [Tasks] });
+    await vi.waitFor(() => expect(linesWith("disk full")).not.toEqual([]), WAIT_MS);
+    await app.close();
+    expect(linesWith("disk full")[0]).toMatch(
+      /^error job "failing" failed: [^]*nestjs\.test\.ts[^]*LockModule$/,
+    );
+  });
+
+  const cases = ["@Cron", "schedule", "runOnce"].flatMap((startedBy) =>
+    ["first", "last"].map((position) => ({ startedBy, position })),
+  );
+  test.each(cases)(
+    "of $startedBy finishes before a global database module shuts down, with LockModule $position",
+    async ({ startedBy, position }) => {
+      const name = `${startedBy}-${position}`;
+      const events: string[] = [];
+      const [started, mayFinish] = [gate(), gate()];
+      const job = async (): Promise<void> => {
+        started.open();
+        await mayFinish.opened;
+        events.push(await locker.withLock(`${name}-inner`, () => "job finished"));
+      };
+      const pool = { onModuleDestroy: () => void events.push("database closed") };
+      const database = moduleOf({ providers: [{ provide: "pool", useValue: pool }] });
+      Global()(database);
+
+      const app = await start({
+        imports: position === "first" ? [lockModule(), database] : [database, lockModule()],
+        providers: startedBy === "@Cron" ? [tasks(EVERY_SECOND, { name }, job)] : [],
+      });
+      const locker = app.get<Locker>(LOCKER);
+      if (startedBy === "schedule") await locker.schedule(name, { cron: EVERY_SECOND }, job);
+      const scheduledAt = new Date(Math.ceil(Date.now() / 1_000) * 1_000);
+      const ranOnce = startedBy === "runOnce" ? locker.runOnce(name, { scheduledAt }, job) : undefined;
+      await started.opened;
+
+      const closed = app.close();
+      // The hooks are called in microtasks, so every hook that does not wait for the job has run by then.
+      setImmediate(mayFinish.open);
+      await Promise.all([closed, ranOnce]);
+      expect(events).toEqual(["job finished", "database closed"]);
+    },
+  );
+
+  test("that outlasts drainMs is reported and aborted, and does not block the shutdown", async () => {
+    const [started, aborted] = [gate(), gate()];
+    const Tasks = tasks(EVERY_SECOND, { name: "slow" }, ({ signal }) => {
+      signal.addEventListener("abort", aborted.open);
+      started.open();
+      return aborted.opened;
+    });
+    const app = await start({ imports: [lockModule({ drainMs: 20 })], providers: [Tasks] });
+    await started.opened;
+
+    await app.close();
+    await aborted.opened;
+    expect(linesWith('warn job "slow" is still running after drainMs')).toHaveLength(1);
+  });
+});
