@@ -2,13 +2,13 @@
 import { createLockerOwning } from "../api/create-locker.js";
 import type { Locker } from "../api/locker.js";
 import { refuseUnknownOptions } from "../errors.js";
-import type { LockerOptions } from "../options/locker.js";
+import type { Logger } from "../options/locker.js";
 import { loadConfig, LOAD_CONFIG_OPTIONS, type LoadConfigOptions } from "./load-config.js";
 
 /** Options of {@link openLocker}. They override environment variables, which override the file. */
 export interface OpenLockerOptions extends LoadConfigOptions {
   /** Receives the locker's events, as in `createLocker`. Default: none. */
-  readonly logger?: LockerOptions["logger"];
+  readonly logger?: Logger | undefined;
 }
 
 const OPTIONS: ReadonlySet<string> = new Set([...LOAD_CONFIG_OPTIONS, "logger"]);

@@ -5,6 +5,7 @@ import { InvalidKeyError, show } from "../errors.js";
 import { checkKey } from "../keys.js";
 import { mayBeHeld } from "../locker/ask/holders.js";
 import { gather } from "../locker/ask/query.js";
+import { jobRequest } from "../locker/member/member.js";
 import type { LockerCore } from "../locker/membership/core.js";
 import type { JobObservation } from "../locker/report/job.js";
 import type { JobCopy, JobUpdate } from "../protocol/job-copy.js";
@@ -71,7 +72,7 @@ export function readJob(core: LockerCore, name: string, options: ReadOptions): P
   const voters = membership.deciding();
 
   const read = async (session: BackendSession): Promise<{ copy: JobCopy; receivedAt: Instant }> => ({
-    copy: await (isReadOnly ? session.peekJob(name) : session.readJob(name)),
+    copy: await jobRequest(isReadOnly ? session.peekJob(name) : session.readJob(name)),
     receivedAt: system.now(),
   });
 
@@ -135,7 +136,7 @@ export function writeJob(core: LockerCore, name: string, update: JobUpdate): Pro
   const { quorum } = core.membership;
   return gather(
     core,
-    (session) => session.mergeJob(name, update),
+    (session) => jobRequest(session.mergeJob(name, update)),
     (replies) => {
       const records = replies.filter((reply) => typeof reply === "object");
       const outstanding = replies.filter((reply) => reply === undefined).length;
