@@ -2,7 +2,8 @@ services:
   invoices:
     image: registry.example/invoices:1
     command: python3 invoices.py
-    depends_on: [locks]
+    depends_on:
+      locks: { condition: service_healthy }
     # Lock("invoice:42", address="/run/locks/socket")
     volumes: ["locks:/run/locks"]
   locks:
@@ -11,7 +12,12 @@ services:
         FROM node:24-alpine
         RUN npm install --global quorum-lock ioredis
         ENTRYPOINT ["quorum-lock"]
-    command: serve --listen /run/locks/socket
+    # Only containers that mount the volume can reach the socket. Mode 666 lets them connect as any user.
+    command: serve --listen /run/locks/socket --socket-mode 666
+    healthcheck:
+      test: [CMD, test, -S, /run/locks/socket]
+      interval: 2s
+      start_period: 30s
     environment:
       QUORUM_LOCK_BACKENDS: redis://redis-a,redis://redis-b,redis://redis-c
     restart: always

@@ -9,8 +9,12 @@ spec:
     metadata:
       labels: { app: invoices }
     spec:
+      # The securityContext entries satisfy the "restricted" Pod Security profile.
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
       initContainers:
-        # With this policy, it starts before your program, and ends after it. Needs Kubernetes 1.29.
+        # With this policy, it starts before your application and stops after it. Needs Kubernetes 1.29.
         - name: locks
           restartPolicy: Always
           image: registry.example/quorum-lock:1
@@ -18,10 +22,22 @@ spec:
           env:
             - name: QUORUM_LOCK_BACKENDS
               value: redis://redis-a,redis://redis-b,redis://redis-c
+          securityContext:
+            runAsUser: 1000 # "node" in the official image
+            runAsGroup: 1000
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          # Not /health: it fails while the backends are unreachable, which would keep your application from starting.
           startupProbe:
-            httpGet: { path: /health, port: 7460 }
+            tcpSocket: { port: 7460 }
             periodSeconds: 1
+            failureThreshold: 60
       containers:
         - name: invoices
           image: registry.example/invoices:1
           command: [python3, invoices.py]
+          securityContext:
+            runAsUser: 1000 # or the user of your image
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }

@@ -52,8 +52,16 @@ export class JobTimeoutError extends Error {
   override readonly name: string = "TimeoutError";
 }
 
-/** Returned by a job that has finished without reporting whether it succeeded. */
-export const ENDED: unique symbol = Symbol("ended");
+export const INTERRUPTED_REASON = "interrupted before it reported an outcome";
+
+/** Thrown on behalf of a job in another process that went away without reporting its outcome. */
+export class JobInterruptedError extends Error {
+  override readonly name: string = "JobInterruptedError";
+
+  constructor() {
+    super(INTERRUPTED_REASON);
+  }
+}
 
 const WRITE_RETRY_DELAY_MS = 100;
 
@@ -161,7 +169,7 @@ export class RunTracker {
       await this.fail(error, { willRetry: false });
       throw error;
     }
-    await this.succeed(successTimeoutMs, result === ENDED ? "ended" : "succeeded");
+    await this.succeed(successTimeoutMs);
     return result;
   }
 
@@ -169,9 +177,9 @@ export class RunTracker {
    * Keeps trying for `timeoutMs`. Pass 0 unless the run would be repeated without this record. The limit matters because
    * a server that is out of memory can refuse the record forever and still extend the lock.
    */
-  async succeed(timeoutMs: number, outcome: "succeeded" | "ended" = "succeeded"): Promise<void> {
+  async succeed(timeoutMs: number): Promise<void> {
     const { core, key } = this.lease;
-    this.#change({ outcome, endedMs: core.clockWatch.timeOfDayMs() });
+    this.#change({ outcome: "succeeded", endedMs: core.clockWatch.timeOfDayMs() });
 
     const untilAt = after(core.system.now(), timeoutMs);
     if (await this.#writeUntil(untilAt, undefined, () => this.#writeResult())) return;
@@ -183,9 +191,8 @@ export class RunTracker {
   async fail(error: unknown, { willRetry, isStillRunning = false }: Failure): Promise<void> {
     const { core, key } = this.lease;
     const { scheduledMs, attempt } = this.#run;
-    const thrownOutcome = willRetry ? "retrying" : "failed";
     this.#change({
-      outcome: error instanceof JobTimeoutError ? "timed-out" : thrownOutcome,
+      outcome: failureOutcome(error, willRetry),
       endedMs: isStillRunning ? undefined : core.clockWatch.timeOfDayMs(),
       reason: storedReason(describeError(error)),
     });
@@ -257,6 +264,12 @@ export function startManualRun(lease: HeldLease, hooks?: ScheduleHooks): Promise
     await tracker.start(core.system.now(), undefined);
     return tracker;
   });
+}
+
+function failureOutcome(error: unknown, willRetry: boolean): RunEntry["outcome"] {
+  if (error instanceof JobTimeoutError) return "timed-out";
+  if (error instanceof JobInterruptedError) return "unfinished";
+  return willRetry ? "retrying" : "failed";
 }
 
 /** The latest scheduled time before `scheduledMs` for which the job has started. */

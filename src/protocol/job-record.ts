@@ -51,7 +51,6 @@ export interface Pause {
  * - "running": no result has been recorded.
  * - "retrying": the attempt failed, and its host is about to start another.
  * - "unfinished": its host died or lost the lock.
- * - "ended": it finished without reporting a result.
  * - "skipped": it never started.
  */
 export const OUTCOMES = [
@@ -59,7 +58,6 @@ export const OUTCOMES = [
   "unfinished",
   "retrying",
   "skipped",
-  "ended",
   "timed-out",
   "failed",
   "succeeded",

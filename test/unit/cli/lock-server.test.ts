@@ -7,6 +7,7 @@ import { createLocker } from "../../../src/api/create-locker.ts";
 import type { Locker } from "../../../src/api/locker.ts";
 import { memory } from "../../../src/backends/memory.ts";
 import { createLockServer } from "../../../src/cli/lock-server.ts";
+import { faulty } from "../../../src/testing/index.ts";
 
 let locker: Locker;
 beforeEach(() => {
@@ -77,8 +78,7 @@ test.each<readonly [status: number, who: string, asked: Asked]>([
   [404, "the preflight of a web page", { line: "OPTIONS /lock?key=k" }],
   [404, "a link", { line: "GET /lock?key=k" }],
   [404, "a request for a proxy", { line: "POST http://localhost/lock?key=k" }],
-  [413, "a body", { headers: [HOST, "content-length: 3"] }],
-  [413, "an endless body", { headers: [HOST, "transfer-encoding: chunked"] }],
+  [400, "a body of known length", { headers: [HOST, "content-length: 3"] }],
   [400, "two lengths", { headers: [HOST, "content-length: 0", "transfer-encoding: chunked"] }],
   [400, "no host", { headers: [] }],
   [400, "a long key", lock(`key=${"k".repeat(20_000)}`)],
@@ -163,4 +163,50 @@ test("a client that closes only its side hears that its lock is over", async () 
   await once(client, "close");
   expect(answer).toMatch(/"untilMs":\d\d+}[^]*{"untilMs":0,/);
   await vi.waitFor(() => expect(locker.status().leases).toBe(0));
+});
+
+const CHUNKED = [HOST, "transfer-encoding: chunked"];
+const lastChunk = (text: string): string => `${text.length.toString(16)}\r\n${text}\r\n0\r\n\r\n`;
+
+test.each([
+  ["succeeded", "succeeded"],
+  ["failed: disk full", "failed"],
+  [`failed: ${"long ".repeat(50_000)}`, "failed"],
+  ["done", "unfinished"],
+])("body %# records the outcome, although the client disconnects right after it", async (body, outcome) => {
+  const client = await connectByTcp();
+  client.write(textOf({ ...lock("key=k&everyMs=60000"), headers: CHUNKED }));
+  await once(client, "data");
+  client.end(lastChunk(body));
+  await vi.waitFor(() => expect(locker.status().leases).toBe(0));
+  expect((await locker.job("k"))?.runs).toMatchObject([{ outcome }]);
+});
+
+test("an outcome that is sent before the lock is granted is rejected", async () => {
+  const holder = await locker.acquire("k");
+  const client = await connectByTcp();
+  client.write(textOf({ ...lock("key=k&everyMs=60000"), headers: CHUNKED }) + lastChunk("succeeded"));
+  expect(String((await once(client, "data"))[0])).toMatch(/^HTTP\/1.1 400 /);
+  await holder.release();
+  await vi.waitFor(() => expect(locker.status()).toMatchObject({ leases: 0, waiters: 0 }));
+  expect((await locker.job("k"))?.succeededAt).toBeUndefined();
+});
+
+test("a client without a label is not shown as the sidecar's process", async () => {
+  const client = connect();
+  client.write(textOf({}));
+  await once(client, "data");
+  expect((await locker.inspect("k")).label).toMatch(/^unlabeled client on /);
+  client.destroy();
+});
+
+test("/health fails unless a quorum of backends answers", async () => {
+  await locker.close();
+  const backends = [faulty(memory()), faulty(memory()), faulty(memory())] as const;
+  locker = createLocker({ backends });
+  expect(await ask({ line: "GET /health" })).toMatch(/^200 /);
+  backends[0].kill();
+  expect(await ask({ line: "GET /health" })).toMatch(/^200 /);
+  backends[1].kill();
+  expect(await ask({ line: "GET /health" })).toMatch(/^503 /);
 });
