@@ -1,36 +1,147 @@
 <?php
-/** A lock of `quorum-lock serve`, until this object is gone: $lock = new QuorumLock('invoice:42'); */
-class QuorumLock {
-    public static $address = '127.0.0.1:7460';
-    public $token;
-    private $lines, $askedAt, $untilMs, $line = '';
+// A client for `quorum-lock serve`. Needs PHP 8.0.
+//
+//   QuorumLock::with('invoice:42', ['waitMs' => 5000], function (QuorumLock $lock) {
+//       $lock->check();
+//       save($lock->token);
+//   });
 
-    /** Options are such as ['waitMs' => 5000]. */
-    function __construct(string $key, array $options = []) {
-        $this->askedAt = hrtime(true);
-        $http = ['method' => 'POST', 'ignore_errors' => true, 'timeout' => 60];
-        $url = 'http://' . self::$address . '/lock?' . http_build_query(['key' => $key] + $options);
-        $this->lines = fopen($url, 'r', false, stream_context_create(['http' => $http]));
-        if (!$this->lines) throw new RuntimeException('quorum-lock serve does not answer');
-        $this->read((string) fgets($this->lines));
-        stream_set_blocking($this->lines, false);
-    }
+class LockException extends RuntimeException {}
+/** Another process holds the lock, or the job has already run or is paused. */
+class NotLocked extends LockException {}
+/** The sidecar or a quorum of its backends can't be reached. */
+class BackendsUnavailable extends LockException {}
+/** The key or an option is invalid. */
+class InvalidRequest extends LockException {}
+/** The lock is no longer held, so another process may have it. */
+class LockLost extends LockException {}
 
-    private function read(string $line) {
-        $news = json_decode($line);
-        if (!isset($news->untilMs)) throw new RuntimeException("not locked: $line");
-        $this->untilMs = $news->untilMs;
-        $this->token ??= $news->token;
-    }
+final class QuorumLock
+{
+    /** "host:port" or the path of a Unix socket. */
+    public static string $address = '127.0.0.1:7460';
+    /** The fencing token. */
+    public ?string $token = null;
 
-    /** Call it before each write. */
-    function check() {
-        while ($part = fgets($this->lines)) {
-            $this->line .= $part;
-            if (substr($part, -1) !== "\n") continue;
-            $this->read($this->line);
-            $this->line = '';
+    private $socket;
+    private int $pid, $status = 0, $untilMs = 0;
+    private float $askedAt;
+    private string $buffer = '', $message = '';
+    private bool $ended = false, $over = false;
+
+    /** Runs the job under the lock, reports its outcome and returns its result. Throws LockLost if the lock was lost meanwhile. */
+    public static function with(string $key, array $options, callable $job): mixed
+    {
+        $lock = new self();
+        try {
+            $lock->acquire($key, $options);
+            try {
+                $result = $job($lock);
+            } catch (Throwable $error) {
+                $lock->release('failed: ' . $error::class . ': ' . $error->getMessage());
+                throw $error;
+            }
+            if (!$lock->release('succeeded')) throw new LockLost('the lock was lost before the job finished');
+            return $result;
+        } finally {
+            if ($lock->socket) fclose($lock->socket);
         }
-        if ((hrtime(true) - $this->askedAt) / 1e6 >= $this->untilMs) throw new RuntimeException('the lock is lost');
+    }
+
+    /** Throws LockLost unless this process still holds the lock. Call it before each write. */
+    public function check(): void
+    {
+        if ($this->pid !== getmypid()) throw new LockLost('the lock belongs to the parent process');
+        if (!$this->isHeld()) throw new LockLost($this->message ?: 'the lock is no longer held');
+    }
+
+    private function __construct()
+    {
+        $this->pid = getmypid();
+        $this->askedAt = hrtime(true);
+    }
+
+    private function acquire(string $key, array $options): void
+    {
+        $options = ['key' => $key] + $options + [
+            'label' => substr(gethostname(), -56) . ":$this->pid",
+            // Child processes inherit the connection and keep it open, so the sidecar also watches this process.
+            'pid' => $this->pid,
+            'pidNamespace' => @readlink('/proc/self/ns/pid') ?: null,
+        ];
+        $format = fn ($value) => $value instanceof DateTimeInterface ? $value->format(DATE_RFC3339_EXTENDED) : $value;
+        $query = http_build_query(array_map($format, $options), '', '&');
+
+        $address = self::$address;
+        $scheme = str_contains($address, '/') ? 'unix' : 'tcp';
+        $this->socket = @stream_socket_client("$scheme://$address", $code, $reason, 10);
+        if (!$this->socket) throw new BackendsUnavailable("no answer from quorum-lock serve at $address: $reason");
+        @fwrite($this->socket, "POST /lock?$query HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
+
+        // The sidecar ends the wait. This timeout only guards against a frozen sidecar.
+        $timeoutMs = max(0, (int) ($options['waitMs'] ?? 300_000)) + 30_000;
+        while ($this->token === null && $this->receive($timeoutMs));
+        if ($this->token !== null) return;
+        $message = $this->message ?: "no answer from quorum-lock serve at $address";
+        throw match ($this->status) {
+            409 => new NotLocked($message),
+            400, 403 => new InvalidRequest($message),
+            default => new BackendsUnavailable($message),
+        };
+    }
+
+    private function isHeld(): bool
+    {
+        // After a long time without a check, newer lines may be queued behind the old ones.
+        while (!$this->over && $this->receive($this->isExpired() ? 500 : 0));
+        $this->over = $this->over || $this->ended || $this->isExpired();
+        return !$this->over;
+    }
+
+    private function isExpired(): bool
+    {
+        return (hrtime(true) - $this->askedAt) / 1e6 >= $this->untilMs;
+    }
+
+    /** Returns false if the lock was lost. */
+    private function release(string $outcome): bool
+    {
+        // A forked child must not release its parent's lock.
+        if ($this->pid !== getmypid()) return true;
+        $wasHeld = $this->isHeld();
+        $this->over = true;
+        $body = substr($outcome, 0, 1000);
+        // If the sidecar is gone, the lock expires by itself.
+        @fwrite($this->socket, dechex(strlen($body)) . "\r\n$body\r\n0\r\n\r\n");
+        // The sidecar ends the stream once it has recorded the outcome and released the lock.
+        while ($wasHeld && $this->receive(10_000));
+        return $wasHeld;
+    }
+
+    /** Returns false if nothing arrived in time, or the stream has ended. */
+    private function receive(int $timeoutMs): bool
+    {
+        if ($this->ended) return false;
+        stream_set_blocking($this->socket, $timeoutMs > 0);
+        stream_set_timeout($this->socket, intdiv($timeoutMs, 1000), $timeoutMs % 1000 * 1000);
+        $data = (string) @fread($this->socket, 8192);
+        if ($data === '') {
+            $this->ended = feof($this->socket);
+            return false;
+        }
+
+        $lines = explode("\n", $this->buffer . $data);
+        $this->buffer = array_pop($lines);
+        foreach ($lines as $line) {
+            if (str_starts_with($line, 'HTTP/')) $this->status = (int) explode(' ', $line)[1];
+            if (!str_starts_with($line, '{')) continue; // Headers and chunk sizes.
+            $update = json_decode($line);
+            if ($this->status === 200 && !empty($update->untilMs)) {
+                [$this->token, $this->untilMs] = [$update->token, $update->untilMs];
+            } else {
+                [$this->ended, $this->message] = [true, $update->message ?? ''];
+            }
+        }
+        return true;
     }
 }

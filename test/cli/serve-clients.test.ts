@@ -1,196 +1,257 @@
-/** The clients of `examples/` notice by themselves that their lock is over when `quorum-lock serve` freezes. */
-import { execFileSync, spawn } from "node:child_process";
-import { copyFileSync, writeFileSync } from "node:fs";
+/**
+ * One contract for all clients in `examples/`.
+ *
+ * Each client has a driver in `clients/`, which takes `ADDRESS KEY [OPTION=VALUE...]`. Once it has the lock, it prints
+ * "locked TOKEN" and answers each command on stdin with one line:
+ *
+ * - "check": "valid" or "lost".
+ * - "run-child": runs a child process to its end, by `fork` where the language has it.
+ * - "start-child": starts a child process that outlives the driver, and prints its id.
+ * - "succeed", "fail": ends the job.
+ *
+ * Its last line names the result, or the kind of error.
+ */
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect } from "vitest";
+import { findPhp } from "../../scripts/runtimes.mjs";
+import { createLocker } from "../../src/api/create-locker.ts";
+import type { Locker } from "../../src/api/locker.ts";
+import { memory } from "../../src/backends/memory.ts";
+import { createLockServer } from "../../src/cli/lock-server.ts";
+import { faulty } from "../../src/testing/index.ts";
 import { hasPrograms } from "../tools/servers/has-programs.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
-import { test } from "./running-cli.ts";
+import { test as cliTest } from "./running-cli.ts";
 
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const EXAMPLES = join(ROOT, "examples");
+const EXAMPLES = fileURLToPath(new URL("../../examples/", import.meta.url));
+const DRIVERS = fileURLToPath(new URL("./clients/", import.meta.url));
+const ENV = { ...process.env, PYTHONPATH: EXAMPLES, PYTHONDONTWRITEBYTECODE: "1", PYTHONUNBUFFERED: "1" };
+const run = promisify(execFile);
 
-/** Prints "taken" when a second lock is not to be had, "extended" after the first validity, and "lost" at the end. */
+type Command = readonly [program: string, ...args: string[]];
+
 interface Client {
-  readonly needs: readonly string[];
-  readonly files: readonly string[];
-  readonly program: readonly [file: string, text: string];
-  readonly build?: string;
-  /** A shell command. */
-  readonly start: string;
+  readonly name: string;
+  readonly isInstalled: boolean;
+  /** Builds the driver in an empty folder. */
+  readonly prepare: (folder: string) => Promise<Command>;
 }
 
-const CLIENTS: Readonly<Record<string, Client>> = {
-  Python: {
-    needs: ["python3"],
-    files: ["quorum_lock.py"],
-    program: [
-      "job.py",
-      `
-import sys, time
-from quorum_lock import Lock, NotLocked
-with Lock("released", address=sys.argv[1]) as lock: pass
-try: print(lock.check(), "passes after the release")
-except NotLocked: pass
-with Lock("k", address=sys.argv[1]) as lock:
-    try:
-        with Lock("k", wait=0, address=sys.argv[1]): print("twice")
-    except NotLocked: print("taken", flush=True)
-    first = lock.until
-    while lock.until == first: time.sleep(0.05)
-    print("extended", flush=True)
-    try:
-        while True:
-            lock.check()
-            time.sleep(0.05)
-    except NotLocked: print("lost", flush=True)
-`,
-    ],
-    start: "python3 job.py $ADDRESS",
-  },
-  Go: {
-    needs: ["go"],
-    files: ["quorumlock.go"],
-    program: [
-      "main.go",
-      `package main
-
-import (
-	"context"
-	"fmt"
-	"net/url"
-	"os"
-	"time"
-
-	"example.com/job/quorumlock"
-)
-
-func main() {
-	quorumlock.Address = os.Args[1]
-	var old *quorumlock.Lock
-	quorumlock.With(context.Background(), url.Values{"key": {"old"}}, func(l *quorumlock.Lock) error { old = l; return nil })
-	if old.Check() == nil { panic("passes after the release") }
-	ctx, cancel := context.WithCancel(context.Background())
-	quorumlock.With(ctx, url.Values{"key": {"k"}}, func(lock *quorumlock.Lock) error {
-		// The job goes on, so the lock must, too.
-		cancel()
-		began := time.Now()
-		if quorumlock.With(context.Background(), url.Values{"key": {"k"}, "waitMs": {"0"}}, nil) != nil {
-			fmt.Println("taken")
-		}
-		for lock.Check() == nil {
-			if time.Since(began) > 11*time.Second && !began.IsZero() {
-				fmt.Println("extended")
-				began = time.Now().Add(time.Hour)
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
-		fmt.Println("lost")
-		return nil
-	})
-}
-`,
-    ],
-    build:
-      "mkdir quorumlock && mv quorumlock.go quorumlock && go mod init example.com/job && go build -o job .",
-    start: "./job $ADDRESS",
-  },
-  shell: {
-    needs: ["bash", "curl"],
-    files: ["with-lock.sh"],
-    program: [
-      "job.sh",
-      `. ./with-lock.sh
-export QUORUM_LOCK_URL=http://$1
-with_lock k bash -c '
-  . ./with-lock.sh
-  curl -sX POST "$QUORUM_LOCK_URL/lock?key=k&waitMs=0" | grep -q LOCK_HELD && echo taken
-  sleep 11
-  echo extended
-  trap "" TERM
-  sleep 60
-  echo wrong'
-echo lost
-`,
-    ],
-    start: "bash job.sh $ADDRESS",
-  },
-  Java: {
-    needs: ["javac"],
-    files: ["QuorumLock.java"],
-    program: [
-      "Job.java",
-      `
-public class Job {
-    public static void main(String[] args) throws Exception {
-        QuorumLock.address = args[0];
-        var old = new QuorumLock("old");
-        old.close();
-        try { old.check(); System.out.println("passes after the release"); } catch (IllegalStateException end) {}
-        try (var lock = new QuorumLock("k")) {
-            var began = System.nanoTime();
-            try (var again = new QuorumLock("k", "waitMs=0")) { System.out.println("twice"); }
-            catch (IllegalStateException held) { System.out.println("taken"); }
-            while (System.nanoTime() - began < 11_000_000_000L) { lock.check(); Thread.sleep(50); }
-            System.out.println("extended");
-            try { while (true) { lock.check(); Thread.sleep(50); } }
-            catch (IllegalStateException end) { System.out.println("lost"); }
-        }
-    }
-}
-`,
-    ],
-    build: "javac Job.java QuorumLock.java",
-    start: "java Job $ADDRESS",
-  },
-  PHP: {
-    needs: ["php"],
-    files: ["QuorumLock.php"],
-    program: [
-      "job.php",
-      `<?php
-require 'QuorumLock.php';
-QuorumLock::$address = $argv[1];
-$lock = new QuorumLock('k');
-$began = hrtime(true);
-try { new QuorumLock('k', ['waitMs' => 0]); echo "twice\\n"; } catch (RuntimeException $held) { echo "taken\\n"; }
-while (hrtime(true) - $began < 11e9) { $lock->check(); usleep(50000); }
-echo "extended\\n";
-try { while (true) { $lock->check(); usleep(50000); } } catch (RuntimeException $end) { echo "lost\\n"; }
-`,
-    ],
-    start: "php job.php $ADDRESS",
-  },
-};
-
-for (const [language, { needs, files, program, build, start }] of Object.entries(CLIENTS)) {
-  test.runIf(hasPrograms(...needs))(
-    `the client for ${language}`,
-    { concurrent: true },
-    async ({ cli, folder }) => {
-      for (const file of files) copyFileSync(join(EXAMPLES, file), join(folder, file));
-      writeFileSync(join(folder, program[0]), program[1]);
-      if (build !== undefined) execFileSync("sh", ["-c", build], { cwd: folder, stdio: "pipe" });
-      const server = cli(["serve", "--listen", "0", "--backend", `sqlite:${folder}/locks.db`]);
-      const address = (): string | undefined => /serves locks at (\S+)/.exec(server.stderr())?.[1];
-      await waitUntil({ what: "the server", timeoutMs: 60_000 }, async () => address() !== undefined);
-      const env = { ...process.env, ADDRESS: address() };
-      const job = spawn("sh", ["-c", `exec ${start}`], {
-        cwd: folder,
-        env,
-        stdio: ["ignore", "pipe", "inherit"],
-      });
-      let said = "";
-      job.stdout.setEncoding("utf8").on("data", (text: string) => (said += text));
-      const until = (text: string): Promise<void> =>
-        waitUntil(
-          { what: `${text} after ${JSON.stringify(said)}`, timeoutMs: 60_000 },
-          async () => said === text,
-        );
-      await until("taken\nextended\n");
-      server.signal("SIGSTOP");
-      await until("taken\nextended\nlost\n");
-      server.signal("SIGCONT");
+const php = await findPhp();
+const hasPython = hasPrograms("python3");
+const CLIENTS: readonly Client[] = [
+  ...["sync", "async"].map((form): Client => ({
+    name: `Python (${form})`,
+    isInstalled: hasPython,
+    prepare: async () => ["python3", join(DRIVERS, "driver.py"), form],
+  })),
+  {
+    name: "Go",
+    isInstalled: hasPrograms("go"),
+    async prepare(folder) {
+      cpSync(join(EXAMPLES, "quorumlock.go"), join(folder, "quorumlock/quorumlock.go"));
+      cpSync(join(DRIVERS, "driver.go"), join(folder, "driver.go"));
+      writeFileSync(join(folder, "go.mod"), "module example.com/driver\n\ngo 1.21\n");
+      await run("go", ["build", "-o", "driver", "."], { cwd: folder });
+      return [join(folder, "driver")];
     },
-  );
+  },
+  {
+    name: "Java",
+    isInstalled: hasPrograms("javac"),
+    async prepare(folder) {
+      await run("javac", ["-d", folder, join(EXAMPLES, "QuorumLock.java"), join(DRIVERS, "Driver.java")]);
+      return ["java", "-XX:TieredStopAtLevel=1", "-cp", folder, "Driver"];
+    },
+  },
+  {
+    name: "PHP",
+    isInstalled: php !== undefined,
+    prepare: async () => [php ?? "php", join(DRIVERS, "driver.php")],
+  },
+];
+
+interface Driver {
+  readonly pid: number;
+  nextLine(): Promise<string>;
+  send(command: string): Promise<string>;
+  kill(): Promise<unknown>;
 }
+
+interface Sidecar {
+  readonly address: string;
+  readonly locker: Locker;
+  readonly backend: ReturnType<typeof faulty>;
+}
+
+/** The sidecar runs in this process, unless a test has to freeze or kill it. */
+const test = cliTest.extend<{ sidecar: Sidecar }>({
+  sidecar: async ({ folder }, use) => {
+    const backend = faulty(memory());
+    const locker = createLocker({ backends: [backend] });
+    const address = join(folder, "socket");
+    const server = createLockServer(locker).listen(address);
+    await once(server, "listening");
+    await use({ address, locker, backend });
+    server.close();
+    server.closeAllConnections();
+    await locker.close();
+  },
+});
+
+/** The previous minute, with an offset whose "+" must be URL-encoded. */
+function scheduledAt(): string {
+  return `scheduledAt=${new Date(Date.now() - 60_000).toISOString().slice(0, 16)}:00+00:00`;
+}
+
+function until(what: string, isTrue: () => Promise<boolean>): Promise<void> {
+  return waitUntil({ what, timeoutMs: 30_000 }, isTrue);
+}
+
+for (const { name, isInstalled, prepare } of CLIENTS) {
+  describe.runIf(isInstalled)(`the client for ${name}`, { concurrent: true }, () => {
+    const drivers: Driver[] = [];
+    let buildFolder: string;
+    let command: Command;
+
+    beforeAll(async () => {
+      buildFolder = mkdtempSync(join(tmpdir(), "quorum-lock-client-"));
+      command = await prepare(buildFolder);
+    });
+    afterAll(async () => {
+      await Promise.all(drivers.map((driver) => driver.kill()));
+      rmSync(buildFolder, { recursive: true });
+    });
+
+    function start(...args: readonly string[]): Driver {
+      const [program, ...before] = command;
+      const child = spawn(program, [...before, ...args], { env: ENV, stdio: ["pipe", "pipe", "inherit"] });
+      const exited = once(child, "exit");
+      const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+      const driver: Driver = {
+        pid: child.pid ?? 0,
+        nextLine: async () => String((await lines.next()).value),
+        send(line) {
+          child.stdin.write(`${line}\n`);
+          return driver.nextLine();
+        },
+        kill() {
+          child.kill("SIGKILL");
+          return exited;
+        },
+      };
+      drivers.push(driver);
+      return driver;
+    }
+
+    async function hold(...args: readonly string[]): Promise<Driver> {
+      const driver = start(...args);
+      expect(await driver.nextLine()).toMatch(/^locked \d+$/);
+      return driver;
+    }
+
+    test("holds the lock under its own host and process id, and has released it when it returns", async ({
+      sidecar,
+    }) => {
+      const holder = await hold(sidecar.address, "k");
+      expect(await holder.send("check")).toBe("valid");
+      const label = `${hostname().slice(-56)}:${holder.pid}`;
+      expect(await sidecar.locker.inspect("k")).toMatchObject({ state: "held", label });
+
+      expect(await holder.send("succeed")).toBe("succeeded, then lost");
+      expect(await sidecar.locker.inspect("k")).toMatchObject({ state: "free" });
+    });
+
+    test("URL-encodes the key and the options", async ({ sidecar }) => {
+      const [key, label] = ["a&b=c+d%20#?", "x y&waitMs=no+%"];
+      await hold(sidecar.address, key, `label=${label}`);
+      expect(await sidecar.locker.inspect(key)).toMatchObject({ state: "held", label });
+    });
+
+    test("has different errors for a held lock, an invalid request and an outage", async ({ sidecar }) => {
+      const { address, locker, backend } = sidecar;
+      await locker.acquire("k", { keepAlive: true });
+      expect(await start(address, "k", "waitMs=0").nextLine()).toBe("held");
+      expect(await start(address, "k", "ttlMs=1").nextLine()).toBe("invalid");
+      expect(await start(`${address}-missing`, "k").nextLine()).toBe("unavailable");
+
+      backend.kill();
+      expect(await start(address, "other", "waitMs=0").nextLine()).toBe("unavailable");
+      expect(await start(address, "job", "waitMs=0", scheduledAt()).nextLine()).toBe("unavailable");
+    });
+
+    test("reports whether a job succeeded or failed, and runs it once", async ({ sidecar }) => {
+      const { address, locker } = sidecar;
+      const at = scheduledAt();
+      await (await hold(address, "good", at)).send("succeed");
+      expect((await locker.job("good"))?.runs).toMatchObject([{ outcome: "succeeded" }]);
+      expect(await start(address, "good", at).nextLine()).toBe("held");
+
+      expect(await (await hold(address, "bad", at)).send("fail")).toBe("failed");
+      const reason: unknown = expect.stringContaining("disk full: café");
+      expect((await locker.job("bad"))?.runs).toMatchObject([{ outcome: "failed", reason }]);
+    });
+
+    test("keeps the lock when a child exits, and loses it when killed although a child lives on", async ({
+      sidecar,
+    }) => {
+      const { address, locker } = sidecar;
+      const holder = await hold(address, "k", "ttlMs=4000", scheduledAt());
+      expect(await holder.send("run-child")).toBe("child exited with 0");
+      const child = Number(await holder.send("start-child"));
+      try {
+        expect(await holder.send("check")).toBe("valid");
+        expect(await locker.inspect("k")).toMatchObject({ state: "held" });
+
+        await holder.kill();
+        await until("the release", async () => (await locker.inspect("k")).state === "free");
+        const reason: unknown = expect.stringContaining("interrupted");
+        expect((await locker.job("k"))?.runs).toMatchObject([{ outcome: "unfinished", reason }]);
+      } finally {
+        process.kill(child, "SIGKILL");
+      }
+    });
+
+    test("loses the lock at once when the sidecar dies, and by its own clock when the sidecar freezes", async ({
+      cli,
+      folder,
+    }) => {
+      const server = cli(["serve", "--listen", "0", "--backend", `sqlite:${folder}/locks.db`]);
+      const address = (): string => /serves locks at (\S+)/.exec(server.stderr())?.[1] ?? "";
+      await until("the sidecar", async () => address() !== "");
+      const long = await hold(address(), "long", "ttlMs=30000");
+      const short = await hold(address(), "short", "ttlMs=3000");
+
+      // Renewals reach a client that has not checked for longer than its TTL.
+      const grantedAtMs = performance.now();
+      await until("the end of the first TTL", async () => performance.now() > grantedAtMs + 3_000);
+      expect(await short.send("check")).toBe("valid");
+
+      server.signal("SIGSTOP");
+      await until("the expiry", async () => (await short.send("check")) === "lost");
+      expect(await short.send("succeed")).toBe("lost");
+      expect(await long.send("check")).toBe("valid");
+
+      server.signal("SIGKILL");
+      await server.exited;
+      // Far less than the TTL that is left.
+      await waitUntil(
+        { what: "the loss", timeoutMs: 2_000 },
+        async () => (await long.send("check")) === "lost",
+      );
+      expect(await long.send("succeed")).toBe("lost");
+    });
+  });
+}
+
+test.runIf(hasPython)("threads and tasks in Python take turns with one Lock object", async ({ sidecar }) => {
+  const { stdout } = await run("python3", [join(DRIVERS, "sharing.py"), sidecar.address], { env: ENV });
+  expect(stdout).toBe("20 turns\n");
+});

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { isCi } from "../../../scripts/servers.mjs";
 
 /** In CI a test fails without them. */
-const ALWAYS_IN_CI: ReadonlySet<string> = new Set(["bash", "curl", "go", "python3"]);
+const ALWAYS_IN_CI: ReadonlySet<string> = new Set(["bash", "curl", "go", "javac", "python3"]);
 
 export function hasPrograms(...programs: readonly string[]): boolean {
   const isMissing = (program: string): boolean => spawnSync(program, ["--help"]).error !== undefined;
