@@ -106,7 +106,7 @@ export interface StoreOfKind extends Store {
 
 /** All stores, in the order of the docs. */
 export async function allStores(): Promise<readonly StoreOfKind[]> {
-  const kinds = KINDS.map(({ kind }) => kind).filter((kind) => kind !== "noop");
+  const kinds = KINDS.map(({ kind }) => kind).filter((kind) => kind !== "noop" && kind !== "memory");
   const modules = await Promise.all(
     kinds.map((kind) => import(`../kinds/${kind}.ts`) as Promise<{ readonly stores: readonly Store[] }>),
   );
