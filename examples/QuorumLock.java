@@ -93,13 +93,13 @@ public final class QuorumLock {
         all.put("key", key);
         all.computeIfAbsent("label", name -> defaultLabel());
         var query = new StringJoiner("&");
-        all.forEach((name, value) ->
-            query.add(URLEncoder.encode(name, UTF_8) + "=" + URLEncoder.encode(String.valueOf(value), UTF_8)));
+        all.forEach((name, value) -> query.add(encode(name) + "=" + encode(String.valueOf(value))));
 
         try {
             channel = SocketChannel.open(socketAddress(address));
             write("POST /lock?" + query + " HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
         } catch (IOException | UnresolvedAddressException error) {
+            if (Thread.interrupted()) throw new InterruptedException("interrupted while asking for the lock");
             throw new BackendsUnavailable("no answer from quorum-lock serve at " + address + ": " + error);
         }
         var reader = new Thread(this::readUpdates, "quorum-lock");
@@ -109,7 +109,11 @@ public final class QuorumLock {
         // The sidecar ends the wait. This timeout only guards against a frozen sidecar.
         var wait = String.valueOf(all.get("waitMs"));
         answered.await((wait.matches("\\d{1,10}") ? Long.parseLong(wait) : 300_000) + 30_000, TimeUnit.MILLISECONDS);
-        if (token != null) return;
+        if (token != null) {
+            if (isHeld()) return;
+            release("failed: the lock had expired when it was granted");
+            throw new BackendsUnavailable("the lock had expired when it was granted");
+        }
         throw switch (status) {
             case "409" -> new NotLocked(message);
             case "400", "403" -> new InvalidRequest(message);
@@ -146,6 +150,7 @@ public final class QuorumLock {
     private boolean release(String outcome) {
         var wasHeld = isHeld();
         over = true;
+        if (!wasHeld && outcome.equals("succeeded")) outcome = "failed: the lock was lost";
         var body = outcome.substring(0, Math.min(outcome.length(), 1000));
         // A channel closes instead of writing if the thread is interrupted.
         var isInterrupted = Thread.interrupted();
@@ -173,6 +178,12 @@ public final class QuorumLock {
         } catch (IOException error) {
             // The job's own result matters more.
         }
+    }
+
+    private static String encode(String text) {
+        // URLEncoder would write "?" instead, so different keys would share one lock.
+        if (!UTF_8.newEncoder().canEncode(text)) throw new InvalidRequest("the key and the options must be valid Unicode");
+        return URLEncoder.encode(text, UTF_8);
     }
 
     private static SocketAddress socketAddress(String address) {

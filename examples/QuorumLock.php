@@ -23,6 +23,9 @@ final class QuorumLock
     /** The fencing token. */
     public ?string $token = null;
 
+    /** The locks of this request that have a connection, by object id. */
+    private static ?array $open = null;
+
     private $socket;
     private int $pid, $status = 0, $untilMs = 0;
     private float $askedAt;
@@ -44,7 +47,7 @@ final class QuorumLock
             if (!$lock->release('succeeded')) throw new LockLost('the lock was lost before the job finished');
             return $result;
         } finally {
-            if ($lock->socket) fclose($lock->socket);
+            $lock->close();
         }
     }
 
@@ -76,12 +79,17 @@ final class QuorumLock
         $scheme = str_contains($address, '/') ? 'unix' : 'tcp';
         $this->socket = @stream_socket_client("$scheme://$address", $code, $reason, 10);
         if (!$this->socket) throw new BackendsUnavailable("no answer from quorum-lock serve at $address: $reason");
+        $this->closeOnExit();
         @fwrite($this->socket, "POST /lock?$query HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
 
         // The sidecar ends the wait. This timeout only guards against a frozen sidecar.
-        $timeoutMs = max(0, (int) ($options['waitMs'] ?? 300_000)) + 30_000;
+        $timeoutMs = (int) min(max(0, (float) ($options['waitMs'] ?? 300_000)), 2 ** 31) + 30_000;
         while ($this->token === null && $this->receive($timeoutMs));
-        if ($this->token !== null) return;
+        if ($this->token !== null) {
+            if (!$this->ended && !$this->isExpired()) return;
+            $this->report('failed: the lock had expired when it was granted');
+            throw new BackendsUnavailable('the lock had expired when it was granted');
+        }
         $message = $this->message ?: "no answer from quorum-lock serve at $address";
         throw match ($this->status) {
             409 => new NotLocked($message),
@@ -93,14 +101,23 @@ final class QuorumLock
     private function isHeld(): bool
     {
         // After a long time without a check, newer lines may be queued behind the old ones.
-        while (!$this->over && $this->receive($this->isExpired() ? 500 : 0));
+        $deadlineMs = $this->elapsedMs() + 500;
+        while (!$this->over) {
+            $timeoutMs = $this->isExpired() ? $deadlineMs - $this->elapsedMs() : 0;
+            if ($timeoutMs < 0 || !$this->receive($timeoutMs)) break;
+        }
         $this->over = $this->over || $this->ended || $this->isExpired();
         return !$this->over;
     }
 
     private function isExpired(): bool
     {
-        return (hrtime(true) - $this->askedAt) / 1e6 >= $this->untilMs;
+        return $this->elapsedMs() >= $this->untilMs;
+    }
+
+    private function elapsedMs(): int
+    {
+        return (int) ((hrtime(true) - $this->askedAt) / 1e6);
     }
 
     /** Returns false if the lock was lost. */
@@ -110,12 +127,38 @@ final class QuorumLock
         if ($this->pid !== getmypid()) return true;
         $wasHeld = $this->isHeld();
         $this->over = true;
-        $body = substr($outcome, 0, 1000);
-        // If the sidecar is gone, the lock expires by itself.
-        @fwrite($this->socket, dechex(strlen($body)) . "\r\n$body\r\n0\r\n\r\n");
+        $this->report(!$wasHeld && $outcome === 'succeeded' ? 'failed: the lock was lost' : $outcome);
         // The sidecar ends the stream once it has recorded the outcome and released the lock.
         while ($wasHeld && $this->receive(10_000));
         return $wasHeld;
+    }
+
+    private function report(string $outcome): void
+    {
+        $body = substr($outcome, 0, 1000);
+        // If the sidecar is gone, the lock expires by itself.
+        @fwrite($this->socket, dechex(strlen($body)) . "\r\n$body\r\n0\r\n\r\n");
+    }
+
+    /** `exit` and fatal errors skip `finally`, and a worker such as PHP-FPM lives on after them. */
+    private function closeOnExit(): void
+    {
+        if (self::$open === null) {
+            register_shutdown_function(static function () {
+                foreach (self::$open as $lock) $lock->close();
+            });
+        }
+        self::$open[spl_object_id($this)] = $this;
+    }
+
+    private function close(): void
+    {
+        $this->over = true;
+        if (!is_resource($this->socket)) return;
+        unset(self::$open[spl_object_id($this)]);
+        // Unlike fclose(), this ends the connection even if a child process has inherited it.
+        if ($this->pid === getmypid()) @stream_socket_shutdown($this->socket, STREAM_SHUT_RDWR);
+        fclose($this->socket);
     }
 
     /** Returns false if nothing arrived in time, or the stream has ended. */

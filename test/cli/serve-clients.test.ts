@@ -8,12 +8,14 @@
  * - "run-child": runs a child process to its end, by `fork` where the language has it.
  * - "start-child": starts a child process that outlives the driver, and prints its id.
  * - "succeed", "fail": ends the job.
+ * - "exit": exits with code 0 in the middle of the job, and prints nothing. Only in Python and PHP.
  *
  * Its last line names the result, or the kind of error.
  */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -105,6 +107,38 @@ const test = cliTest.extend<{ sidecar: Sidecar }>({
     await locker.close();
   },
 });
+
+interface StaleSidecar {
+  readonly address: string;
+  /** Resolves when the client has disconnected, with all that it has sent. */
+  readonly request: Promise<string>;
+}
+
+/** Serves one client, and keeps sending the same `untilMs`, so that no line extends the lock. */
+async function staleSidecar(folder: string, untilMs: number): Promise<StaleSidecar> {
+  const address = join(folder, "stale");
+  const server = createServer().listen(address);
+  const request = new Promise<string>((resolve) => {
+    server.once("connection", (socket) => {
+      server.close();
+      let received = "";
+      socket.setEncoding("utf8").on("data", (text: string) => (received += text));
+      // Writing to a client that has left would destroy the socket before its last words are read.
+      const sendLine = (): void => {
+        if (socket.writable) socket.write(`${JSON.stringify({ token: "1", untilMs })}\n`);
+      };
+      const timer = setInterval(() => setImmediate(sendLine), 100);
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.on("error", () => undefined);
+      socket.once("close", () => {
+        clearInterval(timer);
+        resolve(received);
+      });
+    });
+  });
+  await once(server, "listening");
+  return { address, request };
+}
 
 /** The previous minute, with an offset whose "+" must be URL-encoded. */
 function scheduledAt(): string {
@@ -218,6 +252,31 @@ for (const { name, isInstalled, prepare } of CLIENTS) {
         process.kill(child, "SIGKILL");
       }
     });
+
+    test("doesn't start the job if the lock has expired when it is granted", async ({ folder }) => {
+      const { address, request } = await staleSidecar(folder, 1);
+      expect(await start(address, "k").nextLine()).toBe("unavailable");
+      expect(await request).toContain("failed: the lock had expired when it was granted");
+    });
+
+    test("loses the lock although expired lines keep arriving, and reports a failure", async ({ folder }) => {
+      const { address, request } = await staleSidecar(folder, 3_000);
+      const holder = await hold(address, "k");
+      await until("the expiry", async () => (await holder.send("check")) === "lost");
+      expect(await holder.send("succeed")).toBe("lost");
+      expect(await request).toContain("failed: the lock was lost");
+    });
+
+    test.runIf(/Python|PHP/.test(name))(
+      "counts an exit with code 0 as an interruption",
+      async ({ sidecar }) => {
+        const { address, locker } = sidecar;
+        await (await hold(address, "k", scheduledAt())).send("exit");
+        await until("the release", async () => (await locker.inspect("k")).state === "free");
+        const reason: unknown = expect.stringContaining("interrupted");
+        expect((await locker.job("k"))?.runs).toMatchObject([{ outcome: "unfinished", reason }]);
+      },
+    );
 
     test("loses the lock at once when the sidecar dies, and by its own clock when the sidecar freezes", async ({
       cli,

@@ -26,6 +26,8 @@ function job(QuorumLock $lock): QuorumLock
         switch (trim(fgets(STDIN))) {
             case 'succeed':
                 return $lock;
+            case 'exit':
+                exit(0);
             case 'check':
                 echo check($lock), "\n";
                 break;

@@ -30,6 +30,8 @@ def job():
             return
         if command == "fail":
             raise ValueError("disk full: café")
+        if command == "exit":
+            sys.exit(0)
         if command == "check":
             print(check())
         if command == "start-child":
