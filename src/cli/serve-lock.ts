@@ -6,6 +6,7 @@
  * that outcome is recorded and the lock is released. A connection that closes earlier counts as an interrupted run.
  */
 import { once as next } from "node:events";
+import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Locker } from "../api/locker.js";
 import { LeaseLostError, LockHeldError } from "../errors.js";
@@ -160,11 +161,27 @@ function parseOutcome(body: string): Outcome | undefined {
 }
 
 function isRunning(pid: number): boolean {
+  return exists(pid) && !isZombie(pid);
+}
+
+function exists(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {
     // The process of another user exists, but may not be signalled.
     return (error as NodeJS.ErrnoException).code === "EPERM";
+  }
+}
+
+/** A process that has died can still be signalled until its parent waits for it. */
+function isZombie(pid: number): boolean {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+    // The state follows the program's name, which may itself contain parentheses.
+    return stat.slice(stat.lastIndexOf(")")).startsWith(") Z");
+  } catch {
+    // The system may hide the processes of other users.
+    return false;
   }
 }
 
