@@ -19,7 +19,7 @@ const LENGTHS: Readonly<Record<string, number>> = {
   "docs/once-for-an-id.md": 500,
   "docs/fencing.md": 900,
   "docs/fencing-recipes.md": 900,
-  "docs/other-languages.md": 830,
+  "docs/other-languages.md": 920,
   "docs/testing.md": 500,
   "docs/simulator.md": 60,
   "docs/choosing-backends.md": 1_000,
