@@ -24,6 +24,12 @@ function violationsOf({ entries, expectations }: World, name: JobName): readonly
   const attempts = attemptsOf(entries, name);
   const reported = reportedTimes(entries, job);
 
+  /** A later incident may erase the pause from the servers, and a host with an old view then counts its times as missed. */
+  const isReportedByNextRun = (dueMs: number): boolean => {
+    const next = entries.findIndex(({ job: of, scheduledMs = 0 }) => of === name && scheduledMs > dueMs);
+    return reportedTimes(next === -1 ? entries : entries.slice(0, next), job).has(dueMs);
+  };
+
   const wrong = [...judgeRuns(entries, job).wrong];
   if (attempts.some(({ scheduledMs }) => scheduledMs % PERIOD_MS !== 0))
     wrong.push(`a rollout started ${name}`);
@@ -36,7 +42,8 @@ function violationsOf({ entries, expectations }: World, name: JobName): readonly
     if (expected === "runs-if-repeatable" && retries > 0 && own.length === 0) complain("did not run");
     if (expected === "runs" && own.length === 0) complain("did not run");
     if (expected === "does-not-run" && own.length > 0) complain("ran during a pause");
-    if (expected === "does-not-run" && reported.has(dueMs)) complain("was reported, although it was paused");
+    if (expected === "does-not-run" && isReportedByNextRun(dueMs))
+      complain("was reported, although it was paused");
     if (expected === "retried" && retries > 0 && own.length < 2) complain("was not retried");
     if (expected === "retried" && retries === 0 && !reported.has(dueMs)) complain("died unreported");
 
