@@ -17,7 +17,8 @@ test.skipIf(process.platform !== "linux")(
       const env = { [name]: SECRET };
       const script = `process.exit(process.env[${JSON.stringify(name)}] === "${SECRET.toLowerCase()}".toUpperCase() ? 7 : 1)`;
       const command = await startGated({ name: process.execPath, args: ["-e", script], env });
-      const shown = readFileSync(`/proc/${command.pid}/cmdline`, "utf8");
+      // The kernel shows an empty command line until exec has finished.
+      const shown = await vi.waitUntil(() => readFileSync(`/proc/${command.pid}/cmdline`, "utf8"), 5_000);
       expect(shown).toContain(process.execPath);
       expect(shown).not.toContain(SECRET);
       command.open();
