@@ -1,7 +1,7 @@
 /**
  * One `POST /lock` of `quorum-lock serve`, from the request to the release.
  *
- * The response is a stream of JSON lines, each of which says until when the lock is valid. The client leaves its
+ * The response is a stream of JSON lines, each of which gives the lock's current expiry. The client leaves its
  * chunked request body open while it works, and then sends "succeeded" or "failed: MESSAGE". The response ends after
  * that outcome is recorded and the lock is released. A connection that closes earlier counts as an interrupted run.
  */

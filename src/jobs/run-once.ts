@@ -20,6 +20,7 @@ import {
 } from "../errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf, runUnder } from "../locker/hold/run-under.js";
+import type { SkipReason } from "../locker/report/events.js";
 import type { LockerCore } from "../locker/membership/core.js";
 import { onCalendar } from "../locker/time/system.js";
 import { createInterruption, either, pause, type Interruption } from "../locker/time/waiting.js";
@@ -57,13 +58,7 @@ export type RunOutcome<T> =
        * - "clock-ahead": by the servers' clocks, the scheduled time has not come yet.
        * - "lock-lost": this process was frozen or lost the quorum just before it would have started the job.
        */
-      readonly reason:
-        | "paused"
-        | "still-running"
-        | "too-few-backends"
-        | "unknown"
-        | "clock-ahead"
-        | "lock-lost";
+      readonly reason: Exclude<SkipReason, "already-ran" | "superseded">;
       /** The error of the lock, if the lock was the obstacle. */
       readonly error?: LockHeldError | NoQuorumError | QuarantinedError | LeaseLostError;
     };

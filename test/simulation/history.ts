@@ -1,4 +1,5 @@
 /** What happened in one simulated world, by true time. The checkers read nothing else. */
+import type { SkipReason } from "../../src/locker/report/events.js";
 import type { Instant } from "../../src/protocol/time.js";
 import type { Job } from "./schedule.js";
 import type { Sharing } from "./sharing.js";
@@ -98,18 +99,7 @@ export interface RunRecord {
   /** The lease under which the job started, and when; undefined where it did not. */
   start: { readonly atMs: number; readonly token: bigint; readonly lockedAtMs: number } | undefined;
   /** Undefined where the process died or the world ended first. "error": `runOnce` rejected. */
-  outcome:
-    | "ran"
-    | "already-ran"
-    | "superseded"
-    | "paused"
-    | "still-running"
-    | "too-few-backends"
-    | "unknown"
-    | "clock-ahead"
-    | "lock-lost"
-    | "error"
-    | undefined;
+  outcome: "ran" | SkipReason | "error" | undefined;
   /** The last run that "already-ran" or "superseded" named. */
   lastRunAtMs: number | undefined;
 }

@@ -155,7 +155,7 @@ export class DynamoStore implements Store<string> {
     const Keys = ids.map((id) => ({ key: { S: id } }));
     const input = { RequestItems: { [table]: { Keys, ConsistentRead: true } } };
     const { date, Responses, UnprocessedKeys = {} } = await this.#fetch("batchGetItem", input);
-    // What is left out because of throttling must not pass for missing.
+    // An item that throttling omitted from the response must not be mistaken for a missing one.
     if (Object.keys(UnprocessedKeys).length > 0) {
       const what = "it read only a part for now (throttled)";
       throw new BackendError("BACKEND_BUSY", { backend: name, what });
