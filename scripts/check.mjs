@@ -1,4 +1,4 @@
-/** `npm run check`: types, lint, format, the packed package and the generated docs, side by side. */
+/** `npm run check`: types, lint, format, planted bugs, the packed package and the generated docs, side by side. */
 import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -10,7 +10,12 @@ const tarball = `${folder}/${name}-${version}.tgz`;
 const failed = [];
 
 mkdirSync(`${root}${folder}`, { recursive: true });
-await Promise.all([run("npm run types"), run("npm run format:check"), run("npm run build").then(checkBuilt)]);
+await Promise.all([
+  run("npm run types"),
+  run("npm run format:check"),
+  run("node scripts/check-planted.mjs"),
+  run("npm run build").then(checkBuilt),
+]);
 rmSync(`${root}${folder}`, { recursive: true, force: true });
 console.log(failed.length === 0 ? "\nAll passed." : `\nFailed: ${failed.join(", ")}`);
 process.exitCode = failed.length === 0 ? 0 : 1;

@@ -1,5 +1,6 @@
 /** Larger worlds than those of `../membership.test.ts`. */
 import { expect, test } from "vitest";
+import { EXHAUSTIVE_BUGS } from "../../planted/membership-bugs.ts";
 import { failedWith } from "../../tools/vitest/run-planted.ts";
 import { itKeepsThePromises } from "../promises.ts";
 
@@ -12,13 +13,7 @@ itKeepsThePromises([
   { servers: "ABC", lists: ["abc", "ABC"], q: "cron", restarts: 2, steps: 7 },
 ]);
 
-test.for([
-  ["the pause", "reply.askedAt < reply.pauseEndsAt", "false"],
-  ["the pin", "(stays && view.isPinned) || mayPin(membership, endpoints)", "false"],
-  ["the join rule", 'if (isForeign(membership, endpoint, endpoints)) return "foreign";', ""],
-  ["the presumption about aliases", "silent.length <= unaccounted", "false"],
-] as const)("without %s, the small search fails", async ([, find, put]) => {
-  const edits = [{ file: "src/protocol/membership-view", find, put }];
+test.for(EXHAUSTIVE_BUGS)("without $without, the small search fails", async ({ edits }) => {
   const failed = await failedWith(edits, ["test/exhaustive", "--bail", "1", "-t", "identical lists"], "rest");
   expect(failed).not.toEqual([]);
 });

@@ -1,7 +1,6 @@
 /** Leaves a rule out of the source, so that a test can be seen to fail without it. */
 import type { Plugin } from "vite";
-import type { Edit } from "../../simulation/mutants.ts";
-import { edited } from "../../simulation/plant.ts";
+import { applyEdit, type Edit } from "../../planted/edit.ts";
 
 /** `edits`: JSON, or undefined for the source as it stands. */
 export function plantedRule(edits: string | undefined): Plugin {
@@ -12,7 +11,7 @@ export function plantedRule(edits: string | undefined): Plugin {
     transform(source, id) {
       const here = planted.filter(({ file }) => id.endsWith(`${file}.ts`));
       if (here.length === 0) return undefined;
-      return { code: here.reduce((text, edit) => edited(text, edit, "of the source"), source), map: null };
+      return { code: here.reduce(applyEdit, source), map: null };
     },
   };
 }

@@ -1,6 +1,6 @@
 /** Runs tests in a process of their own, with a rule left out of the source. */
 import { execFile } from "node:child_process";
-import type { Edit } from "../../simulation/mutants.ts";
+import type { Edit } from "../../planted/edit.ts";
 
 /** As the JSON reporter of Vitest writes it. */
 interface Report {

@@ -1,34 +1,21 @@
 /** A rule of src/protocol that changes without the specification makes `npm run spec` fail. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { expect, test } from "vitest";
+import { applyEdit } from "../../../planted/edit.ts";
+import { SPECIFICATION_BUGS } from "../../../planted/specification-bugs.ts";
+import { transpile } from "../../../planted/transpile.ts";
 import { describeWithTlc, ROOT, spec } from "../run-spec.ts";
 
-interface Change {
-  readonly file: string;
-  readonly find: string;
-  readonly put: string;
-  /** The functions that then answer otherwise. */
-  readonly seenIn: string;
-}
-
-const CHANGES: readonly Change[] = [
-  { file: "tally", find: 'vote.fence < token ? "behind" : "ahead"', put: '"behind"', seenIn: "tally" },
-  { file: "last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
-  { file: "set-change", find: "if (least + aim.quorum > all.length)", put: "", seenIn: "nextStep" },
-];
-
 await describeWithTlc("the specification differs from the code", () => {
-  test.each(CHANGES)("after a change in $file", async ({ file, find, put, seenIn }) => {
+  test.each(SPECIFICATION_BUGS)("after a change in $file", async ({ seenIn, ...edit }) => {
     const dist = mkdtempSync(join(tmpdir(), "quorum-lock-changed-"));
     try {
       cpSync(`${ROOT}dist/protocol`, join(dist, "protocol"), { recursive: true });
       writeFileSync(join(dist, "package.json"), '{ "type": "module" }');
-      const path = join(dist, "protocol", `${file}.js`);
-      const text = readFileSync(path, "utf8");
-      expect(text.split(find)).toHaveLength(2);
-      writeFileSync(path, text.replace(find, put));
+      const source = readFileSync(`${ROOT}${edit.file}.ts`, "utf8");
+      writeFileSync(join(dist, "protocol", `${basename(edit.file)}.js`), transpile(applyEdit(source, edit)));
       const { passed, said } = await spec(["same answers"], `${dist}/`);
       expect(passed, said).toBe(false);
       expect(said).toContain(`different: ${seenIn}, `);

@@ -1,0 +1,21 @@
+/** The edits that let a visitor of the simulator switch off two rules. */
+import type { Edit } from "../../../test/planted/edit.ts";
+import { MUTANTS, NO_INVARIANTS } from "../../../test/simulation/mutants.ts";
+
+/** A client whose system says `countsFromReply` has the planted bug; all others run the shipped text. */
+function countsFromReply(): Edit {
+  const edit = MUTANTS.find(({ name }) => name === "validity counted from the reply")?.edits[0];
+  if (edit === undefined) throw new Error("the planted bug for the rule `counting` is gone");
+  const value = (text: string): string => text.replace("validUntil: ", "").replace(/,$/, "");
+  const put = `validUntil: system.countsFromReply === true ? ${value(edit.put)} : ${value(edit.find)},`;
+  return { ...edit, put };
+}
+
+/** The locker refuses a minority as its option `quorum`. Without this check a client may ask for one. */
+const ALLOWS_MINORITY: Edit = {
+  file: "src/protocol/quorum",
+  find: "quorum >= majority(n)",
+  put: "quorum >= 1",
+};
+
+export const SIMULATOR_EDITS: readonly Edit[] = [countsFromReply(), ALLOWS_MINORITY, NO_INVARIANTS];

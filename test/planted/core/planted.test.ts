@@ -1,0 +1,39 @@
+import { describe, expect, it } from "vitest";
+import { applyEdit } from "../edit.ts";
+import { problemsOf } from "../stale-bugs.ts";
+
+describe("an edit", () => {
+  const edit = { file: "example", find: "if (isDue(run, now)) start();", put: "start();" };
+
+  it("matches whatever the whitespace, comments and trailing commas", () => {
+    const source =
+      "before();\nif (\n  isDue(\n    run, // The next one.\n    now,\n  )\n)\n  start();\nafter();";
+    expect(applyEdit(source, edit)).toBe("before();\nstart();\nafter();");
+  });
+
+  it("matches neither a comment nor part of a name", () => {
+    expect(() => applyEdit(`// ${edit.find}`, edit)).toThrow("0 times");
+    expect(() => applyEdit("overdue > 0", { ...edit, find: "due > 0" })).toThrow("0 times");
+  });
+
+  it("must not be ambiguous", () => {
+    expect(() => applyEdit(edit.find.repeat(2), edit)).toThrow("2 times");
+  });
+});
+
+describe("the check of planted bugs", () => {
+  const problemsWith = (find: string, put: string): readonly string[] =>
+    problemsOf({ name: "example", edits: [{ file: "src/protocol/quorum", find, put }] });
+
+  it("accepts a bug that applies", () => {
+    expect(problemsWith("quorum >= majority(n)", "quorum >= Math.min(1, n)")).toEqual([]);
+  });
+
+  it.each([
+    ["whose code is gone", "quorum >= minority(n)", "true", "0 times"],
+    ["that uses a name which was renamed", "quorum >= majority(n)", "votes >= 1", "doesn't declare votes"],
+    ["that breaks the syntax", "quorum >= majority(n)", "quorum >= (", "doesn't parse"],
+  ])("reports a bug %s", (_, find, put, problem) => {
+    expect(problemsWith(find, put).join()).toContain(problem);
+  });
+});

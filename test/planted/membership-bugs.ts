@@ -1,0 +1,141 @@
+/** Bugs in the membership rules. Random simulations rarely reach the histories that need these rules. */
+import type { Edit } from "./edit.ts";
+
+interface Bug {
+  /** The rule that the bug removes. */
+  readonly without: string;
+  readonly edits: readonly Edit[];
+}
+
+interface BugWithHistory extends Bug {
+  /** The name of the test that must fail. */
+  readonly history: string;
+}
+
+const SERVER_SET = "src/protocol/server-set";
+const VIEW = "src/protocol/membership-view";
+const OLD_LIST = "src/locker/vote/old-list";
+const CHANGE_SERVERS = "src/admin/change-servers";
+
+const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
+
+/** `unit/locker/nightly/set-rules.test.ts` runs the history of each bug. */
+export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
+  {
+    without: "all servers note a step before one of them stores it",
+    edits: [
+      edit(CHANGE_SERVERS, "put: { members, note }", "put: { members, note: undefined }"),
+      edit(CHANGE_SERVERS, "note: wasIn ? note : undefined", "note: undefined"),
+      edit(CHANGE_SERVERS, 'if (noted.some((reply) => reply?.answer !== "written")) return;', ""),
+    ],
+    history: "is finished before the operator goes back, since a program may have heard of it",
+  },
+  {
+    without: "the quorums of a set meet those of the next one",
+    edits: [
+      edit(
+        "src/protocol/set-change",
+        "if (least + aim.quorum > all.length) return step(aim);",
+        "if (all.length > 0) return step(aim);",
+      ),
+    ],
+    history: "moves the set under a lease, refuses the old list, and then one server may die",
+  },
+  {
+    without: "locks from before a step are over at the next one",
+    edits: [edit(CHANGE_SERVERS, "Math.ceil(Math.max(neededMs, this.#newcomerMs(next, records)))", "0")],
+    history: "replaces the only server, and a lock from before has no second holder",
+  },
+  {
+    without: "only the command writes to servers outside of a set",
+    edits: [
+      edit(SERVER_SET, "if (!set.ids.includes(id)) return false;", ""),
+      edit(
+        VIEW,
+        "if (stored === undefined) return membership.ids.includes(id);",
+        "if (stored === undefined) return true;",
+      ),
+    ],
+    history: "leaves new servers free for another deployment",
+  },
+  {
+    without: "a program trusts no set while a server may belong to another deployment",
+    edits: [edit(VIEW, 'if (isForeign(membership, endpoint, endpoints)) return "foreign";', "")],
+    history: "has one holder although the new servers were tried together before",
+  },
+  {
+    without: "a step waits again after a restart",
+    edits: [edit(CHANGE_SERVERS, "if (memories !== known)", "if (!known.startsWith(set.draw))")],
+    history: "waits a whole quarantine again for a server of the set that restarts before a step",
+  },
+  {
+    without: "a listed server outside of the set must have answered once",
+    edits: [edit(VIEW, '? "presumed-member" : "silent"', '? "presumed-member" : "unused"')],
+    history: "says which new server must answer once before the new program gets a lock",
+  },
+  {
+    without: "a win waits for servers that were not heard lately",
+    edits: [edit(OLD_LIST, "if (!missing.some(isDue)) return false;", "return false;")],
+    history: "an idle program gets no lock that an old list has on a restarted server, 5 ms away",
+  },
+  {
+    without: "a late answer that shows another holder ends the lease",
+    edits: [edit(OLD_LIST, 'claim.lease?.lose("forced-out");', "")],
+    history: "loses the lock as soon as it hears of the other holder; others took it back: false",
+  },
+  {
+    without: "a silent server that left the set is harmless only until it answers",
+    edits: [edit(VIEW, "? endpoint.hasFailed :", "? true :")],
+    history:
+      "a server that was taken out and begun anew ends a lease by its late answer, and no other one follows",
+  },
+  {
+    without: "an empty server proves nothing before its pause has ended",
+    edits: [edit(VIEW, "reply.askedAt < reply.pauseEndsAt", "false")],
+    history: "there is one holder when the server in use restarts beside a tried one; the rival is new: true",
+  },
+  {
+    without: "servers that were unused are asked again before a client joins",
+    edits: [edit(VIEW, "reply.askedAt < at)", "false)")],
+    history: "a client does not join by what a server said long ago",
+  },
+  {
+    without: "a reply to the same round of requests is not fresh",
+    edits: [edit(VIEW, "[each.reply.receivedAt]", "[each.reply.firstAskedAt]")],
+    history: "two clients whose requests cross two separate bootstraps do not join different deployments",
+  },
+  {
+    without: "a holder does not leave its deployment",
+    edits: [edit(VIEW, "if (holdsLease || ", "if (")],
+    history: "a holder that looks only after the pause stays with its only server",
+  },
+  {
+    without: "a presumption about a silent endpoint is not final",
+    edits: [edit(VIEW, ': standing !== "presumed-member"', ": true")],
+    history: "stops taking locks and warns when the endpoint turns out to serve another deployment",
+  },
+  {
+    without: "a holder repairs its deployment even if it may not take new locks",
+    edits: [edit(VIEW, "!(holdsLease || mayLock(view))", "!mayLock(view)")],
+    history: "goes on repairing its deployment for the lease that it holds",
+  },
+  {
+    without: "all servers end with the same names after two first starts at once",
+    edits: [edit(SERVER_SET, "return isFirst || (", "return (")],
+    history: "by two names at once has one holder, and each server is known by one name afterwards",
+  },
+];
+
+/** The exhaustive search in `test/exhaustive` must find these. */
+export const EXHAUSTIVE_BUGS: readonly Bug[] = [
+  { without: "the pause", edits: [edit(VIEW, "reply.askedAt < reply.pauseEndsAt", "false")] },
+  {
+    without: "the pin",
+    edits: [edit(VIEW, "(stays && view.isPinned) || mayPin(membership, endpoints)", "false")],
+  },
+  {
+    without: "the join rule",
+    edits: [edit(VIEW, 'if (isForeign(membership, endpoint, endpoints)) return "foreign";', "")],
+  },
+  { without: "the presumption about aliases", edits: [edit(VIEW, "silent.length <= unaccounted", "false")] },
+];

@@ -1,0 +1,75 @@
+/** One bug for each rule of scheduled jobs. `simulation/nightly/schedule-rules.test.ts` must find them all. */
+import type { Edit } from "./edit.ts";
+
+const SCHEDULE = "src/jobs/schedule";
+const RUN_ONCE = "src/jobs/run-once";
+const JOB_VIEW = "src/jobs/job-view";
+const JOB_RECORD = "src/protocol/job-record";
+const LAST_RUN = "src/protocol/last-run";
+
+export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
+  "a server that has lost data cannot declare a run due": [
+    { file: LAST_RUN, find: "copy.intactForMs >= neededMs", put: "true" },
+  ],
+  "it takes a quorum to declare a run due": [{ file: LAST_RUN, find: "due >= quorum", put: "due > 0" }],
+  "a membership change counts as a data loss": [
+    { file: "src/protocol/epoch", find: "Math.max(before.since, changedMs)", put: "before.since" },
+  ],
+  "a corrupt record counts as a data loss": [
+    { file: "src/protocol/job-copy", find: "rebuiltMs: Math.ceil(wallMs)", put: "rebuiltMs: undefined" },
+  ],
+  "the servers are probed just before a scheduled time": [
+    { file: "src/jobs/server-probe", find: "leadMs !== undefined", put: "false" },
+  ],
+  "an unreachable server may still prove a run due": [
+    { file: LAST_RUN, find: "unknown > dispensable ?", put: "true ?" },
+  ],
+  "a run without retries is skipped if it may have started": [
+    { file: SCHEDULE, find: 'retry.attemptsMax > 1 ? "run" : "skip"', put: '"run"' },
+  ],
+  "a run with retries starts even if it may have started": [
+    { file: SCHEDULE, find: 'retry.attemptsMax > 1 ? "run" : "skip"', put: '"skip"' },
+  ],
+  "the lock is checked after the claim": [
+    { file: RUN_ONCE, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
+  ],
+  "a run in the future is reported": [{ file: SCHEDULE, find: "claimedMs > latestMs", put: "false" }],
+  "a job without history warns if the servers may have lost it": [
+    { file: SCHEDULE, find: "!isNew && ", put: "false && " },
+  ],
+  "a started run is retried after the catch-up window": [
+    { file: SCHEDULE, find: "if (isRetry) return undefined;", put: "" },
+    { file: SCHEDULE, find: "retry.attemptsMax === 1 ||", put: "true ||" },
+  ],
+  "retries are limited across hosts": [
+    { file: LAST_RUN, find: "attemptsStarted(run) < retry.attemptsMax", put: "true" },
+  ],
+  "a rollout starts no job": [
+    { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },
+  ],
+  "a missed time is caught up": [{ file: SCHEDULE, find: "scheduledMs > sinceMs &&", put: "false &&" }],
+  "skipped times are reported": [
+    { file: SCHEDULE, find: "if (missed > 0)", put: "if (false)" },
+    { file: SCHEDULE, find: "if (isIrrelevant ||", put: "if (true ||" },
+  ],
+  "times that no host saw are reported": [{ file: SCHEDULE, find: "if (missed > 0)", put: "if (false)" }],
+  "an unfinished run is reported": [
+    { file: SCHEDULE, find: 'run?.outcome !== "running" ||', put: "true ||" },
+  ],
+  "two schedules cause a warning": [
+    { file: JOB_VIEW, find: "this.#reportedRevision !== stored.revision", put: "false" },
+  ],
+  "a late write cannot undo a pause": [
+    { file: JOB_RECORD, find: "greater(a.pause, b.pause, comparePauses)", put: "b.pause" },
+  ],
+  "hosts restore a pause that the servers have lost": [
+    { file: JOB_VIEW, find: "const record = mergeJobs(this.record, update);", put: "const record = update;" },
+    { file: "src/jobs/job-store", find: "mergeCopies(replies, known)", put: "mergeCopies(replies, NO_JOB)" },
+  ],
+  "paused times are not caught up": [
+    { file: "src/jobs/stored-schedule", find: "scheduledMs <= resumedMs &&", put: "false &&" },
+  ],
+  "forgetting a job keeps its claim": [
+    { file: JOB_RECORD, find: "isVoid ? undefined : claim", put: "kept(claim)" },
+  ],
+};

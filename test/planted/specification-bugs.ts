@@ -1,0 +1,23 @@
+/** Changes to `src/protocol` that the comparison with the TLA+ specification must notice. */
+import type { Edit } from "./edit.ts";
+
+interface SpecificationBug extends Edit {
+  /** The function whose results then differ from the specification. */
+  readonly seenIn: string;
+}
+
+export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
+  {
+    file: "src/protocol/tally",
+    find: 'vote.fence < token ? "behind" : "ahead"',
+    put: '"behind"',
+    seenIn: "tally",
+  },
+  { file: "src/protocol/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
+  {
+    file: "src/protocol/set-change",
+    find: "if (least + aim.quorum > all.length)",
+    put: "",
+    seenIn: "nextStep",
+  },
+];
