@@ -13,6 +13,7 @@ import { operatorCases } from "./conformance/operator-cases.js";
 import { quarantineCases } from "./conformance/quarantine-cases.js";
 import { ownerCases } from "./conformance/owner-cases.js";
 import { restartCases } from "./conformance/restart-cases.js";
+import { staleReleaseCases } from "./conformance/stale-release-cases.js";
 import { storeCases } from "./conformance/store-cases.js";
 import { tokenCases } from "./conformance/token-cases.js";
 
@@ -43,6 +44,7 @@ export const conformanceCases: readonly ConformanceCase[] = [
   ...quarantineCases,
   ...restartCases,
   ...operatorCases,
+  ...staleReleaseCases,
   ...waitQueueCases,
   ...storeCases,
   ...jobCases,

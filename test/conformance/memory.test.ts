@@ -3,5 +3,5 @@ import { describeConformance } from "./run-conformance.js";
 import { sessionsOf, virtualSetup } from "./virtual-context.js";
 
 describeConformance("memory: conformance, in virtual time", () =>
-  virtualSetup((clock, newIncarnation) => sessionsOf(memory({ clock, newIncarnation }))),
+  virtualSetup((clock, newIncarnation) => sessionsOf(memory({ clock, newIncarnation }), clock)),
 );

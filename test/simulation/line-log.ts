@@ -220,7 +220,7 @@ export function createLineLog(kernel: Kernel): LineLog {
           readAtMs.set(value as Condition<unknown>["seen"], atMs);
           return;
         case "swap":
-          if (value === "written") swapped({ caller, memory }, args as Parameters<typeof swapped>[1]);
+          if (value !== "conflict") swapped({ caller, memory }, args as Parameters<typeof swapped>[1]);
       }
     },
 

@@ -11,7 +11,7 @@ import { randomUUID } from "node:crypto";
 import type { Examination, Finding, ListPage, ListRequest, PageRequest } from "../../backend.js";
 import { BackendError } from "../../errors.js";
 import { keptNow, NOTHING_KEPT, type KeptKey } from "../../protocol/lock-record.js";
-import type { Store, Condition, EpochPlace, Read, Stored, Swapped } from "../shared/store.js";
+import type { Store, Condition, EpochPlace, Read, Stored, Swapped, Written } from "../shared/store.js";
 import { good, warning } from "../shared/findings.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
@@ -78,13 +78,17 @@ export class DynamoStore implements Store<string> {
     };
   }
 
-  async swap(key: string, next: KeptKey, { seen, underEpoch }: Condition<string>): Promise<Swapped> {
+  async swap(
+    key: string,
+    next: KeptKey,
+    { seen, underEpoch }: Condition<string>,
+  ): Promise<"conflict" | Written<string>> {
     const written = await this.#write(recordItem(key, next), seen.key?.version);
     if (written === undefined) return "conflict";
-    if (!underEpoch) return "written";
+    if (!underEpoch) return { version: written };
     try {
       const { epoch } = await this.read();
-      if (epoch?.version === seen.epoch?.version) return "written";
+      if (epoch?.version === seen.epoch?.version) return { version: written };
       const before = seen.key?.value ?? { ...NOTHING_KEPT, forgetAt: next.forgetAt };
       await this.#write(recordItem(key, before), written);
       return "conflict";

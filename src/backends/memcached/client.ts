@@ -1,6 +1,7 @@
 /** The part of a memjs client that the adapter uses, and how it makes clients of its own. */
 import type { Socket } from "node:net";
 import { KEEP_ALIVE_MS } from "../shared/keep-alive.js";
+import { createStatsFilter } from "./stats-filter.js";
 
 /** A `Client` of the package memjs with one server. Structural, so that no client is imported. */
 export interface MemcachedLike {
@@ -59,11 +60,13 @@ export function oneConnection(template: MemcachedLike, timeoutMs: number): OneCo
     username: unknown,
     password: unknown,
     options: object,
-  ) => object;
+  ) => { responseHandler(bytes: Buffer): void };
   // Longer than the adapter's own time limit, which comes first.
   const timeout = (2 * timeoutMs) / 1_000;
   const options = { timeout, conntimeout: timeout, keepAlive: true, keepAliveDelay: KEEP_ALIVE_MS / 1_000 };
   const own = new Server(read("host"), read("port"), read("username"), read("password"), options);
+  const [parse, filter] = [own.responseHandler.bind(own), createStatsFilter()];
+  own.responseHandler = (bytes) => parse(filter(bytes));
   return new Client([own], { retries: 0, failover: false, logger: { log: () => undefined } });
 }
 

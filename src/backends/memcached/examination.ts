@@ -1,12 +1,17 @@
 /** Findings about a memcached server, for operators. */
 import type { Examination, Finding } from "../../backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
+import type { StatName } from "./stats-filter.js";
 
-export type Stats = Readonly<Record<string, string>>;
+export type Stats = Readonly<Partial<Record<StatName, string>>>;
 
 const VERSION_MIN = "1.6";
 const WALL_GRAIN_MS = 1_000;
-const EVICTIONS = ["evictions", "slab_reassign_evictions_nomem", "slab_reassign_busy_deletes"];
+const EVICTIONS: readonly StatName[] = [
+  "evictions",
+  "slab_reassign_evictions_nomem",
+  "slab_reassign_busy_deletes",
+];
 
 /**
  * Counts the items that the process lost before their end: by evictions, and by `flush_all`. The epoch record
@@ -17,7 +22,7 @@ export function lossesIn(stats: Stats, settings: Stats): number {
 }
 
 /** Some versions lack some of the figures. */
-function sumOf(stats: Stats, names: readonly string[]): number {
+function sumOf(stats: Stats, names: readonly StatName[]): number {
   return names.reduce((sum, name) => sum + Number(stats[name] ?? 0), 0);
 }
 

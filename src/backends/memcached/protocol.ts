@@ -12,7 +12,7 @@ export const STATUS = {
 /** memcached takes a longer time for a date in 1970. */
 const RELATIVE_SECONDS_MAX = 30 * 24 * 3_600;
 const SECONDS_MAX = 0xffff_ffff;
-const HEADER_BYTES = 24;
+export const HEADER_BYTES = 24;
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 export interface MemcachedRequest {

@@ -100,8 +100,8 @@ describe("noop()", () => {
   it("is no lock, which the conformance list notices", async () => {
     const failed: string[] = [];
     for (const each of conformanceCases.filter(({ needs = [] }) => needs.length === 0)) {
-      const { context, drive } = virtualSetup(() =>
-        sessionsOf({ ...noop({ quiet: true }), restart: () => undefined }),
+      const { context, drive } = virtualSetup((clock) =>
+        sessionsOf({ ...noop({ quiet: true }), restart: () => undefined }, clock),
       );
       const running = each.run(context);
       await (drive?.(running) ?? running).catch(() => failed.push(each.name));

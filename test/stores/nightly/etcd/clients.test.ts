@@ -55,13 +55,17 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
     await eventually("closed", async () => proxy.connections === 0);
   });
 
-  test("many counters share one lease, and each lock has its own", async ({ server, inService }) => {
+  test("many counters share one lease, and so do locks that are taken together", async ({
+    server,
+    inService,
+  }) => {
     const running = await server("etcd-3.5");
     const session = await inService(running, SLOW);
     await Promise.all(Array.from({ length: 100 }, (_, i) => grant(session, `k${i}`, MORE)));
-    expect(await leasesOf(running)).toBe(101);
-    await Promise.all(Array.from({ length: 100 }, (_, i) => session.release(`k${i}`, ALICE)));
-    await eventually("leases of locks are given up", async () => (await leasesOf(running)) === 1);
+    // One for the counters, one for the first lock, and one for the other locks.
+    expect(await leasesOf(running)).toBe(3);
+    await Promise.all(Array.from({ length: 99 }, (_, i) => session.release(`k${i}`, ALICE)));
+    expect(await keysOf(running, "ql/l/")).toEqual(["ql/l/k99"]);
     expect((await keysOf(running, "ql/f/")).length).toBe(100);
   });
 
@@ -70,11 +74,11 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
     const session = await inService(running, SLOW);
     await grant(session, "k", MORE);
     expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("held");
-    await eventually("the lease in vain is given up", async () => (await leasesOf(running)) === 2);
+    const before = await leasesOf(running);
     for (let i = 0; i < 20; i++) {
       expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("held");
     }
-    expect(await leasesOf(running)).toBe(2);
+    expect(await leasesOf(running)).toBe(before);
     await session.release("k", ALICE);
     await grant(session, "k", { ...MORE, owner: BOB });
   });

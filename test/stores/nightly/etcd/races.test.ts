@@ -2,9 +2,9 @@
 import type { Etcd3 } from "etcd3";
 import { expect } from "vitest";
 import { etcd } from "../../../../src/backends/etcd.js";
-import { acquire, ALICE, eventually, grant, proposal, putInService } from "../../../tools/kit.ts";
+import { acquire, ALICE, grant, proposal, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { adaptersClient, keysOf, leasesOf, test, TTL_MS } from "./kit.ts";
+import { adaptersClient, keysOf, test, TTL_MS } from "./kit.ts";
 
 const MORE = { ttlMs: TTL_MS };
 
@@ -37,7 +37,6 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     beforeNextWrite(own, () => other.extend({ ...extend, ttlMs: 9_000 }));
     expect((await opened.extend({ ...extend, ttlMs: 4_000 })).kind).toBe("extended");
     expect((await opened.inspect("k")).lock?.remainingMs).toBeGreaterThan(5_000);
-    await eventually("leases that nothing hangs on are given up", async () => (await leasesOf(running)) <= 3);
   });
 
   test("an ended lease for counters is replaced, and the lock is granted", async ({
@@ -52,7 +51,6 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     await grant(opened, "a", MORE);
     await opened.release("a", ALICE);
     const looking = client(running);
-    await eventually("the lease of the lock is given up", async () => (await leasesOf(running)) === 1);
     for (const { ID } of (await looking.leaseClient.leaseLeases()).leases) {
       await looking.leaseClient.leaseRevoke({ ID });
     }

@@ -98,7 +98,8 @@ await describeWithServer(NAME, "a client of the user's own", () => {
       expect((await opened.inspect("k")).counter, `after ${days} days`).toBe(fence);
       const [, left] = /^HD t(\d+)/.exec(await say(running, `mg for${days}:k:k t\r\n`, "\r\n")) ?? [];
       expect(Number(left)).toBeGreaterThanOrEqual(days * day);
-      expect(Number(left)).toBeLessThan(days * day + 10);
+      // A release counts the retention from the time at which its lock would have expired.
+      expect(Number(left)).toBeLessThan(days * day + MORE.ttlMs / 1_000 + 10);
     }
   });
 });

@@ -1,6 +1,6 @@
 /** Loss of memory between the look and the write of a request, and the stored data. */
 import { expect } from "vitest";
-import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
+import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.ts";
 
@@ -22,6 +22,36 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     await write(client, `/${place.prefix}/mark`, "somebody else's");
     await expectFault(opened.status(), "BACKEND_EPOCH_MISMATCH", /another format/);
     expect(await textOf(client, `/${place.prefix}/mark`)).toBe("somebody else's");
+  });
+
+  test("a release leaves the next holder's lock alone after the znode was deleted by hand", async ({
+    place,
+    session,
+    witness,
+  }) => {
+    const client = await witness(place);
+    const [first, second] = [session(backendOn(place)), session(backendOn(place))];
+    await putInService(first);
+    await grant(first, "k");
+    const [path = ""] = await recordsOf(client, place.prefix);
+    await removeAll(client, path);
+    await grant(second, "k", { owner: BOB });
+
+    expect(await first.release("k", ALICE)).toBe("not-owner");
+    expect((await second.inspect("k")).lock?.owner).toBe(BOB);
+  });
+
+  test("a lock whose seal was deleted by hand can be released", async ({ place, session, witness }) => {
+    const client = await witness(place);
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    await grant(opened, "k");
+    const [path = ""] = await recordsOf(client, place.prefix);
+    const [seal = expect.fail("no seal")] = await childrenOf(client, path);
+    await removeAll(client, `${path}/${seal}`);
+
+    expect(await opened.release("k", ALICE)).toBe("released");
+    expect(await childrenOf(client, path)).toEqual([]);
   });
 });
 
