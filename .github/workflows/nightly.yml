@@ -8,7 +8,9 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    container: node:20-bookworm
+    container:
+      image: node:20-bookworm
+      options: --init # reaps the orphans of processes that the tests kill
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
@@ -16,7 +18,13 @@ jobs:
         with:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      - run: apt-get update && apt-get install --yes --no-install-recommends maven golang ca-certificates
+      # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
+      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven zsh
+      # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.21"
+          cache: false
       # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -26,7 +34,9 @@ jobs:
   # An hour of search: all states of small worlds, then random ones, then real servers.
   search:
     runs-on: ubuntu-latest
-    container: node:20-bookworm
+    container:
+      image: node:20-bookworm
+      options: --init # reaps the orphans of processes that the tests kill
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -34,7 +44,13 @@ jobs:
         with:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      - run: apt-get update && apt-get install --yes --no-install-recommends maven golang ca-certificates
+      # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
+      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven zsh
+      # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.21"
+          cache: false
       # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:

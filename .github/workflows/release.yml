@@ -42,7 +42,16 @@ jobs:
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: package
-      - run: npm publish ./*.tgz --provenance
+      # The first version is published manually, because npm only lets an existing package trust a workflow.
+      # Publishing it again would fail, and the GitHub release and the site would be skipped.
+      - name: Publish to npm, unless the version is already there
+        run: |
+          version="${GITHUB_REF_NAME#v}"
+          if [ "$(npm view "quorum-lock@$version" version 2>/dev/null)" = "$version" ]; then
+            echo "quorum-lock@$version is already on npm"
+          else
+            npm publish ./*.tgz --provenance
+          fi
       - run: gh release create "$GITHUB_REF_NAME" --notes-file notes.md
         env:
           GH_REPO: ${{ github.repository }}
