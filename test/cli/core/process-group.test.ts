@@ -1,8 +1,13 @@
 // Finding and signalling the processes of a command.
 import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { expect, test } from "vitest";
 import { groupOf, livingGroups, signalAll, signalGroup } from "../../../src/cli/process-group.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
+
+/** Without /proc, as on macOS, only the command's own group can be found, and a reused pid goes unnoticed. */
+const testWithProc = test.runIf(existsSync("/proc/self/stat"));
 
 /** `sleep` in a new session, and another one in a second group of that session. */
 function startFamily(): { readonly pid: number; readonly ended: Promise<string | null> } {
@@ -16,7 +21,18 @@ function startFamily(): { readonly pid: number; readonly ended: Promise<string |
   return { pid: child.pid ?? 0, ended };
 }
 
-test("finds all groups of a session, signals one or all of them, and finds none when all are gone", async () => {
+test("finds and signals the command's own group on any POSIX system", async () => {
+  const child = spawn("sleep", ["60"], { detached: true, stdio: "ignore" });
+  await once(child, "spawn");
+  const group = groupOf(child.pid ?? 0);
+  expect(livingGroups(group)).toEqual([child.pid]);
+
+  signalAll(group, "SIGTERM");
+  expect(await once(child, "exit")).toEqual([null, "SIGTERM"]);
+  expect(livingGroups(group)).toEqual([]);
+});
+
+testWithProc("finds all groups of a session, and signals one or all of them", async () => {
   const { pid, ended } = startFamily();
   const group = groupOf(pid);
   try {
@@ -32,7 +48,7 @@ test("finds all groups of a session, signals one or all of them, and finds none 
   await waitUntil({ what: "all gone", timeoutMs: 5_000 }, async () => livingGroups(group).length === 0);
 });
 
-test("finds and signals nothing when the number belongs to another process by now", async () => {
+testWithProc("finds and signals nothing once the pid belongs to another process", async () => {
   const { pid, ended } = startFamily();
   const group = groupOf(pid);
   const stale = { ...group, startedAt: "1" };
