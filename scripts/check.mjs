@@ -9,6 +9,8 @@ const folder = `.cache/check-${process.pid}`;
 const tarball = `${folder}/${name}-${version}.tgz`;
 const failed = [];
 
+// Otherwise the type check and the build would both write lua.ts, and one could read it half written.
+await import("./embed-lua.mjs");
 mkdirSync(`${root}${folder}`, { recursive: true });
 await Promise.all([
   run("npm run types"),

@@ -19,7 +19,7 @@ export const EXIT = {
   usage: {
     code: 64,
     brief: "usage",
-    meaning: "wrong options, or a package that is not installed; nothing was locked",
+    meaning: "wrong options, a package that is not installed, or run on Windows; nothing was locked",
   },
   unavailable: {
     code: 69,

@@ -1,5 +1,6 @@
 // Without a configuration, processes of one host share a file of this user.
-import { chmodSync, cpSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { spawnSync, type SpawnSyncReturns } from "node:child_process";
+import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { runtime } from "../../scripts/runtimes.mjs";
@@ -106,7 +107,6 @@ test("on a Node with node:sqlite it needs no package, and prints no warning of N
   folder,
 }) => {
   const node = await runtime("node");
-  const { spawnSync } = await import("node:child_process");
   const run = (): { stdout: string; stderr: string; status: number | null } =>
     spawnSync(node, [bare(folder), "run", "--key", "k", "--", "echo", "locked"], {
       encoding: "utf8",
@@ -119,38 +119,79 @@ test("on a Node with node:sqlite it needs no package, and prints no warning of N
   expect(stderr).toMatch(SAYS);
 }, 400_000);
 
-test("without any package for SQLite one line says how to get one", async ({ cli, folder }) => {
-  const run = cli(["run", "--key", "k", "--", "true"], {
-    env: envOf(folder),
+test.for([[["jobs"]], [["inspect", "k"]], [["run", "--key", "k", "--", "true"]]] as const)(
+  "without a backend or a SQLite driver, %j first says to configure a backend",
+  async ([args], { cli, folder }) => {
+    const run = cli(args, { env: withoutNodeSqlite(folder), cwd: folder, main: bare(folder) });
+    expect(await run.exited).toBe(64);
+    expect(run.stderr()).toMatch(
+      /^quorum-lock: no backend is configured: set QUORUM_LOCK_BACKENDS .* or pass --backend\. To lock on this host only, use Node 22\.13 or newer .* npm install libsql.*\n$/,
+    );
+  },
+);
+
+test("with a SQLite backend but no driver, one line says how to get a driver", async ({ cli, folder }) => {
+  const run = cli(["run", "--backend", `sqlite:${folder}/locks.db`, "--key", "k", "--", "true"], {
+    env: withoutNodeSqlite(folder),
     cwd: folder,
     main: bare(folder),
   });
   expect(await run.exited).toBe(64);
   expect(run.lines().at(-1)).toMatch(
-    /^quorum-lock: SQLite files need Node 24 or newer \(this is v\S+\), or one of the packages libsql, better-sqlite3, none of which is installed: npm install libsql \(with -g if quorum-lock was installed with -g; with npx: npx -p quorum-lock -p libsql quorum-lock …\)$/,
+    /^quorum-lock: SQLite files need Node 22\.13 or newer \(this is v\S+\), or one of the packages libsql, better-sqlite3, none of which is installed: npm install libsql \(with -g if quorum-lock was installed with -g; with npx: npx -p quorum-lock -p libsql quorum-lock …\)$/,
   );
 });
 
-test("npm start runs the demo under a lock of this host", async ({ folder }) => {
-  const { spawnSync } = await import("node:child_process");
-  const root = join(MAIN, "..", "..", "..");
-  const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
-    scripts: { start: string };
-  };
-  // The package is built already.
-  const command = `${scripts.start.replace("node scripts/build.mjs && ", "")} --fast`;
-  const env = { ...process.env, ...envOf(folder) };
-  const { status, stdout, stderr } = spawnSync(command, {
-    shell: true,
-    cwd: root,
-    env,
-    encoding: "utf8",
-    timeout: 60_000,
-  });
+test("npm start runs the demo under a lock of this host", ({ folder }) => {
+  const { status, stdout, stderr } = npmStart(envOf(folder));
   expect(status).toBe(0);
   expect(stderr).toMatch(SAYS);
   expect(stdout).toMatch(/token/);
 });
+
+test("on Windows, npm start shows the demo without a lock", ({ folder }) => {
+  const { status, stdout, stderr } = npmStart(asWindows(folder));
+  expect([status, stderr]).toEqual([0, ""]);
+  expect(stdout).toMatch(/token/);
+});
+
+test("on Windows, run exits before it opens a backend or starts the command", async ({ cli, folder }) => {
+  const run = cli(["run", "--key", "k", "--", "echo", "started"], { env: asWindows(folder), cwd: folder });
+  expect([await run.exited, run.stdout()]).toEqual([64, ""]);
+  expect(run.stderr()).toMatch(/^quorum-lock: run is not supported on Windows.* WSL.*\n$/);
+  expect(existsSync(join(folder, ".local"))).toBe(false);
+});
+
+/** Skips the build, which has already happened. */
+function npmStart(env: Record<string, string>): SpawnSyncReturns<string> {
+  const root = join(MAIN, "..", "..", "..");
+  const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+    scripts: { start: string };
+  };
+  return spawnSync(`${scripts.start.replace("node scripts/build.mjs && ", "")} --fast`, {
+    shell: true,
+    cwd: root,
+    env: { ...process.env, ...env },
+    encoding: "utf8",
+    timeout: 60_000,
+  });
+}
+
+function asWindows(folder: string): Record<string, string> {
+  return withPreload(folder, 'Object.defineProperty(process, "platform", { value: "win32" });');
+}
+
+/** Makes any Node look like Node 20, which has no node:sqlite. */
+function withoutNodeSqlite(folder: string): Record<string, string> {
+  return withPreload(folder, "process.getBuiltinModule = () => undefined;");
+}
+
+/** An environment in which every Node process runs `code` first. */
+function withPreload(folder: string, code: string): Record<string, string> {
+  const file = join(folder, "preload.cjs");
+  writeFileSync(file, code);
+  return { ...envOf(folder), NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
+}
 
 /** A copy of the command line without any packages. */
 function bare(folder: string): string {

@@ -60,7 +60,7 @@ export async function databaseClass(): Promise<DatabaseClass> {
       causes.push(error);
     }
   }
-  const what = `SQLite files need Node 24 or newer (this is ${process.version}), or`;
+  const what = `SQLite files need Node 22.13 or newer (this is ${process.version}), or`;
   throw new MissingPackageError(["libsql", "better-sqlite3"], what, { cause: new AggregateError(causes) });
 }
 
