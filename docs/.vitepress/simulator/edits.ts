@@ -18,4 +18,16 @@ const ALLOWS_MINORITY: Edit = {
   put: "quorum >= 1",
 };
 
-export const SIMULATOR_EDITS: readonly Edit[] = [countsFromReply(), ALLOWS_MINORITY, NO_INVARIANTS];
+/** Otherwise the membership invariant would throw before the reader sees a minority grant the lock twice. */
+const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
+  file: "src/protocol/server-set",
+  find: "2 * quorum <= ids.length",
+  put: "quorum < 1",
+};
+
+export const SIMULATOR_EDITS: readonly Edit[] = [
+  countsFromReply(),
+  ALLOWS_MINORITY,
+  ALLOWS_MINORITY_MEMBERSHIP,
+  NO_INVARIANTS,
+];
