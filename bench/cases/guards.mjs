@@ -17,7 +17,10 @@ const GUARDS = {
     const [{ port }] = await startRedises(1);
     const client = new Redis({ host: "127.0.0.1", port });
     after(() => client.disconnect());
-    return [() => client.set("plain", "100"), () => guardedSet(client, lease, "guarded", "100")];
+    return [
+      () => client.set("plain", "100"),
+      () => guardedSet(client, lease, { key: "guarded", value: "100" }),
+    ];
   },
 
   "`guardPostgres`: BEGIN, UPDATE, COMMIT": async ({ startServer, after }) => {
