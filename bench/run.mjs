@@ -59,6 +59,7 @@ function measureAll(names) {
 async function measure(name) {
   const tools = await createTools(values);
   const [load = 0] = loadavg();
+  const startedAt = performance.now();
   let table;
   try {
     table = await CASES[name](tools);
@@ -67,6 +68,7 @@ async function measure(name) {
   }
   const rows = table.rows.map(rounded);
   console.table(rows.map((row) => Object.fromEntries(row.map((cell, i) => [table.columns[i], cell]))));
+  console.error(`${name} took ${Math.round((performance.now() - startedAt) / 1_000)} s`);
   if (values.quick) return;
   const day = new Date().toISOString().slice(0, 10);
   const machine = `${cpus().length} × ${cpus()[0]?.model.trim()} (load ${load.toFixed(1)})`;

@@ -19,8 +19,11 @@ export async function manyJobs({ quick, startServer, startDetour }) {
   const count = quick ? 20 : 1_000;
   const burst = await measure({ kind: "burst", count, leadMs: quick ? 8_000 : 20_000 });
   const idleMs = quick ? 500 : 40_000;
-  const one = await measure({ kind: "idle", count: 1, idleMs });
-  const many = await measure({ kind: "idle", count: 200, idleMs });
+  // Only their memory is measured, so the two processes can wait at the same time.
+  const [one, many] = await Promise.all([
+    measure({ kind: "idle", count: 1, idleMs }),
+    measure({ kind: "idle", count: 200, idleMs }),
+  ]);
 
   return {
     columns: ["", "measured"],
