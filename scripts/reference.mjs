@@ -1,5 +1,5 @@
 /** Writes the API reference into docs/api/: a page for each entry point, from its comments. Nobody commits them. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { register } from "node:module";
 import { fileURLToPath } from "node:url";
 
@@ -7,9 +7,25 @@ import { fileURLToPath } from "node:url";
 const resolve = `export const resolve = (name, context, next) =>
   next(name === "typescript" ? "typescript-6" : name, context);`;
 register(`data:text/javascript,${encodeURIComponent(resolve)}`);
-const { Application, Comment, Converter, ReflectionKind } = await import("typedoc");
+const { Application, Comment, CommentTag, Converter, ReflectionKind } = await import("typedoc");
 
 const MAIN = "quorum-lock";
+/** What every user needs. The index and the main page both open with these, in this order. */
+const ESSENTIALS = ["createLocker", "Locker", "Lease"];
+const FIRST_SECTION = "Essentials";
+/** The other sections of the main page, each with the source files whose exports it lists. The first match counts. */
+const SECTIONS = {
+  Options: /^src\/options\//,
+  "Scheduled jobs": /^src\/(jobs\/|locker\/report\/job)/,
+  "Semaphores, leader election and other locks": /^src\/recipes\//,
+  "Fencing guards": /^src\/guard\//,
+  Errors: /^src\/errors/,
+  "Results, status and events": /^src\/(api|locker)\//,
+  Administration: /^src\/admin\//,
+  "Backend and protocol types": /^src\//,
+};
+const KINDS = ["Functions", "Variables", "Interfaces", "Type Aliases", "Classes"];
+
 const root = fileURLToPath(new URL("..", import.meta.url));
 const { exports } = JSON.parse(readFileSync(`${root}package.json`, "utf8"));
 const entryPoints = Object.values(exports).flatMap(({ default: built }) =>
@@ -28,7 +44,7 @@ const app = await Application.bootstrapWithPlugins({
   disableSources: true,
   excludeExternals: true,
   kindSortOrder: ["Function", "Variable", "Interface", "TypeAlias", "Class"],
-  groupOrder: ["Functions", "Variables", "Interfaces", "Type Aliases", "Classes"],
+  groupOrder: [FIRST_SECTION, ...Object.keys(SECTIONS), ...KINDS, "Properties", "Accessors", "Methods"],
   hidePageHeader: true,
   hideBreadcrumbs: true,
   useCodeBlocks: true,
@@ -36,8 +52,7 @@ const app = await Application.bootstrapWithPlugins({
   useHTMLAnchors: true,
   entryFileName: "index",
   pageTitleTemplates: {
-    index: () => "API reference",
-    module: ({ name }) => (name === MAIN ? MAIN : `${MAIN}/${name}`),
+    module: ({ name }) => importPathOf(name),
   },
   parametersFormat: "table",
   interfacePropertiesFormat: "table",
@@ -54,6 +69,7 @@ app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     // TypeDoc takes it for the comment of the first export.
     for (const child of entry.children) if (textOf(child) === text) delete child.comment;
     entry.comment = new Comment([{ kind: "text", text }]);
+    if (entry.name === MAIN) for (const child of entry.children) assignSection(child);
   }
   // An error has three members of its own, and twenty that all have.
   for (const member of project.getReflectionsByKind(ReflectionKind.ClassMember)) {
@@ -62,7 +78,65 @@ app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     }
   }
 });
-const textOf = ({ comment }) => Comment.combineDisplayParts(comment?.summary);
 
 const project = await app.convert();
+const main = project.getChildByName([MAIN]);
+const essentials = ESSENTIALS.map((name) => {
+  const found = main.getChildByName([name]);
+  if (found === undefined) throw new Error(`${MAIN} does not export ${name}`);
+  return found;
+});
+main.groups.find(({ title }) => title === FIRST_SECTION).children = essentials;
+for (const essential of essentials) listOwnMembersFirst(essential);
 await app.generateOutputs(project);
+writeFileSync(`${root}docs/api/index.md`, indexPage());
+
+function textOf({ comment }) {
+  return Comment.combineDisplayParts(comment?.summary);
+}
+
+function importPathOf(name) {
+  return name === MAIN ? MAIN : `${MAIN}/${name}`;
+}
+
+/** Has the effect of a `@group` tag, which a new export could forget. */
+function assignSection(child) {
+  const { packagePath } = child.project.getSymbolIdFromReflection(child);
+  const section = ESSENTIALS.includes(child.name)
+    ? FIRST_SECTION
+    : Object.keys(SECTIONS).find((title) => SECTIONS[title].test(packagePath));
+  child.comment ??= new Comment();
+  child.comment.blockTags.push(new CommentTag("@group", [{ kind: "text", text: section }]));
+}
+
+/** Otherwise the operator's methods, which `Locker` inherits, would stand between `acquire` and `withLock`. */
+function listOwnMembersFirst({ groups = [] }) {
+  const rankOf = (member) => (member.inheritedFrom === undefined ? 0 : 1);
+  for (const { children } of groups) children.sort((a, b) => rankOf(a) - rankOf(b));
+}
+
+/** Replaces TypeDoc's index, an alphabetical list in which the main entry point is hard to find. */
+function indexPage() {
+  const summaryOf = (reflection) => {
+    const text = textOf(reflection.signatures?.[0] ?? reflection).replaceAll(/\s+/g, " ");
+    return text.split(/(?<=\.) (?=[A-Z`])/)[0];
+  };
+  const essentialLines = essentials.map(
+    (each) => `- [\`${each.name}\`](${MAIN}.md#${each.name.toLowerCase()}): ${summaryOf(each)}`,
+  );
+  const entryLines = [main, ...project.children.filter((entry) => entry !== main)].map(
+    (entry) => `| [\`${importPathOf(entry.name)}\`](${entry.name}.md) | ${summaryOf(entry)} |`,
+  );
+  return `# API reference
+
+Most applications need only these three, all exported by \`${MAIN}\`:
+
+${essentialLines.join("\n")}
+
+## Entry points
+
+| Import from | Contents |
+| --- | --- |
+${entryLines.join("\n")}
+`;
+}
