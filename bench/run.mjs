@@ -22,7 +22,7 @@ import { createTools } from "./tools.mjs";
 
 const CASES = { peers, faults, waiting, stores, operations, leases, jobs, manyJobs, guards, protocol };
 /** None takes half as long on a quiet machine. */
-const CASE_MS_MAX = 300_000;
+const CASE_MS_MAX = 480_000;
 const SELF = fileURLToPath(import.meta.url);
 const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
 

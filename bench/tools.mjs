@@ -5,7 +5,7 @@ import { versionOf, LIBRARIES } from "./libraries.mjs";
 
 /**
  * A table that a case returns. Columns are called as in the docs, with their unit.
- * @typedef {{ columns: readonly string[], rows: readonly (readonly (string | number)[])[] }} Table
+ * @typedef {{ columns: readonly string[], rows: readonly (readonly (string | number | null)[])[] }} Table
  */
 
 /** @typedef {Awaited<ReturnType<typeof createTools>>} Tools */
@@ -78,17 +78,29 @@ export async function createTools({ quick }) {
       };
     },
 
-    /** Also those that come after one that fails. */
-    async close() {
-      for (const close of closes.toReversed()) {
-        try {
-          await close();
-        } catch (error) {
-          console.error("  could not be closed:", error);
-        }
+    /** Runs a part of a case, and then closes whatever that part has started. */
+    async scope(part) {
+      const from = closes.length;
+      try {
+        return await part();
+      } finally {
+        await closeAll(closes.splice(from));
       }
     },
+
+    close: () => closeAll(closes.splice(0)),
   };
+}
+
+/** Closes in reverse order, and continues after a failure. */
+async function closeAll(closes) {
+  for (const close of closes.toReversed()) {
+    try {
+      await close();
+    } catch (error) {
+      console.error("  could not be closed:", error);
+    }
+  }
 }
 
 /**

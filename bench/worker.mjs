@@ -12,9 +12,14 @@ const opened = new Map();
 
 const CALLS = {
   /** The `library` on servers, under a name. */
-  async open({ as, library, ports, commandTimeout, ...options }) {
+  async open({ as, library, ports, commandTimeout, enableAutoPipelining = false, ...options }) {
     const clients = ports.map((port) => {
-      const client = new Redis({ host: "127.0.0.1", port, ...(commandTimeout && { commandTimeout }) });
+      const client = new Redis({
+        host: "127.0.0.1",
+        port,
+        enableAutoPipelining,
+        ...(commandTimeout && { commandTimeout }),
+      });
       // A client without a listener prints every failed connection.
       client.on("error", () => undefined);
       return client;

@@ -1,8 +1,9 @@
 /** Acquire and release of free keys, every library in a process of its own. */
-import { BARE, LIBRARIES } from "../libraries.mjs";
+import { BARE, LIBRARIES, MUTEX } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
 import { counted } from "../tools.mjs";
 
+const OURS = "quorum-lock";
 const SIZES = [1, 3];
 const AT_ONCE = [1, 128];
 /** A larger library takes longer until all of it is compiled: one in a hundred of its first cycles took 4 ms. */
@@ -11,30 +12,36 @@ const WARM_UP_MS = 1_500;
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function peers({ quick, startRedises, startWorker, tell }) {
   const servers = await startRedises(Math.max(...SIZES));
-  const names = [BARE, ...LIBRARIES];
-  const workers = new Map(names.map((name) => [name, startWorker()]));
-  const ms = quick ? 50 : 500;
+  const workers = new Map([BARE, ...LIBRARIES, MUTEX].map((name) => [name, startWorker()]));
+  const ms = quick ? 50 : 300;
   const rows = [];
   for (const size of SIZES) {
     const quorum = servers.slice(0, size);
     const ports = quorum.map(({ port }) => port);
-    for (const [library, worker] of workers) {
-      await worker.open({ as: size, library, ports });
-      await worker.measure({ as: size, ms: quick ? 50 : WARM_UP_MS, atOnce: 16 });
+    const subjects = [...workers].filter(([name]) => size === 1 || name !== MUTEX);
+    const clientsFor = (atOnce) => `${size} servers, ${atOnce} at once`;
+
+    for (const [library, worker] of subjects) {
+      for (const atOnce of AT_ONCE) {
+        const enableAutoPipelining = gainsFromPipelining(library, atOnce);
+        await worker.open({ as: clientsFor(atOnce), library, ports, enableAutoPipelining });
+      }
+      await worker.measure({ as: clientsFor(1), ms: quick ? 50 : WARM_UP_MS, atOnce: 16 });
     }
+
     for (const atOnce of AT_ONCE) {
       const turnOf = (worker) => async () => {
         const before = await counted(quorum);
-        const run = await worker.measure({ as: size, ms, atOnce });
+        const run = await worker.measure({ as: clientsFor(atOnce), ms, atOnce });
         return { ...run, cpu: run.cpu + ((await counted(quorum)).cpu - before.cpu) / run.cycles };
       };
-      const turns = Object.fromEntries([...workers].map(([name, worker]) => [name, turnOf(worker)]));
+      const turns = Object.fromEntries(subjects.map(([name, worker]) => [name, turnOf(worker)]));
       const seen = await compare(turns, { rounds: quick ? 1 : 7 });
-      for (const name of names) {
+      for (const [name] of subjects) {
         const figures = ["p50", "p99", "perSecond", "cpu"].map((field) => seen.of(name, field));
         rows.push([size, atOnce, name, ...figures, seen.ratio(name, BARE, "perSecond")]);
       }
-      tell(`${size} servers, ${atOnce} at once`);
+      tell(clientsFor(atOnce));
     }
   }
   const columns = [
@@ -47,4 +54,12 @@ export async function peers({ quick, startRedises, startWorker, tell }) {
     "processor time, µs",
   ];
   return { columns: [...columns, `locks/s against ${BARE}`], rows };
+}
+
+/**
+ * Every library gets the faster setting of ioredis. On one Redis, auto-pipelining made the others 6 to 40 % faster with
+ * 128 locks at once, and about 30 % slower with one. quorum-lock batches its own requests, and gained nothing.
+ */
+function gainsFromPipelining(library, atOnce) {
+  return library !== OURS && atOnce > 1;
 }
