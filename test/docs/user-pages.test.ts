@@ -30,8 +30,8 @@ const LENGTHS: Readonly<Record<string, number>> = {
   "docs/errors.md": 1_400,
   "docs/guarantees.md": 1_000,
   "docs/cli.md": 400,
-  "docs/comparison.md": 430,
-  "docs/moving-here.md": 900,
+  "docs/comparison.md": 690,
+  "docs/migration-guide.md": 900,
   "docs/adapters/redis.md": 500,
 };
 const LENGTH_OF_A_SERVER = 300;

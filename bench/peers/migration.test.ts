@@ -1,0 +1,125 @@
+/** Runs the code of docs/migration-guide.md in two processes, which compete for a lock or for a scheduled job. */
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { install, root, type Installed } from "../../test/docs/package/installed.ts";
+import { describeWithServer } from "../../test/tools/servers/needs.ts";
+import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.ts";
+
+const page = readFileSync(`${root}docs/migration-guide.md`, "utf8");
+
+/** Today's release of each application. */
+const TODAY = {
+  redlock: "(key, job) => redlock.using([key], 10_000, job)",
+  "redlock 4": `async (key, job) => {
+    const lock = await redlock.lock(key, 10_000);
+    try { return await job(); } finally { await lock.unlock(); }
+  }`,
+  "redis-semaphore": `async (key, job) => {
+    const mutex = new Mutex(client, key);
+    await mutex.acquire();
+    try { return await job(); } finally { await mutex.release(); }
+  }`,
+  "redlock-universal": "(key, job) => createLock({ adapter, key }).using(job)",
+} as const;
+
+/** "redlock 4" is installed beside the beta. */
+const packageOf = (library: string): string => library.replace(" ", "-");
+
+/** How many runs of a scheduled job a test waits for. */
+const REPORTS = 4;
+
+type Release = "today" | "first" | "second";
+
+await describeWithServer("redis-7", "the migration guide", () => {
+  let project: Installed;
+  let server: RunningRedis;
+  beforeAll(async () => {
+    server = await startRedis();
+    project = await install(["ioredis", "croner", "node-cron", ...Object.keys(TODAY).map(packageOf)]);
+  });
+  afterAll(async () => {
+    await server?.stop();
+    await project?.remove();
+  });
+
+  describe.each(Object.entries(TODAY))("from %s", (library, today) => {
+    /** In how many jobs of two processes, one of each release, the other one was at work too. */
+    async function overlaps(...releases: readonly [Release, Release]): Promise<number> {
+      const file = `${packageOf(library)}.mjs`;
+      await project.write(file, program(library, today, server));
+      const phase = randomUUID();
+      const printed = await Promise.all(
+        releases.map((release) => project.run(process.execPath, [file, phase, release])),
+      );
+      return printed.reduce((sum, text) => sum + Number(text), 0);
+    }
+
+    test("no two jobs overlap while two releases that follow each other run", async () => {
+      expect(await overlaps("today", "first")).toBe(0);
+      expect(await overlaps("first", "second")).toBe(0);
+    });
+
+    test("jobs overlap if the first release is left out", async () => {
+      expect(await overlaps("today", "second")).toBeGreaterThan(0);
+    });
+  });
+
+  test.each(["From node-cron", "Keep node-cron"])(
+    "%s: two instances never run the same scheduled time",
+    async (heading) => {
+      const name = heading.replace(" ", "-");
+      await project.write(`${name}.mjs`, schedulerProgram(heading, name));
+      const env = { QUORUM_LOCK_BACKENDS: server.url };
+      const printed = await Promise.all(
+        [1, 2].map(() => project.run(process.execPath, [`${name}.mjs`], env)),
+      );
+
+      const reports = printed.join("").trim().split("\n");
+      expect(reports.length).toBeGreaterThanOrEqual(REPORTS);
+      expect(reports).toEqual([...new Set(reports)]);
+    },
+  );
+});
+
+/** The code under a heading, with a job that is due every second. Exits once the instances have printed enough reports. */
+function schedulerProgram(heading: string, name: string): string {
+  const [, section = ""] = page.split(`### ${heading}\n`);
+  const [, code = ""] = /^```ts\n([\s\S]*?)^```$/m.exec(section) ?? [];
+  return `import { Redis } from "ioredis";
+const score = new Redis(process.env.QUORUM_LOCK_BACKENDS);
+const print = console.log;
+console.log = (report) => {
+  print(report);
+  void score.incr("${name}:reports");
+};
+
+// Neither instance may finish before the other has started.
+await score.incr("${name}:instances");
+while ((await score.get("${name}:instances")) !== "2");
+
+${code.replaceAll("0 3 * * *", "* * * * * *").replaceAll("nightly-report", name)}
+setInterval(async () => Number(await score.get("${name}:reports")) >= ${REPORTS} && process.exit(), 50);
+`;
+}
+
+/** The code of the page with another address, and with one of the three releases to run. */
+function program(library: string, today: string, { port }: RunningRedis): string {
+  const [start = "", part = ""] = page.split(`### From ${library}\n`);
+  const [, beginning = ""] = /^```js\n([\s\S]*?)^```$/m.exec(start) ?? [];
+  const [, rest = ""] = /^```mjs\n([\s\S]*?)^```$/m.exec(part) ?? [];
+  const code = beginning + rest;
+  expect(code.match(/redis:\/\/[^"]*/g)).toEqual(["redis://127.0.0.1:6379"]);
+  const here = code.replace(":6379", `:${port}`);
+  const installed = here.replace('"redlock"', JSON.stringify(packageOf(library)));
+  return `import { contend } from ${JSON.stringify(new URL("contend.mjs", import.meta.url).href)};
+${installed}
+const releases = {
+  today: ${today},
+  first: withOldAndNew,
+  second: (key, job) => locker.withLock(key, job),
+};
+const [, , phase, release] = process.argv;
+await contend({ redis: client, phase, withLock: releases[release] });
+`;
+}
