@@ -66,7 +66,7 @@ export type BackendErrorCode =
   /** its epoch record has the settings of other clients; it does not vote, the other backends do */
   | "BACKEND_EPOCH_MISMATCH"
   /** it does not know the present set of servers: it is new, was taken out, or lost its data */
-  | "BACKEND_NOT_IN_SET"
+  | "BACKEND_NOT_A_MEMBER"
   /** another backend of the set is the same server; acquire rejects with SAME_BACKEND */
   | "BACKEND_SAME_SERVER"
   /** the server is too old, or lacks a feature that the adapter needs */

@@ -103,9 +103,9 @@ export class JobQueue {
    * build up a backlog until its requests time out. A server that has failed is not waited for.
    */
   async #waitForSlowBackends(interruption: Interruption): Promise<void> {
-    const { members, system } = this.#core;
+    const { endpoints, system } = this.#core;
     const startedAt = system.now();
-    while (members.some((member) => member.inFlight > BACKLOG_MAX && member.state() !== "faulty")) {
+    while (endpoints.some((endpoint) => endpoint.inFlight > BACKLOG_MAX && endpoint.state() !== "faulty")) {
       if (interruption.interrupted() || elapsedMs(startedAt, system.now()) >= BACKLOG_WAIT_MS_MAX) return;
       await pause(system, BACKLOG_POLL_INTERVAL_MS, interruption);
     }

@@ -47,16 +47,18 @@ export class ServerProbe {
   }
 
   async #probe(): Promise<void> {
-    const { members, membership, draining, system } = this.#core;
+    const { endpoints, membership, draining, system } = this.#core;
     this.#probedAt = system.now();
     // A probe rejects only if the locker is closed.
-    await Promise.allSettled(members.map((member) => lookAt(this.#core, member)));
+    await Promise.allSettled(endpoints.map((endpoint) => lookAt(this.#core, endpoint)));
     if (draining.interrupted()) return;
 
     // New servers must be bootstrapped well before the first run, too.
-    if (membership.problem() === undefined) await membership.start();
+    if (membership.problem() === undefined) await membership.bootstrap();
 
-    const fingerprint = members.map(({ identity }) => `${identity?.incarnation} ${identity?.members}`).join();
+    const fingerprint = endpoints
+      .map(({ identity }) => `${identity?.incarnation} ${identity?.membership}`)
+      .join();
     const hasChanged = this.#fingerprint !== undefined && this.#fingerprint !== fingerprint;
     this.#fingerprint = fingerprint;
     if (hasChanged) this.#onChange();

@@ -34,7 +34,7 @@ export function requestDeadlineMs(ttlMs: number): number {
  * `slowMs`, as long as a quarter of the TTL is left to the holder. Pass Infinity where no latency is known;
  * this allows {@link REQUEST_DEADLINE_MS_MAX}.
  */
-export function patientDeadlineMs(ttlMs: number, slowMs: number): number {
+export function adaptiveDeadlineMs(ttlMs: number, slowMs: number): number {
   const wantedMs = slowMs === Infinity ? REQUEST_DEADLINE_MS_MAX : 2 * slowMs;
   return Math.max(requestDeadlineMs(ttlMs), Math.min(wantedMs, ttlMs * ANSWERS_PART_MAX));
 }
@@ -54,12 +54,12 @@ export function lookEveryMs(maxTtlMs: number): number {
 }
 
 /**
- * The pause before a first start, in milliseconds by the local clock. Whoever holds a lease needs that time to
+ * The pause before a bootstrap, in milliseconds by the local clock. Whoever holds a lease needs that time to
  * notice that all backends forgot it: up to two intervals between looks, as much for a new connection, and half
  * of it for the round trips. All attempts that began before the loss end meanwhile, and the wall clocks of all
  * clients pass the tokens of the past.
  */
-export function startPauseMs(
+export function bootstrapPauseMs(
   { maxTtlMs, clockSkewMs }: { readonly maxTtlMs: number; readonly clockSkewMs: number },
   driftPpm: number,
 ): number {

@@ -19,7 +19,7 @@ async function open(locker: number): Promise<OpenedLocker | undefined> {
     const opened = await Promise.all(data.backends.map(reopen));
     const backends = opened.map(({ backend }) => backend);
     return {
-      core: openCore({ ...data.options, backends }, data.set, system),
+      core: openCore({ ...data.options, backends }, data.membership, system),
       close: () => opened.forEach(({ close }) => void close?.()),
     };
   } catch (error) {

@@ -40,7 +40,7 @@ function nowMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-function note(line: Line): void {
+function record(line: Line): void {
   writeSync(file, `${JSON.stringify(line)}\n`);
 }
 
@@ -95,7 +95,7 @@ function openLocker(named: number): Locker {
   opened.on("extended", ({ key, token }) => {
     const extended = inUse.get(`${key} ${token}`);
     if (extended === undefined) return;
-    note({ kind: "extended", lease: extended.name, ...validityOf(extended.lease) });
+    record({ kind: "extended", lease: extended.name, ...validityOf(extended.lease) });
   });
   return opened;
 }
@@ -137,7 +137,7 @@ function validityOf(lease: Lease): { readonly atMs: number; readonly validUntilM
 let beat = nowMs();
 setInterval(() => {
   const atMs = nowMs();
-  if (atMs - beat > HEARTBEAT_MS + STALL_MS_MIN) note({ kind: "stall", fromMs: beat, atMs });
+  if (atMs - beat > HEARTBEAT_MS + STALL_MS_MIN) record({ kind: "stall", fromMs: beat, atMs });
   beat = atMs;
 }, HEARTBEAT_MS).unref();
 
@@ -174,7 +174,7 @@ async function useRecipes(): Promise<void> {
     keys: task.keys,
     waitMs: task.waitMs,
     nowMs,
-    note,
+    record,
     nextName: (recipe) => `${task.name}/${recipe}/${++leases}`,
     draw: (count) => Math.floor(random() * count),
     work: () => sleep(between(0, task.holdMs)),
@@ -183,7 +183,7 @@ async function useRecipes(): Promise<void> {
     const recipe = RECIPES[Math.floor(random() * RECIPES.length)] as Recipe;
     await awaited(
       recipes[recipe]().catch((error: unknown) =>
-        note({ kind: "refused", atMs: nowMs(), lease: "recipe", code: codeOf(error) }),
+        record({ kind: "refused", atMs: nowMs(), lease: "recipe", code: codeOf(error) }),
       ),
     );
     await sleep(between(0, task.idleMs));
@@ -194,11 +194,11 @@ async function useRecipes(): Promise<void> {
 async function runPeriodically(everyMs: number): Promise<void> {
   while (!stopping) {
     const run = locker.runOnce("periodic", { everyMs, waitMs: 0 }, () =>
-      note({ kind: "run", atMs: nowMs() }),
+      record({ kind: "run", atMs: nowMs() }),
     );
     await awaited(
       run.catch((error: unknown) =>
-        note({ kind: "refused", atMs: nowMs(), lease: "periodic", code: codeOf(error) }),
+        record({ kind: "refused", atMs: nowMs(), lease: "periodic", code: codeOf(error) }),
       ),
     );
     await sleep(between(0, everyMs / 10));
@@ -216,19 +216,19 @@ async function hold(database: Database, key: string): Promise<void> {
   const name = `${task.name}/${++leases}`;
   const ttlMs = Math.round(between(task.ttlMs.min, task.ttlMs.max));
   const keepAlive = random() < 0.5;
-  note({ kind: "attempt", atMs: nowMs(), lease: name, key });
+  record({ kind: "attempt", atMs: nowMs(), lease: name, key });
   let lease: Lease;
   try {
     lease = await locker.acquire(key, { ttlMs, waitMs: task.waitMs, keepAlive });
   } catch (error) {
-    note({ kind: "refused", atMs: nowMs(), lease: name, code: codeOf(error) });
+    record({ kind: "refused", atMs: nowMs(), lease: name, code: codeOf(error) });
     return;
   }
-  note({ kind: "acquired", lease: name, token: `${lease.token}`, ...validityOf(lease) });
+  record({ kind: "acquired", lease: name, token: `${lease.token}`, ...validityOf(lease) });
   inUse.set(`${key} ${lease.token}`, { name, lease });
   const lost = new Promise<void>((resolve) => {
     const told = (): void => {
-      note({ kind: "signal", atMs: nowMs(), lease: name, reason: reasonOf(lease.signal.reason) });
+      record({ kind: "signal", atMs: nowMs(), lease: name, reason: reasonOf(lease.signal.reason) });
       resolve();
     };
     if (lease.signal.aborted) told();
@@ -247,7 +247,7 @@ async function hold(database: Database, key: string): Promise<void> {
     inUse.delete(`${key} ${lease.token}`);
     return;
   }
-  note({ kind: "releasing", atMs: nowMs(), lease: name });
+  record({ kind: "releasing", atMs: nowMs(), lease: name });
   inUse.delete(`${key} ${lease.token}`);
   await lease.release();
 }
@@ -275,11 +275,11 @@ async function noted(
   const at = (): { atMs: number; answeredMs: number } => ({ atMs, answeredMs: nowMs() });
   try {
     await run();
-    note({ kind: "write", ...at(), lease: of.name, resource, outcome: "accepted" });
+    record({ kind: "write", ...at(), lease: of.name, resource, outcome: "accepted" });
   } catch (error) {
     const why = codeOf(error);
     const outcome = why === "STALE_TOKEN" ? "stale" : "failed";
-    note({ kind: "write", ...at(), lease: of.name, resource, outcome, why });
+    record({ kind: "write", ...at(), lease: of.name, resource, outcome, why });
   }
 }
 

@@ -37,10 +37,10 @@ export async function moveServers(
   const random = seededRandom(seed);
   const between: Between = (min, max) => min + random() * (max - min);
   const counts: Counts = {};
-  const note = (what: string): void =>
+  const record = (what: string): void =>
     appendFileSync(`${folder}/events.log`, `${Number(process.hrtime.bigint()) / 1e6} ${what}\n`);
   const count = (what: string): void => {
-    note(what);
+    record(what);
     counts[what] = (counts[what] ?? 0) + 1;
   };
   const change = async (n: number, ...without: readonly string[]): Promise<void> => {
@@ -75,17 +75,17 @@ export async function moveServers(
     nowAndThen(async () => {
       const lost = await loseOne(stage, between);
       if (lost === undefined) return;
-      note(`server ${lost}`);
+      record(`server ${lost}`);
       count("server killed, back empty");
     }),
     nowAndThen(async () => count(await inTurn(() => disturb(stage, between)))),
   ]);
   try {
     await deploy(3);
-    note("3 servers named");
+    record("3 servers named");
     await change(3);
     await deploy(5);
-    note("5 servers named");
+    record("5 servers named");
     await change(5);
     await change(5, addressOf(stage, 3), addressOf(stage, 4));
     await deploy(3);

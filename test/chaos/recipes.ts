@@ -8,7 +8,7 @@ export interface Tools {
   readonly keys: readonly string[];
   readonly waitMs: number;
   nowMs(): number;
-  note(line: Line): void;
+  record(line: Line): void;
   /** The name of a new lease. */
   nextName(recipe: Recipe): string;
   /** A whole number below `count`. */
@@ -32,7 +32,7 @@ const PLANNED_EVERY_MS = 1_000;
 
 /** Each call uses a recipe once. */
 export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<unknown>>> {
-  const { keys, waitMs, nowMs, note } = tools;
+  const { keys, waitMs, nowMs, record } = tools;
   const named = (recipe: string): string => `${keys[0]}-${recipe}`;
 
   /** Works under a lease, and records it as any other. Extensions are not recorded, since the work is short. */
@@ -41,14 +41,14 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
     { recipe, attemptMs }: { readonly recipe: Recipe; readonly attemptMs: number },
   ): Promise<void> {
     const lease = tools.nextName(recipe);
-    note({ kind: "attempt", atMs: attemptMs, lease, key });
+    record({ kind: "attempt", atMs: attemptMs, lease, key });
     const atMs = nowMs();
-    note({ kind: "acquired", atMs, lease, token: `${token}`, validUntilMs: atMs + remainingMs });
-    const told = (): void => note({ kind: "signal", atMs: nowMs(), lease, reason: "told by a recipe" });
+    record({ kind: "acquired", atMs, lease, token: `${token}`, validUntilMs: atMs + remainingMs });
+    const told = (): void => record({ kind: "signal", atMs: nowMs(), lease, reason: "told by a recipe" });
     signal.addEventListener("abort", told, { once: true });
     await tools.work();
     signal.removeEventListener("abort", told);
-    note({ kind: "releasing", atMs: nowMs(), lease });
+    record({ kind: "releasing", atMs: nowMs(), lease });
   }
 
   return {
@@ -77,7 +77,7 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
           let untilMs = fromMs + remainingMs;
           signal.addEventListener("abort", () => (untilMs = Math.min(untilMs, nowMs())), { once: true });
           await tools.work();
-          note({ kind: "read", key, fromMs, atMs: Math.min(untilMs, nowMs()) });
+          record({ kind: "read", key, fromMs, atMs: Math.min(untilMs, nowMs()) });
         });
     },
     write: () => {
@@ -95,7 +95,7 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
       const options = { scheduledAt: new Date(planned), ifUnknown: "skip", waitMs: 0 } as const;
       return tools
         .locker()
-        .runOnce(named("planned"), options, () => note({ kind: "run", atMs: nowMs(), planned }));
+        .runOnce(named("planned"), options, () => record({ kind: "run", atMs: nowMs(), planned }));
     },
   };
 }

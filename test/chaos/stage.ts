@@ -1,7 +1,7 @@
 /** The set-up of one phase: backends, client processes, and a proxy between each two of them. */
 import { openSession } from "../../src/backends/shared/session.js";
 import type { BackendSession, PeekReply } from "../../src/backend.js";
-import { parseSet } from "../../src/protocol/server-set.js";
+import { parseMembership } from "../../src/protocol/server-set.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 import type * as Options from "../../src/options/locker.js";
 import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.ts";
@@ -174,11 +174,11 @@ async function seatsOf(
       server,
       async remembers() {
         const seen = await look();
-        return seen !== undefined && "identity" in seen && seen.identity.members !== undefined;
+        return seen !== undefined && "identity" in seen && seen.identity.membership !== undefined;
       },
       async votes() {
         const seen = await look();
-        const set = seen?.kind === "in-service" ? parseSet(seen.identity.members ?? "") : undefined;
+        const set = seen?.kind === "in-service" ? parseMembership(seen.identity.membership ?? "") : undefined;
         return set?.ids.includes(set.self) === true;
       },
     };

@@ -4,7 +4,7 @@
  */
 import { broken } from "../../src/protocol/assert.js";
 import * as rules from "../../src/protocol/membership-view.js";
-import { formatSet, parseSet } from "../../src/protocol/server-set.js";
+import { formatMembership, parseMembership } from "../../src/protocol/server-set.js";
 import { instant, type Instant } from "../../src/protocol/time.js";
 
 /** Earlier replies keep only their order, as 0, -1 and so on. */
@@ -64,7 +64,7 @@ export class KnownView {
     return this.#after(`${index} ${membership} ${isPausing} ${holdsLease}`, () => {
       const pauseEndsAt = isPausing ? LATER : LONG_AGO;
       const reply = {
-        stored: parseSet(membership),
+        stored: parseMembership(membership),
         firstAskedAt: NOW,
         askedAt: NOW,
         receivedAt: NOW,
@@ -80,7 +80,7 @@ export class KnownView {
     const key = `${index} ${holdsLease}`;
     if (!this.#toInstall.has(key)) {
       const stored = rules.membershipToInstall(this.view, index, { holdsLease, hasWaited: true });
-      this.#toInstall.set(key, stored && formatSet(stored));
+      this.#toInstall.set(key, stored && formatMembership(stored));
     }
     return this.#toInstall.get(key);
   }

@@ -27,7 +27,7 @@ function stopsNewProcess(world: World): boolean {
     return world.servers.some((server) => {
       const stored = storedOn(server);
       if (stored?.ids.join("").toUpperCase() !== list.toUpperCase()) return false;
-      const quorum = healthyQuorum(world, client, stored.name);
+      const quorum = healthyQuorum(world, client, stored.deploymentId);
       return quorum !== undefined && !wins(world, client, quorum);
     });
   });
@@ -40,7 +40,9 @@ function healthyQuorum(world: World, { list }: Client, deployment: string): read
   const servers = list.split("").map((_, position) => world.servers[serverIndex(list, position)] as Server);
   const healthy = servers.flatMap((server, position) => {
     const stored = storedOn(server);
-    return stored?.name === deployment && !server.isQuarantined ? [{ position, quorum: stored.quorum }] : [];
+    return stored?.deploymentId === deployment && !server.isQuarantined
+      ? [{ position, quorum: stored.quorum }]
+      : [];
   });
   const quorum = healthy[0]?.quorum ?? Infinity;
   return healthy.length < quorum ? undefined : healthy.slice(0, quorum).map(({ position }) => position);

@@ -8,7 +8,13 @@
  */
 import { endpointAt, initialView, mustAsk, standingOf } from "../../src/protocol/membership-view.js";
 import { majority } from "../../src/protocol/quorum.js";
-import { countsIn, formatSet, parseSet, toldSet, type ServerSet } from "../../src/protocol/server-set.js";
+import {
+  isVoter,
+  formatMembership,
+  parseMembership,
+  afterInstall,
+  type Membership,
+} from "../../src/protocol/server-set.js";
 import { KnownView, type Status } from "./known-view.ts";
 
 /** Servers are named A, B, C. A list such as "AB" names them by these addresses, and "ab" by aliases. */
@@ -85,7 +91,7 @@ export class Turn {
     return {
       ...this.#client,
       known: known.aged(),
-      joined: known.view.membership?.name === joined ? joined : undefined,
+      joined: known.view.membership?.deploymentId === joined ? joined : undefined,
     };
   }
 
@@ -123,7 +129,7 @@ export class Turn {
 
     for (const each of granting) this.#change(each, { lockedBy: this.#client.name });
     const hasHeardAll = this.#replying.length === this.#client.list.length;
-    const joined = hasHeardAll ? membership.name : this.#client.joined;
+    const joined = hasHeardAll ? membership.deploymentId : this.#client.joined;
     this.#client = {
       ...this.#client,
       holdsLock: true,
@@ -181,11 +187,11 @@ export class Turn {
     if (text === undefined) return false;
 
     const server = this.#serverAt(position);
-    const { members: membership, isTakenBack } = toldSet(server.membership, text);
+    const { membership: membership, isReclaimed } = afterInstall(server.membership, text);
     this.#change(position, {
       membership,
       isPausing: false,
-      isQuarantined: server.isQuarantined || isTakenBack,
+      isQuarantined: server.isQuarantined || isReclaimed,
     });
     return membership !== server.membership;
   }
@@ -193,16 +199,23 @@ export class Turn {
   #bootstrap(): void {
     const ids = this.#client.list.split("");
     // As in the locker, the id of a deployment follows from the incarnations of its servers.
-    const name = this.#positions
+    const deploymentId = this.#positions
       .map((each) => `${this.#serverAt(each).name}${this.#serverAt(each).restarts}`)
       .join("");
-    const membership = { name, version: 2, draw: "0", ids, quorum: majority(ids.length), former: [] };
+    const membership = {
+      deploymentId,
+      version: 2,
+      changeId: "0",
+      ids,
+      quorum: majority(ids.length),
+      previous: [],
+    };
     for (const [position, self] of ids.entries()) {
-      this.#change(position, { membership: formatSet({ ...membership, self }), isQuarantined: false });
+      this.#change(position, { membership: formatMembership({ ...membership, self }), isQuarantined: false });
     }
   }
 
-  #presumesWrongly(membership: ServerSet): boolean {
+  #presumesWrongly(membership: Membership): boolean {
     const { view } = this.#client.known;
     const memberNames = membership.ids.map((id) => id.toUpperCase());
     return this.#positions.some(
@@ -212,7 +225,7 @@ export class Turn {
     );
   }
 
-  #membership(): ServerSet | undefined {
+  #membership(): Membership | undefined {
     return this.#client.known.view.membership;
   }
 
@@ -221,7 +234,7 @@ export class Turn {
     const membership = this.#membership();
     if (membership === undefined) return [];
     return this.#replying.filter(
-      (each) => this.#isAsked(each) && countsIn(membership, storedOn(this.#serverAt(each))),
+      (each) => this.#isAsked(each) && isVoter(membership, storedOn(this.#serverAt(each))),
     );
   }
 
@@ -253,9 +266,9 @@ export function serverIndex(list: List, position: number): number {
   return list.toUpperCase().charCodeAt(position) - "A".charCodeAt(0);
 }
 
-const parsed = new Map<string | undefined, ReturnType<typeof parseSet>>();
+const parsed = new Map<string | undefined, ReturnType<typeof parseMembership>>();
 
-export function storedOn({ membership }: Server): ReturnType<typeof parseSet> {
-  if (!parsed.has(membership)) parsed.set(membership, parseSet(membership));
+export function storedOn({ membership }: Server): ReturnType<typeof parseMembership> {
+  if (!parsed.has(membership)) parsed.set(membership, parseMembership(membership));
   return parsed.get(membership);
 }

@@ -12,9 +12,9 @@ interface BugWithHistory extends Bug {
   readonly history: string;
 }
 
-const SERVER_SET = "src/protocol/server-set";
+const MEMBERSHIP_RULES = "src/protocol/server-set";
 const VIEW = "src/protocol/membership-view";
-const OLD_LIST = "src/locker/vote/old-list";
+const SPLIT_BRAIN_CHECK = "src/locker/vote/old-list";
 const CHANGE_SERVERS = "src/admin/change-servers";
 
 const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
@@ -24,9 +24,9 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "all servers note a step before one of them stores it",
     edits: [
-      edit(CHANGE_SERVERS, "put: { members, note }", "put: { members, note: undefined }"),
-      edit(CHANGE_SERVERS, "note: wasIn ? note : undefined", "note: undefined"),
-      edit(CHANGE_SERVERS, 'if (noted.some((reply) => reply?.answer !== "written")) return;', ""),
+      edit(CHANGE_SERVERS, "next: { membership, pending }", "next: { membership, pending: undefined }"),
+      edit(CHANGE_SERVERS, "pending: wasIn ? pending : undefined", "pending: undefined"),
+      edit(CHANGE_SERVERS, 'if (noted.some((reply) => reply?.result !== "written")) return;', ""),
     ],
     history: "is finished before the operator goes back, since a program may have heard of it",
   },
@@ -35,8 +35,8 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     edits: [
       edit(
         "src/protocol/set-change",
-        "if (least + aim.quorum > all.length) return step(aim);",
-        "if (all.length > 0) return step(aim);",
+        "if (minVotes + goal.quorum > union.length) return step(goal);",
+        "if (union.length > 0) return step(goal);",
       ),
     ],
     history: "moves the set under a lease, refuses the old list, and then one server may die",
@@ -49,7 +49,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "only the command writes to servers outside of a set",
     edits: [
-      edit(SERVER_SET, "if (!set.ids.includes(id)) return false;", ""),
+      edit(MEMBERSHIP_RULES, "if (!membership.ids.includes(id)) return false;", ""),
       edit(
         VIEW,
         "if (stored === undefined) return membership.ids.includes(id);",
@@ -65,7 +65,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a step waits again after a restart",
-    edits: [edit(CHANGE_SERVERS, "if (memories !== known)", "if (!known.startsWith(set.draw))")],
+    edits: [edit(CHANGE_SERVERS, "if (memories !== known)", "if (!known.startsWith(set.changeId))")],
     history: "waits a whole quarantine again for a server of the set that restarts before a step",
   },
   {
@@ -75,12 +75,12 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a win waits for servers that were not heard lately",
-    edits: [edit(OLD_LIST, "if (!missing.some(isDue)) return false;", "return false;")],
+    edits: [edit(SPLIT_BRAIN_CHECK, "if (!missing.some(isDue)) return false;", "return false;")],
     history: "an idle program gets no lock that an old list has on a restarted server, 5 ms away",
   },
   {
     without: "a late answer that shows another holder ends the lease",
-    edits: [edit(OLD_LIST, 'claim.lease?.lose("forced-out");', "")],
+    edits: [edit(SPLIT_BRAIN_CHECK, 'claim.lease?.lose("forced-out");', "")],
     history: "loses the lock as soon as it hears of the other holder; others took it back: false",
   },
   {
@@ -120,8 +120,8 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "goes on repairing its deployment for the lease that it holds",
   },
   {
-    without: "all servers end with the same names after two first starts at once",
-    edits: [edit(SERVER_SET, "return isFirst || (", "return (")],
+    without: "all servers end with the same names after two bootstraps at once",
+    edits: [edit(MEMBERSHIP_RULES, "return isFirst || (", "return (")],
     history: "by two names at once has one holder, and each server is known by one name afterwards",
   },
 ];

@@ -16,7 +16,7 @@ export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
   { file: "src/protocol/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   {
     file: "src/protocol/set-change",
-    find: "if (least + aim.quorum > all.length)",
+    find: "if (minVotes + goal.quorum > union.length)",
     put: "",
     seenIn: "nextStep",
   },

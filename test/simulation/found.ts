@@ -1,6 +1,6 @@
 /** The start of a deployment that is in service before the world begins. */
 import type { Deployment } from "../../src/backend.js";
-import { declaredSet, formatSet } from "../../src/protocol/server-set.js";
+import { forcedMembership, formatMembership } from "../../src/protocol/server-set.js";
 import { shortHash } from "../../src/locker/report/events.js";
 import type { Running } from "./drain.js";
 import type { Kernel } from "./kernel.js";
@@ -15,12 +15,12 @@ export function* found(servers: readonly Server[], deployment: Deployment, kerne
 /** Puts one server into service, as if it had never forgotten which servers decide. */
 export function foundOn(server: Server, servers: readonly Server[], deployment: Deployment): void {
   const ids = servers.map(({ name }) => shortHash(name));
-  const set = { ...declaredSet("found", { ids, quorum: deployment.quorum }, 0), version: 2 };
-  const members = formatSet({ ...set, self: shortHash(server.name) });
+  const set = { ...forcedMembership("found", { ids, quorum: deployment.quorum }, 0), version: 2 };
+  const membership = formatMembership({ ...set, self: shortHash(server.name) });
   const session = server.inspector(deployment);
   void session.status().then(async ({ identity }) => {
-    await session.endQuarantine(identity.incarnation, { members });
+    await session.endQuarantine(identity.incarnation, { membership });
     // Under "off" there is no quarantine to end.
-    if (deployment.restartGuard === "off") await session.join(identity.incarnation, members);
+    if (deployment.restartGuard === "off") await session.installMembership(identity.incarnation, membership);
   });
 }

@@ -34,7 +34,7 @@ export function createSimThread(
     system,
     async open(locker) {
       const [core] = [...numbers].find(([, number]) => number === locker) ?? [];
-      return { core: openCore(optionsOf(locker), core?.membership.decision.set, system) };
+      return { core: openCore(optionsOf(locker), core?.membership.quorumConfig.membership, system) };
     },
   });
   const look = (): void => {

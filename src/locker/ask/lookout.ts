@@ -5,7 +5,7 @@
 import { after, type Instant, type Timer } from "../../protocol/time.js";
 import { lookEveryMs } from "../../protocol/timing.js";
 import { endQuarantineEarly, mayEndEarly } from "./end-quarantine.js";
-import type { Member } from "../member/member.js";
+import type { Endpoint } from "../member/member.js";
 import type { LockerCore } from "../membership/core.js";
 
 /** The pause before the other backends are asked again about the same quarantine, in looks. */
@@ -21,7 +21,7 @@ export class Lookout {
   readonly #held: HeldByLocker;
   readonly #everyMs: number;
   /** When the others are asked again about the quarantine of a member. */
-  readonly #askAt = new Map<Member, Instant>();
+  readonly #askAt = new Map<Endpoint, Instant>();
   #timer: Timer | undefined;
 
   constructor(core: LockerCore, held: HeldByLocker) {
@@ -36,8 +36,8 @@ export class Lookout {
    */
   start(): void {
     if (this.#timer !== undefined) return;
-    const { members, system } = this.#core;
-    for (const member of members) this.#lookAt(member);
+    const { endpoints, system } = this.#core;
+    for (const endpoint of endpoints) this.#lookAt(endpoint);
     this.#timer = system.startTimer("watch", this.#everyMs, () => {
       this.#timer = undefined;
       if (this.#held.holdsLeases()) this.start();
@@ -49,30 +49,30 @@ export class Lookout {
   }
 
   /** Asks a member at every second look, unless it has answered another request that was sent since and knew the set. */
-  #lookAt(member: Member): void {
+  #lookAt(endpoint: Endpoint): void {
     const { membership, system } = this.#core;
     const askedAt = system.now();
-    if (!membership.view.wasHeard(member.index, askedAt, 1.5 * this.#everyMs)) {
-      member.call(
+    if (!membership.view.wasConfirmed(endpoint.index, askedAt, 1.5 * this.#everyMs)) {
+      endpoint.call(
         (session) => session.status(),
-        (reply) => void membership.answered(member, askedAt, reply),
-        (fault) => membership.failed(member, fault),
+        (reply) => void membership.handleReply(endpoint, askedAt, reply),
+        (fault) => membership.failed(endpoint, fault),
       );
     }
-    if (mayEndEarly(this.#core, member)) this.#endQuarantineWhenDue(member);
-    else this.#askAt.delete(member);
+    if (mayEndEarly(this.#core, endpoint)) this.#endQuarantineWhenDue(endpoint);
+    else this.#askAt.delete(endpoint);
   }
 
   /**
    * Asks at once, since in a rolling restart the next backend may soon forget, too. Processes look at different
    * times, so that most of them find that another was faster.
    */
-  #endQuarantineWhenDue(member: Member): void {
+  #endQuarantineWhenDue(endpoint: Endpoint): void {
     const now = this.#core.system.now();
-    const askAt = this.#askAt.get(member);
+    const askAt = this.#askAt.get(endpoint);
     if (askAt !== undefined && now < askAt) return;
-    this.#askAt.set(member, after(now, ASK_AGAIN_AFTER * this.#everyMs));
+    this.#askAt.set(endpoint, after(now, ASK_AGAIN_AFTER * this.#everyMs));
     // The locks of this process need no waiting for, once the backend has them again.
-    void this.#held.extendLeases().then(() => endQuarantineEarly(this.#core, member));
+    void this.#held.extendLeases().then(() => endQuarantineEarly(this.#core, endpoint));
   }
 }

@@ -33,15 +33,15 @@ export const OF_ONE_KEY: ReadonlySet<BackendErrorCode> = new Set([
 
 export class RetryQueue {
   readonly #system: System;
-  readonly #member: Caller;
+  readonly #endpoint: Caller;
   readonly #deliveries = new Map<string, Delivery>();
   #timer: Timer | undefined;
   #delayMs = RETRY_DELAY_MS_MIN;
   #closed = false;
 
-  constructor(system: System, member: Caller) {
+  constructor(system: System, endpoint: Caller) {
     this.#system = system;
-    this.#member = member;
+    this.#endpoint = endpoint;
   }
 
   get isEmpty(): boolean {
@@ -69,7 +69,7 @@ export class RetryQueue {
     const sent = [...this.#deliveries.values()].slice(0, DELIVERIES_AT_ONCE).map(
       ({ request }) =>
         new Promise<unknown>((resolve) => {
-          this.#member.call(request, resolve, resolve);
+          this.#endpoint.call(request, resolve, resolve);
         }),
     );
     await Promise.all(sent);
@@ -101,7 +101,7 @@ export class RetryQueue {
 
   #send(delivery: Delivery): void {
     const { id } = delivery;
-    this.#member.call(
+    this.#endpoint.call(
       delivery.request,
       () => {
         if (this.#deliveries.get(id) === delivery) this.#deliveries.delete(id);

@@ -1,15 +1,15 @@
 /** One backend's vote, as errors and events show it. */
 import type { AcquireReply, ExtendReply } from "../../backend.js";
 import { BackendError, type VoteReport } from "../../errors.js";
-import type { Member } from "./member.js";
+import type { Endpoint } from "./member.js";
 
 /** Undefined stands for an answer that is still missing after `elapsedMs`. */
 export function voteReport(
-  member: Member,
+  endpoint: Endpoint,
   answer: AcquireReply | ExtendReply | BackendError | undefined,
   elapsedMs: number,
 ): VoteReport {
-  const backend = member.backend.name;
+  const backend = endpoint.backend.name;
   if (answer === undefined) return { backend, vote: "no-answer", elapsedMs };
   if (answer instanceof BackendError) {
     return { backend, vote: "fault", elapsedMs, code: answer.code, error: answer };

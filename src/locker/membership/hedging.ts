@@ -8,9 +8,9 @@
  * The Tail at Scale, 2013).
  */
 import { after, instant, type Instant, type Timer } from "../../protocol/time.js";
-import type { Membership } from "./membership.js";
+import type { MembershipTracker } from "./membership.js";
 import type { LockerParts } from "./parts.js";
-import type { Member } from "../member/member.js";
+import type { Endpoint } from "../member/member.js";
 
 export interface Hedged {
   /** Asks the other members too, unless the lock is not wanted any more. */
@@ -43,10 +43,10 @@ const DEADLINE_MS_MIN = 4 * LATER_MS;
 const ALL_EVERY_MS = 1_000;
 
 export function createHedging(
-  { resolved, members, quorum, system }: LockerParts,
-  membership: Membership,
+  { resolved, endpoints, quorum, system }: LockerParts,
+  membership: MembershipTracker,
 ): Hedging {
-  const deferrable = members.length - quorum;
+  const deferrable = endpoints.length - quorum;
   /** The present choice, for all attempts of about the same time, so that their requests travel together. */
   let deferred = 0;
   let turn = 0;
@@ -60,24 +60,24 @@ export function createHedging(
     const now = system.now();
     // While the servers of the locker are not those that decide, or not yet, all of them are asked.
     if (!membership.allVote || membership.quorum !== quorum) return;
-    if (!members.every((member) => member.isVoting() && !isLate(member, now))) return;
+    if (!endpoints.every((endpoint) => endpoint.isVoting() && !isLate(endpoint, now))) return;
     if (now >= allDueAt) {
       allDueAt = after(now, ALL_EVERY_MS);
       return;
     }
     turn++;
-    const inTurn = members.map((_, i) => members[(i + turn) % members.length] as Member);
-    const slowMs = SLOWER_MS + 2 * Math.min(...members.map((member) => member.latencyMs));
-    const isSlow = (member: Member): boolean => member.latencyMs > slowMs;
-    const slowFirst = [...inTurn.filter(isSlow), ...inTurn.filter((member) => !isSlow(member))];
-    const slowestMs = Math.max(...slowFirst.slice(deferrable).map((member) => member.latencyMs));
+    const inTurn = endpoints.map((_, i) => endpoints[(i + turn) % endpoints.length] as Endpoint);
+    const slowMs = SLOWER_MS + 2 * Math.min(...endpoints.map((endpoint) => endpoint.latencyMs));
+    const isSlow = (endpoint: Endpoint): boolean => endpoint.latencyMs > slowMs;
+    const slowFirst = [...inTurn.filter(isSlow), ...inTurn.filter((endpoint) => !isSlow(endpoint))];
+    const slowestMs = Math.max(...slowFirst.slice(deferrable).map((endpoint) => endpoint.latencyMs));
     if (slowestMs > (isBusy() ? BUSY_MS_MAX : NEAR_MS)) return;
     for (const { index } of slowFirst.slice(0, deferrable)) deferred |= 1 << index;
   }
 
   function isBusy(): boolean {
     let inFlight = 0;
-    for (const member of members) inFlight += member.inFlight;
+    for (const endpoint of endpoints) inFlight += endpoint.inFlight;
     return inFlight >= BUSY * quorum;
   }
 
@@ -107,6 +107,6 @@ export function createHedging(
 }
 
 /** True when an answer is clearly later than the last one, since the member may hang. */
-function isLate(member: Member, now: Instant): boolean {
-  return member.awaitedMs(now) > NEAR_MS + 2 * member.latencyMs;
+function isLate(endpoint: Endpoint, now: Instant): boolean {
+  return endpoint.awaitedMs(now) > NEAR_MS + 2 * endpoint.latencyMs;
 }

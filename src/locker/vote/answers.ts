@@ -2,7 +2,7 @@
 import type { AcquireReply, ExtendReply } from "../../backend.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import type { BackendError, VoteReport } from "../../errors.js";
-import type { Member } from "../member/member.js";
+import type { Endpoint } from "../member/member.js";
 import { voteReport } from "../member/vote-report.js";
 import type { LockerCore } from "../membership/core.js";
 
@@ -14,14 +14,14 @@ export class Answers<Reply extends AcquireReply | ExtendReply> {
   readonly #tookMs: number[];
 
   constructor(core: LockerCore, sentAt: Instant) {
-    const n = core.members.length;
+    const n = core.endpoints.length;
     this.#core = core;
     this.#sentAt = sentAt;
     this.all = new Array<Reply | BackendError | undefined>(n).fill(undefined);
     this.#tookMs = new Array<number>(n).fill(Number.NaN);
   }
 
-  note({ index }: Member, answer: Reply | BackendError, now: Instant): void {
+  record({ index }: Endpoint, answer: Reply | BackendError, now: Instant): void {
     this.all[index] = answer;
     this.#tookMs[index] = elapsedMs(this.#sentAt, now);
   }
@@ -32,23 +32,23 @@ export class Answers<Reply extends AcquireReply | ExtendReply> {
   }
 
   /** The faults of those that were asked and have not answered. `asked`: bit i for member i. */
-  timeOut(asked: number): readonly (readonly [Member, BackendError])[] {
-    const { members, system } = this.#core;
+  timeOut(asked: number): readonly (readonly [Endpoint, BackendError])[] {
+    const { endpoints, system } = this.#core;
     const afterMs = elapsedMs(this.#sentAt, system.now());
-    return members
+    return endpoints
       .filter(({ index }) => this.all[index] === undefined && (asked & (1 << index)) !== 0)
-      .map((member) => [member, member.timedOut(afterMs)]);
+      .map((endpoint) => [endpoint, endpoint.timedOut(afterMs)]);
   }
 
   reports(asked: number): readonly VoteReport[] {
-    const { members, system } = this.#core;
+    const { endpoints, system } = this.#core;
     const waitedMs = elapsedMs(this.#sentAt, system.now());
-    return members.map((member, i) => {
+    return endpoints.map((endpoint, i) => {
       const answer = this.all[i];
       if (answer !== undefined || (asked & (1 << i)) !== 0) {
-        return voteReport(member, answer, this.#tookMs[i] || waitedMs);
+        return voteReport(endpoint, answer, this.#tookMs[i] || waitedMs);
       }
-      return { backend: member.backend.name, vote: "not-asked", elapsedMs: waitedMs };
+      return { backend: endpoint.backend.name, vote: "not-asked", elapsedMs: waitedMs };
     });
   }
 }

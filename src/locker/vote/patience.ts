@@ -46,9 +46,9 @@ export class Patience {
     const { states } = tally;
     if (!states.includes("unanswered")) return false;
     const mayBeNew = (state: VoteState, i: number): boolean =>
-      state === "unanswered" || state === "quarantined" || isNotInSet(answers[i]);
+      state === "unanswered" || state === "quarantined" || isNotAMember(answers[i]);
     // New servers start only when all of them were seen.
-    if (this.#core.membership.mayStart && states.every(mayBeNew)) return true;
+    if (this.#core.membership.mayBootstrap && states.every(mayBeNew)) return true;
     // The only attempt of a caller must know whether it had votes: that tells a split vote from a held lock.
     if (!this.#doesNotWait || refusalReason(tally) !== "held") return false;
     return this.#waits(Math.max(...this.#lateInMs(states, now, false)));
@@ -60,9 +60,9 @@ export class Patience {
 
   /** The times until the missing answers are suspiciously late, the shortest first. */
   #lateInMs(states: Tally["states"], now: Instant, doesNotWait: boolean): readonly number[] {
-    return this.#core.members
+    return this.#core.endpoints
       .filter(({ index }) => states[index] === "unanswered")
-      .map((member) => member.suspectInMs(now, doesNotWait))
+      .map((endpoint) => endpoint.suspectInMs(now, doesNotWait))
       .sort((a, b) => a - b);
   }
 
@@ -79,6 +79,6 @@ export class Patience {
   }
 }
 
-function isNotInSet(answer: AcquireReply | BackendError | undefined): boolean {
-  return answer instanceof BackendError && answer.code === "BACKEND_NOT_IN_SET";
+function isNotAMember(answer: AcquireReply | BackendError | undefined): boolean {
+  return answer instanceof BackendError && answer.code === "BACKEND_NOT_A_MEMBER";
 }

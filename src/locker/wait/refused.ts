@@ -9,7 +9,7 @@ import {
   type QuorumLockError,
   type VoteReport,
 } from "../../errors.js";
-import type { Member } from "../member/member.js";
+import type { Endpoint } from "../member/member.js";
 import type { LockerCore } from "../membership/core.js";
 import { mismatchAmong } from "../membership/problems.js";
 import type { LostAttempt } from "../vote/outcome.js";
@@ -50,11 +50,11 @@ export function reasonOf(lost: LostAttempt | undefined): RefusalReason {
 /** The last fault of a backend says more than an answer that a lost attempt did not wait for. */
 export function withLastFaults(
   lost: LostAttempt,
-  members: readonly Member[],
+  endpoints: readonly Endpoint[],
   ignored?: "BACKEND_TIMEOUT",
 ): LostAttempt {
   const votes = lost.votes.map((vote, i): VoteReport => {
-    const error = vote.vote === "no-answer" ? members[i]?.lastFault : undefined;
+    const error = vote.vote === "no-answer" ? endpoints[i]?.lastFault : undefined;
     return error === undefined || error.code === ignored
       ? vote
       : { ...vote, vote: "fault", code: error.code, error };
@@ -63,12 +63,12 @@ export function withLastFaults(
 }
 
 function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undefined {
-  const { members, membership } = core;
+  const { endpoints, membership } = core;
   const { view } = membership;
   // If the only member is down, a new process sees nothing but the empty servers that were meant to join it.
   const mayHaveGrown =
-    membership.decision.set === undefined &&
-    members.some(({ index }) => view.isEmpty(index)) &&
+    membership.quorumConfig.membership === undefined &&
+    endpoints.some(({ index }) => view.isEmpty(index)) &&
     !view.haveAllAnswered;
   const aboutList = mayHaveGrown
     ? "backends that were added to a list have no vote until quorum-lock change-servers has been run"
@@ -80,7 +80,7 @@ function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undef
 
 /** The advice for a quarantine that may be that of a new deployment. */
 function startHint(
-  { members, resolved, membership }: LockerCore,
+  { endpoints, resolved, membership }: LockerCore,
   votes: readonly VoteReport[],
 ): string | undefined {
   const untrusted = membership.untrusted();
@@ -88,9 +88,9 @@ function startHint(
   const { view } = membership;
   // The last attempt may not have waited for all of them.
   const areForgetful =
-    members.some(({ index, quarantine }) => view.isEmpty(index) && quarantine === undefined) &&
-    members.every(
-      ({ index, lastFault }) => view.isEmpty(index) || lastFault !== undefined || !view.isIn(index),
+    endpoints.some(({ index, quarantine }) => view.isEmpty(index) && quarantine === undefined) &&
+    endpoints.every(
+      ({ index, lastFault }) => view.isEmpty(index) || lastFault !== undefined || !view.isMember(index),
     );
   if (areForgetful) {
     return (
@@ -100,9 +100,9 @@ function startHint(
   }
   if (votes.every(({ vote }) => vote !== "quarantined")) return undefined;
   if (resolved.deployment.restartGuard === "strict") {
-    return "if this is the first start of these backends, run quorum-lock init with the same options, once";
+    return "if this is the bootstrap of these backends, run quorum-lock init with the same options, once";
   }
-  if (!membership.mayStart) return undefined;
+  if (!membership.mayBootstrap) return undefined;
   const named = (wanted: VoteReport["vote"]): string[] =>
     votes.filter(({ vote }) => vote === wanted).map(({ backend }) => backend);
   // A fault decides early, so the other backends may not have had the time to answer.

@@ -37,17 +37,17 @@ export function checkLock({ leases }: Pick<History, "leases">, excludes: boolean
 /** A write is taken unless a higher token was shown before. What a dead client wrote is known from the log. */
 export function checkResources({ leases, writes, logs }: History): readonly Violation[] {
   const found: Violation[] = [];
-  const note = (what: string): void => void found.push({ checker: "resource", what });
+  const record = (what: string): void => void found.push({ checker: "resource", what });
   const leaseOf = new Map(leases.toReversed().map((lease) => [`${lease.key} ${lease.token}`, lease]));
   for (const { resource, key, tokens } of logs) {
     const told = writes.filter((write) => write.resource === resource && write.key === key);
     const taken = [...told.filter(({ outcome }) => outcome === "accepted"), ...untold(tokens, told)];
     if (taken.length > tokens.length)
-      note(`${resource} has lost ${taken.length - tokens.length} writes of ${key}`);
+      record(`${resource} has lost ${taken.length - tokens.length} writes of ${key}`);
     tokens.forEach((token, i) => {
       const before = tokens[i - 1] ?? 0n;
       if (token < before)
-        note(`${resource} took a write of ${key} with token ${token} after one with ${before}`);
+        record(`${resource} took a write of ${key} with token ${token} after one with ${before}`);
     });
     /** When each token can have been shown first. */
     const shown: { readonly token: bigint; readonly atMs: number }[] = [];
@@ -55,10 +55,10 @@ export function checkResources({ leases, writes, logs }: History): readonly Viol
     for (const write of taken.sort((a, b) => order(a.token, b.token) || a.atMs - b.atMs)) {
       const { token, answeredMs } = write;
       const lease = leaseOf.get(`${key} ${token}`);
-      if (lease === undefined) note(`${resource} took a write of ${key} with token ${token} of no lease`);
+      if (lease === undefined) record(`${resource} took a write of ${key} with token ${token} of no lease`);
       lastMs = Math.max(lastMs, write.atMs, lease?.acquiredMs ?? 0);
       if (lastMs > answeredMs)
-        note(`${resource} took a write of ${key} with token ${token}, too late: ${time(write)}`);
+        record(`${resource} took a write of ${key} with token ${token}, too late: ${time(write)}`);
       shown.push({ token, atMs: lastMs });
     }
     for (const write of told) {
@@ -66,7 +66,7 @@ export function checkResources({ leases, writes, logs }: History): readonly Viol
       // Later ones were shown later.
       const newer = shown.find(({ token }) => token > write.token);
       if (newer !== undefined && newer.atMs <= write.answeredMs) continue;
-      note(
+      record(
         `${resource} refused a write of ${key} with token ${write.token}, though no newer one was there: ${time(write)}`,
       );
     }

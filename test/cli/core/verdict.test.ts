@@ -40,8 +40,8 @@ function seen(backend: string, how: How = {}): BackendExamination {
     examination: { kind: "reply", reply: { server: "Redis 7.0.15", wallMs: 0, findings, ...pause } },
     clock: { offsetMs, uncertaintyMs },
     sameServerAs: [],
-    isApart: false,
-    isInSet: true,
+    isForeign: false,
+    isMember: true,
   };
 }
 
@@ -125,7 +125,7 @@ test("a set that still votes, but cannot lose another one, is a warning", () => 
 });
 
 test("whoever does not name all servers that decide is told so", () => {
-  const identity = { ...IN_SERVICE.identity, members: "n/2.0/a/a.b.c/2" };
+  const identity = { ...IN_SERVICE.identity, membership: "n/2.0/a/a.b.c/2" };
   const [note] = judged(seen("a", { status: { kind: "in-service", identity } })).together;
   expect(note?.text).toBe("1 of 3 vote, 2 needed: no lock is granted or renewed");
   expect(note?.remedy).toMatch(/^name all 3; if some are stopped for good, run quorum-lock change-servers/);

@@ -9,7 +9,7 @@ import { openSession } from "../../../src/backends/shared/session.js";
 import { createHighWaterMarks, createLocker, guardInProcess, type Lease } from "../../../src/index.js";
 import type { LockerEventName, LockerEvents, QuorumLockError, VoteReport } from "../../../src/index.js";
 import { labelOf } from "../../../src/protocol/owner.js";
-import { parseSet } from "../../../src/protocol/server-set.js";
+import { parseMembership } from "../../../src/protocol/server-set.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/locker/stage.js";
 
@@ -114,7 +114,7 @@ function createWorld(): (commands: readonly string[]) => Promise<readonly string
       if (what === "tokens") return `${name}: token ${counter}`;
       if (what !== "servers") return `${name}: ${lock === undefined ? "free" : labelOf(lock.owner)}`;
       const status = await session.peek();
-      const set = "identity" in status ? parseSet(status.identity.members ?? "") : undefined;
+      const set = "identity" in status ? parseMembership(status.identity.membership ?? "") : undefined;
       return `${name}: ${set ? `${set.quorum} of ${set.ids.length}` : "new"}`;
     });
     said.push(`  ${(await Promise.all(states)).join(", ")}`);

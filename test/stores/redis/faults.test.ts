@@ -238,7 +238,7 @@ async function useAll(
 ): Promise<void> {
   const status = await session.status();
   if (status.kind === "quarantined") {
-    await session.join(status.identity.incarnation, "set");
+    await session.installMembership(status.identity.incarnation, "set");
     await session.endQuarantine(status.identity.incarnation);
   }
   expect((await session.status()).kind).toBe("in-service");

@@ -187,8 +187,8 @@ describe("examine", () => {
         kind: "memory",
         status: { reply: { kind: "in-service" } },
         sameServerAs: [],
-        isApart: false,
-        isInSet: true,
+        isForeign: false,
+        isMember: true,
       });
       expect(one.examination).toMatchObject({ kind: "reply", reply: { server: "memory" } });
       expect(one.latencyMs).toBeCloseTo(6, 3);

@@ -11,7 +11,7 @@ it("tells of a step that was only noted, also if the servers are those of the li
   const sessions = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }));
   const notes = async (): Promise<readonly (string | undefined)[]> =>
     (await Promise.all(sessions.map((session) => session.peek()))).map((seen) =>
-      "identity" in seen ? seen.identity.note : undefined,
+      "identity" in seen ? seen.identity.pending : undefined,
     );
   const cutOff = stage.client(QUICK);
   for (const link of cutOff.links) link.setDelay({ toMs: [30, 30], backMs: [30, 30] });

@@ -22,10 +22,10 @@ it("a missing epoch record, and one of another memory, is replaced by one with a
   const [first, second] = [marks.read(look()), marks.read(look())];
   expect([first.isThere, second.isThere]).toEqual([false, false]);
   expect(first.epoch.incarnation).not.toBe(second.epoch.incarnation);
-  const told = formatEpoch({ ...first.epoch, members: "set" });
+  const told = formatEpoch({ ...first.epoch, membership: "set" });
   const elsewhere = marks.read(look(told, { origin: "elsewhere" }));
   expect(elsewhere.isThere).toBe(false);
-  expect(elsewhere.epoch.members).toBe("set");
+  expect(elsewhere.epoch.membership).toBe("set");
   expect(elsewhere.epoch.incarnation).not.toContain(second.epoch.incarnation.split(".").at(-1));
 });
 

@@ -151,7 +151,7 @@ describe("a backend that restarted without its memory", () => {
     await stage.time.advance(100);
     expect(await stage.session(0).status()).toMatchObject({
       kind: "quarantined",
-      identity: { members: expect.any(String) },
+      identity: { membership: expect.any(String) },
     });
   });
 
@@ -164,7 +164,7 @@ describe("a backend that restarted without its memory", () => {
     await stage.time.advance(500);
     links[0]?.revive();
     await stage.time.advance(5_000);
-    expect(await stage.session(0).status()).toMatchObject({ identity: { members: expect.any(String) } });
+    expect(await stage.session(0).status()).toMatchObject({ identity: { membership: expect.any(String) } });
   });
 
   it("is reported by a locker that hears of it before it hears of the others", async () => {

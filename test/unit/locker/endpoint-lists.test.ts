@@ -72,7 +72,7 @@ describe("a client that wrongly presumes a silent endpoint to be a member", () =
     stage.memories[0]?.restart("lost");
     await stage.time.advance(2_000);
     const session = openSession(stage.memories[0] as MemoryBackend, { ...ANY_DEPLOYMENT, ...OPTIONS });
-    expect((await session.status()).identity.members).toBeDefined();
+    expect((await session.status()).identity.membership).toBeDefined();
   });
 });
 

@@ -180,14 +180,14 @@ describe("a look", () => {
     const { stage, locker } = await startedStage();
     stage.memories[0]?.restart("lost");
     const session = stage.session(0);
-    expect(await session.status()).toMatchObject({ identity: { members: undefined } });
+    expect(await session.status()).toMatchObject({ identity: { membership: undefined } });
     const { links, locker: looking } = stage.client();
     await stage.wait(looking.inspect("key"));
     await stage.time.advance(100);
     expect(links[0]?.calls).toMatchObject({ swap: 0, swapEpoch: 0 });
     await stage.wait(locker.acquire("key"));
     await stage.time.advance(100);
-    expect(await session.status()).toMatchObject({ identity: { members: expect.any(String) } });
+    expect(await session.status()).toMatchObject({ identity: { membership: expect.any(String) } });
   });
 });
 

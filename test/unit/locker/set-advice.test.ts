@@ -32,7 +32,7 @@ async function forgottenByTwo(stage: Stage): Promise<Client> {
   return client;
 }
 
-/** A first start that reached one server of three. */
+/** A bootstrap that reached one server of three. */
 async function cutOff(stage: Stage): Promise<Client> {
   const starting = stage.client({ ...QUICK, waitMs: 500 });
   for (const link of starting.links.slice(1)) link.setDelay({ toMs: [20, 20], backMs: [1, 1] });
@@ -193,13 +193,13 @@ const REFUSALS: readonly Refusal[] = [
     },
   },
   {
-    name: "a first start that was cut off",
+    name: "a bootstrap that was cut off",
     arrange: cutOff,
     says: "name all of them",
     follow: (stage) => Promise.resolve(stage.client(QUICK)),
   },
   {
-    name: "a first start that was cut off, of servers that are stopped",
+    name: "a bootstrap that was cut off, of servers that are stopped",
     arrange: cutOff,
     says: "If some are stopped for good, run quorum-lock init",
     follow: init,

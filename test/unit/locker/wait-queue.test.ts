@@ -9,11 +9,11 @@ import type { FastPath } from "../../../src/backends/shared/store.js";
 import type { Backend } from "../../../src/backend.js";
 import { processSystem } from "../../../src/locker/time/system.js";
 import { instant } from "../../../src/protocol/time.js";
-import type { Member } from "../../../src/locker/member/member.js";
+import type { Endpoint } from "../../../src/locker/member/member.js";
 import { createVirtualTime } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "./stage.js";
 
-const LINK = { wakes: true, watch: () => () => undefined } as unknown as Member;
+const LINK = { wakes: true, watch: () => () => undefined } as unknown as Endpoint;
 const NOBODY = { interrupted: () => false, listen: () => () => undefined };
 const TICKETS = 12;
 

@@ -10,14 +10,27 @@ import {
   standingOf,
   type View,
 } from "../../../src/protocol/membership-view.js";
-import { firstSet, quorumOf, type ServerSet } from "../../../src/protocol/server-set.js";
+import { initialMembership, quorumOf, type Membership } from "../../../src/protocol/server-set.js";
 import { instant } from "../../../src/protocol/time.js";
 
-const ABC: ServerSet = { name: "n", version: 5, draw: "x", ids: ["a", "b", "c"], quorum: 2, former: [] };
-const alone = (id: string): ServerSet => ({ ...ABC, name: `only ${id}`, version: 2, ids: [id], quorum: 1 });
+const ABC: Membership = {
+  deploymentId: "n",
+  version: 5,
+  changeId: "x",
+  ids: ["a", "b", "c"],
+  quorum: 2,
+  previous: [],
+};
+const alone = (id: string): Membership => ({
+  ...ABC,
+  deploymentId: `only ${id}`,
+  version: 2,
+  ids: [id],
+  quorum: 1,
+});
 
 /** An endpoint, and what it stores. Capital letters are aliases of the same servers. */
-type Said = readonly [address: string, stored: ServerSet | "empty" | "wiped"];
+type Said = readonly [address: string, stored: Membership | "empty" | "wiped"];
 
 function after(start: View | string, ...replies: readonly Said[]): View {
   let view = typeof start === "string" ? initialView(start.split("")) : start;
@@ -37,33 +50,33 @@ function after(start: View | string, ...replies: readonly Said[]): View {
 
 describe("the membership that a client follows", () => {
   it("is the newest that any server stores, or that the client has seen", () => {
-    const older = { ...ABC, version: 4, draw: "w", ids: ["a", "b"] };
+    const older = { ...ABC, version: 4, changeId: "w", ids: ["a", "b"] };
     const view = after("ab", ["a", older], ["b", ABC]);
     expect(view.membership).toMatchObject(ABC);
     expect(after(view, ["b", older]).membership).toMatchObject(ABC);
   });
 
   it("needs all servers until the bootstrap is complete", () => {
-    const begun = firstSet("n", ABC);
+    const begun = initialMembership("n", ABC);
     const some = after("abc", ["a", begun], ["b", begun]);
-    expect(quorumOf(some.membership as ServerSet)).toBe(3);
-    expect(quorumOf(after(some, ["c", begun]).membership as ServerSet)).toBe(2);
+    expect(quorumOf(some.membership as Membership)).toBe(3);
+    expect(quorumOf(after(some, ["c", begun]).membership as Membership)).toBe(2);
   });
 
   it("is not one whose bootstrap can never complete, because one of its servers belongs to another", () => {
-    const begun = firstSet("m", { ids: ["a", "d", "e"], quorum: 2 });
+    const begun = initialMembership("m", { ids: ["a", "d", "e"], quorum: 2 });
     const view = after("ade", ["d", begun], ["e", begun], ["a", ABC]);
-    expect([view.membership?.name, mayLock(view)]).toEqual(["n", true]);
-    expect(after("ade", ["d", begun], ["e", begun], ["a", "empty"]).membership?.name).toBe("m");
+    expect([view.membership?.deploymentId, mayLock(view)]).toEqual(["n", true]);
+    expect(after("ade", ["d", begun], ["e", begun], ["a", "empty"]).membership?.deploymentId).toBe("m");
   });
 
   it("is the larger one if a member was bootstrapped alone", () => {
-    expect(after("ab", ["a", alone("a")], ["b", ABC]).membership?.name).toBe("n");
+    expect(after("ab", ["a", alone("a")], ["b", ABC]).membership?.deploymentId).toBe("n");
   });
 });
 
 describe("the last endpoint of a list", () => {
-  const withoutD = { ...ABC, former: [{ ids: ["a", "b", "c", "d"], quorum: 3 }] };
+  const withoutD = { ...ABC, previous: [{ ids: ["a", "b", "c", "d"], quorum: 3 }] };
 
   it.each<readonly [string, boolean, string, readonly Said[]]>([
     ["member", true, "abc", [["a", ABC]]],
@@ -102,7 +115,7 @@ describe("the last endpoint of a list", () => {
   ])("is %s, so that locking is %s (list %s)", (standing, isAllowed, list, replies) => {
     const view = after(list, ...replies);
     const last = endpointAt(view, list.length - 1);
-    expect(standingOf(view.membership as ServerSet, last, view.endpoints)).toBe(standing);
+    expect(standingOf(view.membership as Membership, last, view.endpoints)).toBe(standing);
     expect(mayLock(view)).toBe(isAllowed);
   });
 });
@@ -112,16 +125,16 @@ describe("a pinned client", () => {
 
   it("goes on when somebody tries a non-member alone", () => {
     const view = after(pinned, ["b", alone("b")]);
-    expect([view.membership?.name, mayLock(view)]).toEqual(["only a", true]);
+    expect([view.membership?.deploymentId, mayLock(view)]).toEqual(["only a", true]);
   });
 
   it("starts over only when its member has been empty for the whole pause", () => {
-    expect(after(pinned, ["b", alone("b")], ["a", "wiped"]).membership?.name).toBe("only a");
-    expect(after(pinned, ["b", alone("b")], ["a", "empty"]).membership?.name).toBe("only b");
+    expect(after(pinned, ["b", alone("b")], ["a", "wiped"]).membership?.deploymentId).toBe("only a");
+    expect(after(pinned, ["b", alone("b")], ["a", "empty"]).membership?.deploymentId).toBe("only b");
   });
 
   it("that lists too few members stays with them, even if its server is bootstrapped again", () => {
-    expect(after("a", ["a", ABC], ["a", alone("a")]).membership?.name).toBe("n");
+    expect(after("a", ["a", ABC], ["a", alone("a")]).membership?.deploymentId).toBe("n");
   });
 });
 

@@ -1,8 +1,8 @@
 /** The steps from one set of servers to another. The specification shows why they must meet. */
 import { expect, it } from "vitest";
 import { majority } from "../../../src/protocol/quorum.js";
-import { firstSet, type ServerSet, type Voters } from "../../../src/protocol/server-set.js";
-import { nextSet } from "../../../src/protocol/set-change.js";
+import { initialMembership, type Membership, type Voters } from "../../../src/protocol/server-set.js";
+import { nextMembership } from "../../../src/protocol/set-change.js";
 
 const groups = Array.from({ length: 31 }, (_, i) =>
   ["a", "b", "c", "d", "e"].filter((_id, bit) => ((i + 1) >> bit) & 1),
@@ -19,9 +19,16 @@ it("all quorums of a set meet those of the next one, and the aim is reached in t
         stopped: new Set<string>(),
         renamed: new Map<string, string>(),
       };
-      let set: ServerSet = { ...firstSet("n", { ids: from, quorum: majority(from.length) }), version: 2 };
+      let set: Membership = {
+        ...initialMembership("n", { ids: from, quorum: majority(from.length) }),
+        version: 2,
+      };
       let steps = 0;
-      for (let next = nextSet(set, wanted, "d"); next !== undefined; next = nextSet(set, wanted, "d")) {
+      for (
+        let next = nextMembership(set, wanted, "d");
+        next !== undefined;
+        next = nextMembership(set, wanted, "d")
+      ) {
         expect(meet(set, next), `${from.join("")} to ${ids.join("")}`).toBe(true);
         set = next;
         steps++;

@@ -14,7 +14,7 @@ const BACKENDS = [1, 2, 3] as const;
 
 /** One of two that want the lock. */
 interface Contender {
-  readonly name: string;
+  readonly deploymentId: string;
   /** Its extensions never arrive here. */
   readonly cutFrom: number;
   tries: number;
@@ -46,8 +46,8 @@ async function overlaps(dice: Dice, options: TableOptions): Promise<boolean> {
     const { identity } = await table.session(backend).status();
     await table.session(backend).endQuarantine(identity.incarnation);
   }
-  const contenders = ["A", "B"].map((name): Contender => {
-    return { name, cutFrom: dice.pick(BACKENDS), tries: 0, player: undefined, holds: false };
+  const contenders = ["A", "B"].map((deploymentId): Contender => {
+    return { deploymentId, cutFrom: dice.pick(BACKENDS), tries: 0, player: undefined, holds: false };
   });
   for (let step = 0; step < STEPS; step++) {
     table.pass(dice.pick([1, 1, 10, 50, 100, 200]));
@@ -80,7 +80,7 @@ async function askForOne(table: Table, dice: Dice, one: Contender): Promise<void
   if (one.holds || givesUp || one.player?.isValid() !== true) {
     for (const backend of BACKENDS) await one.player?.release(backend);
     one.holds = false;
-    one.player = table.attempt(`${one.name}${++one.tries}`);
+    one.player = table.attempt(`${one.deploymentId}${++one.tries}`);
   }
   const { player } = one;
   const backend = dice.pick(BACKENDS);

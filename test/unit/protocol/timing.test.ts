@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import {
-  patientDeadlineMs,
+  adaptiveDeadlineMs,
   REQUEST_DEADLINE_MS_MAX,
   requestDeadlineMs,
   retryDelayMs,
@@ -35,16 +35,16 @@ describe("the deadline of a request", () => {
 
 describe("the deadline for backends that are far away", () => {
   it("is twice their latency, and leaves a quarter of the TTL to the holder", () => {
-    expect(patientDeadlineMs(10_000, 1_500)).toBe(3_000);
-    expect(patientDeadlineMs(10_000, 5_000)).toBe(7_500);
+    expect(adaptiveDeadlineMs(10_000, 1_500)).toBe(3_000);
+    expect(adaptiveDeadlineMs(10_000, 5_000)).toBe(7_500);
   });
 
   it("is never shorter than the usual one", () => {
-    expect(patientDeadlineMs(10_000, 10)).toBe(2_000);
+    expect(adaptiveDeadlineMs(10_000, 10)).toBe(2_000);
   });
 
   it("is the longest usual one where no latency is known", () => {
-    expect(patientDeadlineMs(5_000, Infinity)).toBe(2_000);
-    expect(patientDeadlineMs(1_000, Infinity)).toBe(750);
+    expect(adaptiveDeadlineMs(5_000, Infinity)).toBe(2_000);
+    expect(adaptiveDeadlineMs(1_000, Infinity)).toBe(750);
   });
 });

@@ -3,12 +3,12 @@ import { describe, expect, it } from "vitest";
 import type { LockHeldError, ReadWriteLock, WriteLease } from "../../../src/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../locker/stage.js";
 
-interface Member extends Client {
+interface Endpoint extends Client {
   readonly lock: ReadWriteLock;
 }
 
-async function members(stage: Stage, count: number): Promise<readonly Member[]> {
-  const made: Member[] = [];
+async function membership(stage: Stage, count: number): Promise<readonly Endpoint[]> {
+  const made: Endpoint[] = [];
   for (let i = 0; i < count; i++) {
     const client = await startedClient(stage);
     for (const link of client.links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
@@ -17,8 +17,8 @@ async function members(stage: Stage, count: number): Promise<readonly Member[]> 
   return made;
 }
 
-async function two(stage: Stage): Promise<readonly [Member, Member]> {
-  return (await members(stage, 2)) as unknown as readonly [Member, Member];
+async function two(stage: Stage): Promise<readonly [Endpoint, Endpoint]> {
+  return (await membership(stage, 2)) as unknown as readonly [Endpoint, Endpoint];
 }
 
 /** Who reads and writes, in the order of beginnings and ends. */
@@ -64,7 +64,7 @@ describe("a read/write lock", () => {
     // If all took several slots at once, a reader would be refused with seed 5.
     for (let seed = 1; seed <= 6; seed++) {
       const stage = createStage({ seed });
-      const clients = await members(stage, 16);
+      const clients = await membership(stage, 16);
       for (const { links } of clients) {
         for (const link of links) link.setDelay({ toMs: [0.2, 5], backMs: [0.2, 5] });
       }
@@ -132,7 +132,7 @@ describe("a read/write lock", () => {
 
   it("lets a writer in after a second, however many readers come", async () => {
     const stage = createStage();
-    const clients = await members(stage, 3);
+    const clients = await membership(stage, 3);
     let isOver = false;
     const readers = clients.flatMap(({ lock }) =>
       [0, 1, 2].map(async (i) => {
@@ -179,7 +179,7 @@ describe("a read/write lock", () => {
 
   it("lets two writers wait for each other's readers without a deadlock", async () => {
     const stage = createStage();
-    const clients = await members(stage, 6);
+    const clients = await membership(stage, 6);
     const writes = clients.map(({ lock }) => lock.withWrite({ waitMs: 30_000 }, () => stage.time.sleep(5)));
     expect(await stage.lasting(Promise.all(writes))).toBeLessThan(6 * 40);
   });
@@ -214,7 +214,7 @@ describe("a read/write lock", () => {
 
   it("names the holder in a refusal, and not another one who waits", async () => {
     const stage = createStage();
-    const [a, b, c] = (await members(stage, 3)) as [Member, Member, Member];
+    const [a, b, c] = (await membership(stage, 3)) as [Endpoint, Endpoint, Endpoint];
     const holding = a.lock.withRead(() => stage.time.sleep(30_000));
     await stage.time.advance(100);
     const first = b.lock.withWrite({ waitMs: 5_000 }, fail);
