@@ -14,7 +14,7 @@ VARIABLES kept,         \* the record of each server
           before        \* who had won when an attempt began
 vars == <<kept, grants, raised, token, got, before>>
 
-Init == /\ kept = [s \in Server |-> NothingKept] /\ grants = {} /\ raised = {}
+Init == /\ kept = [s \in Server |-> EmptyRecord] /\ grants = {} /\ raised = {}
         /\ token = [a \in Attempt |-> 0] /\ got = [a \in Attempt |-> [s \in Server |-> 0]]
         /\ before = [a \in Attempt |-> {}]
 

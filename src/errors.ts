@@ -61,10 +61,10 @@ export type BackendErrorCode =
   | "BACKEND_WRONG_TYPE"
   /** a stored counter is not a number, or has reached its limit */
   | "BACKEND_COUNTER_BROKEN"
-  /** its epoch record cannot be read, so it may have forgotten locks */
-  | "BACKEND_EPOCH_UNREADABLE"
-  /** its epoch record has the settings of other clients; it does not vote, the other backends do */
-  | "BACKEND_EPOCH_MISMATCH"
+  /** its metadata record cannot be read, so it may have forgotten locks */
+  | "BACKEND_METADATA_UNREADABLE"
+  /** its metadata record has the settings of other clients; it does not vote, the other backends do */
+  | "BACKEND_METADATA_MISMATCH"
   /** it does not know the present set of servers: it is new, was taken out, or lost its data */
   | "BACKEND_NOT_A_MEMBER"
   /** another backend of the set is the same server; acquire rejects with SAME_BACKEND */
@@ -344,7 +344,7 @@ export const LASTING_FAULTS: ReadonlySet<BackendErrorCode> = new Set<BackendErro
   "BACKEND_AUTH",
   "BACKEND_NO_PERMISSION",
   "BACKEND_UNSUPPORTED",
-  "BACKEND_EPOCH_MISMATCH",
+  "BACKEND_METADATA_MISMATCH",
 ]);
 
 /** Faults after which the backend has certainly not executed the request. */
@@ -356,8 +356,8 @@ const WITHOUT_EFFECT: ReadonlySet<BackendErrorCode> = new Set<BackendErrorCode>(
   "BACKEND_READONLY",
   "BACKEND_LOADING",
   "BACKEND_BUSY",
-  "BACKEND_EPOCH_UNREADABLE",
-  "BACKEND_EPOCH_MISMATCH",
+  "BACKEND_METADATA_UNREADABLE",
+  "BACKEND_METADATA_MISMATCH",
 ]);
 
 /** One backend failed or refused a request. Part of quorum errors and of the event `backendFault`. */

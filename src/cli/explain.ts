@@ -36,7 +36,7 @@ const USAGE: ReadonlySet<string> = new Set<QuorumLockError["code"]>([
   "MISSING_PACKAGE",
   "SAME_BACKEND",
   "CONFIG_MISMATCH",
-  "BACKEND_EPOCH_MISMATCH",
+  "BACKEND_METADATA_MISMATCH",
   "BACKEND_SAME_SERVER",
 ]);
 

@@ -45,7 +45,7 @@ export class Redundancy {
       });
       // Of other settings, the locker itself informs the caller.
       const mayAnswer = votes.filter(
-        ({ code }) => code === undefined || !LASTING_FAULTS.has(code) || code === "BACKEND_EPOCH_MISMATCH",
+        ({ code }) => code === undefined || !LASTING_FAULTS.has(code) || code === "BACKEND_METADATA_MISMATCH",
       );
       if (mayAnswer.length >= this.#needed) return;
       const data = { key: this.#key, votes, attempts: 1, waitedMs: elapsedMs, retryAfterMs: undefined };

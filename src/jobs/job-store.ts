@@ -35,7 +35,7 @@ export interface ReadOptions {
    * No mode waits for a server that is known to be down once a quorum has answered.
    */
   readonly waitFor: "quorum" | "history" | "all";
-  /** Writes nothing, not even a missing epoch record. */
+  /** Writes nothing, not even a missing metadata record. */
   readonly isReadOnly?: boolean | undefined;
 }
 

@@ -26,7 +26,7 @@ export interface World {
 }
 
 /** Wall time at true time 0: a day in 2027. */
-const EPOCH_MICROS = 1_800_000_000_000_000n;
+const START_MICROS = 1_800_000_000_000_000n;
 
 /** Clocks start at random below this, so that no test compares instants of two processes. */
 const ZERO_MS_MAX = 1_000_000;
@@ -56,7 +56,7 @@ export function createClocks(world: World, options: VirtualClockOptions): Clocks
     },
     wallMicros(): bigint {
       world.touch();
-      return EPOCH_MICROS + BigInt(Math.floor((world.trueMs() + offsetMs) * 1000));
+      return START_MICROS + BigInt(Math.floor((world.trueMs() + offsetMs) * 1000));
     },
     jumpWall: (ms) => void (offsetMs += ms),
   };

@@ -51,7 +51,7 @@ export async function moveServers(
       await run(args, between(0, CUT_OFF_MS_MAX));
     }
     await run(args, COMMAND_MS_MAX).catch(async (error: unknown) => {
-      const records = await Promise.all(stage.seats.map(({ server }) => epochOf(server.port)));
+      const records = await Promise.all(stage.seats.map(({ server }) => metadataOf(server.port)));
       throw new Error(`${messageOf(error)}\nThe servers have stored:\n${records.join("\n")}`);
     });
     count("servers changed");
@@ -97,8 +97,8 @@ export async function moveServers(
   return counts;
 }
 
-async function epochOf(port: number): Promise<string> {
-  return respCall({ port, timeoutMs: 1_000 }, ["GET", "ql:mark"]).then(String, messageOf);
+async function metadataOf(port: number): Promise<string> {
+  return respCall({ port, timeoutMs: 1_000 }, ["GET", "ql:meta"]).then(String, messageOf);
 }
 
 function addressOf({ seats }: Stage, index: number): string {

@@ -4,14 +4,14 @@ import type { Backend } from "../../src/backend.js";
 import { memory } from "../../src/backends/memory.js";
 import { openSession } from "../../src/backends/shared/session.js";
 import type { Store } from "../../src/backends/shared/store.js";
-import type { KeptKey } from "../../src/protocol/lock-record.js";
+import type { LockRecord } from "../../src/protocol/lock-record.js";
 import { conformanceCases } from "../../src/testing/conformance.js";
 import { sessionsOf, virtualSetup, type MakeBackend } from "./virtual-context.js";
 
 interface Bugs {
   readonly versionsStartOver?: true;
   /** The writes that keep the record's version. */
-  readonly keepsVersion?: (before: KeptKey, next: KeptKey) => boolean;
+  readonly keepsVersion?: (before: LockRecord, next: LockRecord) => boolean;
   readonly sessionClockStandsStill?: true;
 }
 
@@ -29,10 +29,10 @@ function countingBackend({ versionsStartOver, keepsVersion, sessionClockStandsSt
           const read = await store.read(key, intent);
           return { ...read, key: read.key && { value: read.key.value, version: versions.get(key ?? "") } };
         },
-        async swap(key, next, { seen, underEpoch }) {
+        async swap(key, next, { seen, underMetadata }) {
           const { key: record } = await store.read(key, { mayLockForMs: undefined });
           if ((record && versions.get(key)) !== seen.key?.version) return "conflict";
-          const swapped = await store.swap(key, next, { seen: { ...seen, key: record }, underEpoch });
+          const swapped = await store.swap(key, next, { seen: { ...seen, key: record }, underMetadata });
           if (swapped === "conflict") return swapped;
           const isKept = record !== undefined && keepsVersion?.(record.value, next) === true;
           if (!isKept) versions.set(key, (versions.get(key) ?? 0) + 1);

@@ -51,7 +51,7 @@ const HABITS = [
   // "Must not" is what the locks are for.
   /\b(do|does|did|is|are|was|were|has|have|had|could|would|should|will|need|can) ?not\b/i,
   /\bthis page (says|shows|explains|describes|lists|is about)\b/i,
-  /\b(epoch record|incarnation|fan-out|high-water mark)\b/i,
+  /\b(metadata record|incarnation|fan-out|high-water mark)\b/i,
   /\bg[ai]v(e|es|en|ing) (\w+ ){0,2}back\b/i,
   /\b(in line|at night)\b/i,
 ];

@@ -5,7 +5,7 @@
 import type { Condition } from "../../src/backends/shared/store.js";
 import type { AcquireRequest } from "../../src/backend.js";
 import type { Ticket } from "../../src/protocol/key-queue.js";
-import { keptNow, type AcquireAnswer, type KeptKey } from "../../src/protocol/lock-record.js";
+import { withoutExpired, type AcquireAnswer, type LockRecord } from "../../src/protocol/lock-record.js";
 import type { LineRecord, WaiterRecord, WakeRecord } from "./history.js";
 import type { Kernel } from "./kernel.js";
 import type { SimProcess } from "./process.js";
@@ -117,11 +117,11 @@ export function createLineLog(kernel: Kernel): LineLog {
   /** What is no plain case: an operator frees a key, or a lock is created. */
   function swapped(
     { caller, memory }: { readonly caller: Caller; readonly memory: string },
-    [key, next, { seen }]: readonly [string, KeptKey, Condition<unknown>],
+    [key, next, { seen }]: readonly [string, LockRecord, Condition<unknown>],
   ): void {
     const { nowMs: atMs, events: event } = kernel;
     const readAt = readAtMs.get(seen) ?? atMs;
-    const before = keptNow(seen.key?.value, seen.now);
+    const before = withoutExpired(seen.key?.value, seen.now);
     const owner = next.lock?.owner;
     const whoOf = (id: string | undefined): string => `${caller.connection} ${id}`;
     const isOwn = ({ id }: { readonly id: string }): boolean => id.endsWith(`|${caller.connection}`);

@@ -69,7 +69,7 @@ interface SimTimer {
 }
 
 /** Wall time at true time 0: a day in 2027. */
-export const EPOCH_MS = 1_800_000_000_000;
+export const START_MS = 1_800_000_000_000;
 const TIMER_MS_MIN = 1;
 const ZERO_MS_MAX = 1_000_000;
 /** Code that looks at its clocks so often in one instant asks again and again for ever, and time would never go on. */
@@ -162,7 +162,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
   }
 
   function wallMs(): number {
-    return Math.floor(steps(EPOCH_MS + atMs() - unseenMs(atMs()), clocks.wallStepMs) + wallOffsetMs);
+    return Math.floor(steps(START_MS + atMs() - unseenMs(atMs()), clocks.wallStepMs) + wallOffsetMs);
   }
 
   const system: System = {

@@ -416,10 +416,10 @@ class Simulation implements World {
     }
   }
 
-  /** A snapshot has the epoch record, under the name "", and the job records. */
+  /** A snapshot has the metadata record, under the name "", and the job records. */
   async takeSnapshots(): Promise<void> {
     const snapshotOf = async (store: Store<unknown>): Promise<ReadonlyMap<string, string | undefined>> => {
-      const texts = new Map([["", (await store.read(undefined, READ)).epoch?.value]]);
+      const texts = new Map([["", (await store.read(undefined, READ)).metadata?.value]]);
       for (const job of JOB_NAMES) texts.set(job, (await store.readJob(job, READ)).job?.value);
       return texts;
     };
@@ -440,7 +440,7 @@ class Simulation implements World {
 
       for (const [name, text] of this.#snapshots[i] ?? []) {
         if (text === undefined) continue;
-        if (name === "" && (hasSnapshot || i === keepsMembership)) await store.swapEpoch(text, undefined);
+        if (name === "" && (hasSnapshot || i === keepsMembership)) await store.swapMetadata(text, undefined);
         if (name !== "" && hasSnapshot) await store.swapJob(name, text, await store.readJob(name, READ));
       }
     }

@@ -4,7 +4,7 @@ import type { HeldLease } from "../../src/locker/hold/held-lease.js";
 import type { Surroundings } from "./client.js";
 import type { RunRecord } from "./history.js";
 import type { Dice } from "./kernel.js";
-import { EPOCH_MS, type SimProcess } from "./process.js";
+import { START_MS, type SimProcess } from "./process.js";
 
 /** A job and its schedule; the options of `runOnce`. */
 export interface Job {
@@ -46,7 +46,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
 
   async function work(run: RunRecord, lease: HeldLease, lockedAtMs: number): Promise<void> {
     run.start = { atMs: process.atMs(), token: lease.token, lockedAtMs };
-    const which = run.plannedMs === undefined ? "" : ` of ${run.plannedMs - EPOCH_MS} ms`;
+    const which = run.plannedMs === undefined ? "" : ` of ${run.plannedMs - START_MS} ms`;
     kernel.trace?.({ atMs: process.atMs(), lane: process.name, kind: "write", text: `runs ${key}${which}` });
     const record = recorder.given(process, lease);
     await sleep(dice.between(0, JOB_MS_MAX));
@@ -102,18 +102,18 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
 
   return async () => {
     const { everyMs } = job;
-    const sinceEpochMs = (): number => process.system.wallMs() - EPOCH_MS;
+    const sinceStartMs = (): number => process.system.wallMs() - START_MS;
     // The time before: a host that was started again asks whether its last run was done.
-    let turn = Math.max(0, Math.floor(sinceEpochMs() / everyMs));
+    let turn = Math.max(0, Math.floor(sinceStartMs() / everyMs));
     while (!isOver() && !process.hasCrashed() && !place.isClosed()) {
       const partMs = profile.burstMs ?? everyMs;
       const lateMs = !isCalm && dice.chance(LATE) ? dice.whole(0, 1) * everyMs + dice.between(0, partMs) : 0;
-      await sleep(turn * everyMs - sinceEpochMs() + lateMs);
+      await sleep(turn * everyMs - sinceStartMs() + lateMs);
       // A timer may be ahead of the wall clock.
-      while (sinceEpochMs() < turn * everyMs) await sleep(turn * everyMs - sinceEpochMs());
+      while (sinceStartMs() < turn * everyMs) await sleep(turn * everyMs - sinceStartMs());
       if (isOver()) return;
-      await call(EPOCH_MS + turn * everyMs);
-      if (!dice.chance(AGAIN)) turn = Math.max(turn + 1, Math.floor(sinceEpochMs() / everyMs));
+      await call(START_MS + turn * everyMs);
+      if (!dice.chance(AGAIN)) turn = Math.max(turn + 1, Math.floor(sinceStartMs() / everyMs));
     }
   };
 }

@@ -260,7 +260,7 @@ export function figure(what: string, value: string): void {
   process.stdout.write(`figure: ${what}: ${value}\n`);
 }
 
-/** Fails unless old counters go, and locks and the epoch record stay. The session keeps counters briefly. */
+/** Fails unless old counters go, and locks and the metadata record stay. The session keeps counters briefly. */
 export async function expectCountersDeleted(
   store: string,
   session: BackendSession,
@@ -271,7 +271,7 @@ export async function expectCountersDeleted(
     await grant(session, `old-${i}`);
     await session.release(`old-${i}`, ALICE);
   }
-  const ms = await eventually("only the lock and the epoch record are left", async () => {
+  const ms = await eventually("only the lock and the metadata record are left", async () => {
     // Any traffic will do, if it leaves no row behind.
     await session.release("nobody's", BOB);
     return (await rows()).length === 2;

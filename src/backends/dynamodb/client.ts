@@ -84,7 +84,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
 /** Replicas in two regions would both grant the lock. */
 export function otherRegion(backend: string, theirs: string, ours: string): BackendError {
   const what = `its table is locked through the region ${theirs}, not ${ours}, and the replicas of a global table do not agree on locks; use ${theirs}`;
-  return new BackendError("BACKEND_EPOCH_MISMATCH", { backend, what });
+  return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
 /** For a write that was done, whatever the code of the later `error` says. */

@@ -1,17 +1,17 @@
 /**
- * A table of DynamoDB as a store with compare and swap. Each key has an item, and so has the epoch record. Every
+ * A table of DynamoDB as a store with compare and swap. Each key has an item, and so has the metadata record. Every
  * write gives its item a new random version, and is conditional on the version that was read.
  *
- * A write has no condition on a second item, the epoch record. A transaction could have one, but transactions that
- * check the same item refuse one another. So a write that relies on the epoch record reads that again afterwards, and
+ * A write has no condition on a second item, the metadata record. A transaction could have one, but transactions that
+ * check the same item refuse one another. So a write that relies on the metadata record reads that again afterwards, and
  * takes itself back if it has changed. Nobody is told of the lock before. If the client dies in between, the lock
  * blocks its key until the TTL has passed, and is nobody's.
  */
 import { randomUUID } from "node:crypto";
 import type { Examination, Finding, ListPage, ListRequest, PageRequest } from "../../backend.js";
 import { BackendError } from "../../errors.js";
-import { keptNow, NOTHING_KEPT, type KeptKey } from "../../protocol/lock-record.js";
-import type { Store, Condition, EpochPlace, Read, Stored, Swapped, Written } from "../shared/store.js";
+import { withoutExpired, EMPTY_RECORD, type LockRecord } from "../../protocol/lock-record.js";
+import type { Store, Condition, MetadataLocation, Read, Stored, Swapped, Written } from "../shared/store.js";
 import { good, warning } from "../shared/findings.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
@@ -40,38 +40,41 @@ interface Answer {
 
 type ReadOperation = "batchGetItem" | "scan" | "describeTimeToLive";
 
-const EPOCH_KEY = "mark";
+const METADATA_KEY = "meta";
 const RECORD_PREFIX = "key ";
 const JOB_PREFIX = "job ";
 
 export class DynamoStore implements Store<string> {
-  readonly epochPlace: EpochPlace;
+  readonly metadataLocation: MetadataLocation;
   readonly #client;
   readonly #options;
   #closed = false;
 
   constructor(client: DynamoLike, options: DynamoStoreOptions) {
-    this.epochPlace = { epoch: `the item "${EPOCH_KEY}" of the table ${options.table}`, separateBy: "table" };
+    this.metadataLocation = {
+      metadata: `the item "${METADATA_KEY}" of the table ${options.table}`,
+      separateBy: "table",
+    };
     this.#client = ownView(client);
     this.#options = options;
   }
 
   /**
-   * Both items in one request, which reads them in any order. So the record may be of a later memory than the epoch
+   * Both items in one request, which reads them in any order. So the record may be of a later memory than the metadata
    * record. A write that follows finds that out afterwards.
    */
   async read(key?: string): Promise<Read<string>> {
     const { name } = this.#options;
-    const ids = key === undefined ? [EPOCH_KEY] : [EPOCH_KEY, RECORD_PREFIX + key];
+    const ids = key === undefined ? [METADATA_KEY] : [METADATA_KEY, RECORD_PREFIX + key];
     const { date, items } = await this.#getItems(ids);
-    const [epoch, record] = items;
-    const [theirs, ours] = [textIn(epoch, "region"), await this.#client.config.region()];
+    const [metadata, record] = items;
+    const [theirs, ours] = [textIn(metadata, "region"), await this.#client.config.region()];
     if (theirs !== undefined && theirs !== ours) throw otherRegion(name, theirs, ours);
     const now = clockIn(name, date);
     return {
       now,
       wall: now,
-      epoch: storedTextOf(epoch),
+      metadata: storedTextOf(metadata),
       origin: "",
       serverId: "",
       key: key === undefined || record === undefined ? undefined : this.#recordIn(record, key),
@@ -80,16 +83,16 @@ export class DynamoStore implements Store<string> {
 
   async swap(
     key: string,
-    next: KeptKey,
-    { seen, underEpoch }: Condition<string>,
+    next: LockRecord,
+    { seen, underMetadata }: Condition<string>,
   ): Promise<"conflict" | Written<string>> {
     const written = await this.#write(recordItem(key, next), seen.key?.version);
     if (written === undefined) return "conflict";
-    if (!underEpoch) return { version: written };
+    if (!underMetadata) return { version: written };
     try {
-      const { epoch } = await this.read();
-      if (epoch?.version === seen.epoch?.version) return { version: written };
-      const before = seen.key?.value ?? { ...NOTHING_KEPT, forgetAt: next.forgetAt };
+      const { metadata } = await this.read();
+      if (metadata?.version === seen.metadata?.version) return { version: written };
+      const before = seen.key?.value ?? { ...EMPTY_RECORD, retainUntil: next.retainUntil };
       await this.#write(recordItem(key, before), written);
       return "conflict";
     } catch (error) {
@@ -98,9 +101,9 @@ export class DynamoStore implements Store<string> {
     }
   }
 
-  async swapEpoch(text: string, seen: string | undefined): Promise<Swapped> {
+  async swapMetadata(text: string, seen: string | undefined): Promise<Swapped> {
     const item = {
-      key: { S: EPOCH_KEY },
+      key: { S: METADATA_KEY },
       text: { S: text },
       region: { S: await this.#client.config.region() },
     };
@@ -111,7 +114,7 @@ export class DynamoStore implements Store<string> {
     const { Items = [], LastEvaluatedKey, date } = await this.#scan({ cursor, pageSize });
     const now = clockIn(this.#options.name, date);
     const records = Items.flatMap((item) => recordIn(textIn(item, "text") ?? "") ?? []);
-    const locked = records.filter(({ value }) => keptNow(value, now).lock !== undefined);
+    const locked = records.filter(({ value }) => withoutExpired(value, now).lock !== undefined);
     const keys = locked.map(({ key }) => key).filter((key) => key.startsWith(prefix));
     return { keys, next: textIn(LastEvaluatedKey, "key") };
   }
@@ -173,7 +176,7 @@ export class DynamoStore implements Store<string> {
     return this.#fetch("scan", page);
   }
 
-  #recordIn(item: Item, key: string): Stored<KeptKey, string> {
+  #recordIn(item: Item, key: string): Stored<LockRecord, string> {
     const version = textIn(item, "version");
     if (version === undefined) throw noRecord(this.#options.name, key);
     return { value: parseRecord(textIn(item, "text") ?? "", { backend: this.#options.name, key }), version };
@@ -228,14 +231,14 @@ export class DynamoStore implements Store<string> {
   }
 }
 
-function recordItem(key: string, kept: KeptKey): Item {
+function recordItem(key: string, kept: LockRecord): Item {
   // DynamoDB deletes the item some time after this second, whether it is locked or not.
-  const forgetAt = Math.ceil(Math.max(kept.forgetAt, kept.lock?.expiresAt ?? 0) / 1_000);
+  const retainUntil = Math.ceil(Math.max(kept.retainUntil, kept.lock?.expiresAt ?? 0) / 1_000);
   const text = formatRecord(key, kept);
-  return { key: { S: RECORD_PREFIX + key }, text: { S: text }, forgetAt: { N: String(forgetAt) } };
+  return { key: { S: RECORD_PREFIX + key }, text: { S: text }, retainUntil: { N: String(retainUntil) } };
 }
 
-/** The epoch record or a job record. */
+/** The metadata record or a job record. */
 function storedTextOf(item: Item | undefined): Stored<string, string> | undefined {
   return item && { value: textIn(item, "text") ?? "", version: textIn(item, "version") ?? "" };
 }
@@ -246,8 +249,8 @@ function textIn(item: Item | undefined, attribute: string): string | undefined {
 
 function ttlFinding({ TimeToLiveDescription = {} }: Answer): Finding {
   const { AttributeName, TimeToLiveStatus = "" } = TimeToLiveDescription;
-  if (AttributeName === "forgetAt" && TimeToLiveStatus.startsWith("ENABL")) {
+  if (AttributeName === "retainUntil" && TimeToLiveStatus.startsWith("ENABL")) {
     return good("storage", "old records are deleted");
   }
-  return warning("storage", "old records are never deleted", "switch on Time to Live for forgetAt");
+  return warning("storage", "old records are never deleted", "switch on Time to Live for retainUntil");
 }

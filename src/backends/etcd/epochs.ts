@@ -1,6 +1,6 @@
-/** The epoch record, in two keys: one stays, the other ends with the quarantine. */
+/** The metadata record, in two keys: one stays, the other ends with the quarantine. */
 import { randomBytes } from "node:crypto";
-import { formatEpoch, parseEpoch } from "../../protocol/epoch.js";
+import { formatMetadata, parseMetadata } from "../../protocol/epoch.js";
 import type { Read, Swapped } from "../shared/store.js";
 import { orDenied } from "../shared/backend-errors.js";
 import type { EtcdConnection } from "./connection.js";
@@ -11,7 +11,7 @@ import type { Found } from "./transactions.js";
 /** Holds the id of the cluster, for backends of all prefixes. */
 const SERVER_KEY = Buffer.from("quorum-lock/server");
 
-export class Epochs {
+export class MetadataKeys {
   readonly keys: readonly [Buffer, Buffer];
   readonly #connection;
   readonly #leases;
@@ -20,51 +20,51 @@ export class Epochs {
   constructor(connection: EtcdConnection, leases: Leases, prefix: string) {
     this.#connection = connection;
     this.#leases = leases;
-    this.keys = [Buffer.from(`${prefix}/mark`), Buffer.from(`${prefix}/quarantine`)];
+    this.keys = [Buffer.from(`${prefix}/meta`), Buffer.from(`${prefix}/quarantine`)];
   }
 
   same(seen: Revisions | undefined): readonly object[] {
-    const [epochKey, quarantineKey] = this.keys;
-    if (seen === undefined) return [unchanged(epochKey, ABSENT)];
-    return [...sameText(epochKey, seen), unchanged(quarantineKey, seen.second)];
+    const [metadataKey, quarantineKey] = this.keys;
+    if (seen === undefined) return [unchanged(metadataKey, ABSENT)];
+    return [...sameText(metadataKey, seen), unchanged(quarantineKey, seen.second)];
   }
 
   /** `found`: the values of {@link keys}, and maybe more. */
-  async in({ header, found: [epoch, quarantine] }: Found): Promise<Read<Revisions>> {
+  async in({ header, found: [metadata, quarantine] }: Found): Promise<Read<Revisions>> {
     const basis = { now: NOW, wall: undefined, origin: header.cluster_id };
-    if (epoch === undefined) return { ...basis, epoch: undefined, serverId: this.#server?.id ?? "" };
-    const text = textOf(epoch.value);
+    if (metadata === undefined) return { ...basis, metadata: undefined, serverId: this.#server?.id ?? "" };
+    const text = textOf(metadata.value);
     const version: Revisions = {
       text,
-      first: epoch.mod_revision,
+      first: metadata.mod_revision,
       second: quarantine?.mod_revision ?? ABSENT,
       lease: quarantine?.lease ?? ABSENT,
     };
-    const parsed = parseEpoch(text);
-    if (parsed === undefined) return { ...basis, epoch: { value: text, version }, serverId: "" };
+    const parsed = parseMetadata(text);
+    if (parsed === undefined) return { ...basis, metadata: { value: text, version }, serverId: "" };
     const serverId = await this.#idOfServer(parsed.incarnation);
-    if (quarantine === undefined) return { ...basis, epoch: { value: text, version }, serverId };
+    if (quarantine === undefined) return { ...basis, metadata: { value: text, version }, serverId };
     const { lease } = quarantine;
     const quarantinedUntil = lease === ABSENT ? Number.MAX_SAFE_INTEGER : await this.#leases.endOf(lease);
-    const value = formatEpoch({ ...parsed, quarantinedUntil });
-    return { ...basis, epoch: { value, version }, serverId };
+    const value = formatMetadata({ ...parsed, quarantinedUntil });
+    return { ...basis, metadata: { value, version }, serverId };
   }
 
   async swap(text: string, seen: Revisions | undefined): Promise<Swapped> {
-    const [epochKey, quarantineKey] = this.keys;
-    const epoch = parseEpoch(text);
-    const before = seen?.text === undefined ? undefined : parseEpoch(seen.text);
-    const quarantineMs = (epoch?.quarantinedUntil ?? 0) - NOW.atMostMs;
+    const [metadataKey, quarantineKey] = this.keys;
+    const metadata = parseMetadata(text);
+    const before = seen?.text === undefined ? undefined : parseMetadata(seen.text);
+    const quarantineMs = (metadata?.quarantinedUntil ?? 0) - NOW.atMostMs;
     // A quarantine that goes on keeps its lease. A new one is rounded to whole seconds and might be shorter.
     const goesOn =
       quarantineMs > 0 &&
       seen !== undefined &&
       seen.second !== ABSENT &&
-      before?.incarnation === epoch?.incarnation;
+      before?.incarnation === metadata?.incarnation;
     const lease = quarantineMs > 0 && !goesOn ? await this.#leases.grant(quarantineMs) : undefined;
     const success = [
-      put(epochKey, epoch === undefined ? text : formatEpoch({ ...epoch, quarantinedUntil: 0 })),
-      ...(lease === undefined ? [] : [put(quarantineKey, epoch?.incarnation ?? "", lease)]),
+      put(metadataKey, metadata === undefined ? text : formatMetadata({ ...metadata, quarantinedUntil: 0 })),
+      ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),
       ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
     ];
     const { succeeded } = await this.#connection.txn({ compare: this.same(seen), success });

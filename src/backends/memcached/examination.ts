@@ -14,7 +14,7 @@ const EVICTIONS: readonly StatName[] = [
 ];
 
 /**
- * Counts the items that the process lost before their end: by evictions, and by `flush_all`. The epoch record
+ * Counts the items that the process lost before their end: by evictions, and by `flush_all`. The metadata record
  * may survive both. The server also counts a `flush_all` that it refused.
  */
 export function lossesIn(stats: Stats, settings: Stats): number {

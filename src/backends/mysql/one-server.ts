@@ -3,14 +3,14 @@
  * router. Each would look like a failover to the clients of the others, so that quarantines never end.
  */
 import { BackendError } from "../../errors.js";
-import { parseEpoch } from "../../protocol/epoch.js";
+import { parseMetadata } from "../../protocol/epoch.js";
 import type { Read } from "../shared/store.js";
 import type { MysqlPooledConnection } from "./connection.js";
 
 /** Afterwards the address may have been corrected. */
 const REFUSED_FOR_MS = 10_000;
 
-/** An epoch record that another server wrote, and where and when this client found it. */
+/** A metadata record that another server wrote, and where and when this client found it. */
 interface Takeover {
   readonly incarnation: string;
   readonly foundOn: string;
@@ -51,13 +51,13 @@ export class OneServerRule {
   }
 
   /**
-   * Finding another server's epoch record once proves nothing. If A is switched over to B and back while this client is
+   * Finding another server's metadata record once proves nothing. If A is switched over to B and back while this client is
    * idle, the client finds B's record on A, although only one server took writes at any time. It replaces the record and
    * waits out a quarantine. If another server takes the record over again before that ends, both are taking writes.
    */
-  checkRead({ epoch, origin }: Read<unknown>): void {
+  checkRead({ metadata, origin }: Read<unknown>): void {
     this.#check();
-    const incarnation = epoch && parseEpoch(epoch.value)?.incarnation;
+    const incarnation = metadata && parseMetadata(metadata.value)?.incarnation;
     if (incarnation === undefined || incarnation.includes(`.${origin}.`)) return;
 
     const previous = this.#lastTakeover;

@@ -2,7 +2,7 @@
  * The wait queue of a key as the table stores it: an array of texts "since until address" with fixed
  * positions. An address is "channel|ticket": the channel to notify, and the ticket to name.
  */
-import { toWake, QUEUE_MAX, type KeptQueue, type KeptTicket } from "../../protocol/key-queue.js";
+import { toWake, QUEUE_MAX, type StoredQueue, type StoredTicket } from "../../protocol/key-queue.js";
 
 const TICKET = /^(\d{20}) (\d{16}) (.*)$/s;
 const ADDRESS = /^(ql_[0-9a-f]{16})\|(.*)$/s;
@@ -21,7 +21,7 @@ export function waiterAt(address: string): string {
   return address.replace(ADDRESS, "$2|$1");
 }
 
-export function formatTickets(waiting: readonly KeptTicket[] = []): readonly string[] | null {
+export function formatTickets(waiting: readonly StoredTicket[] = []): readonly string[] | null {
   if (waiting.length === 0) return null;
   return waiting.map(({ id, since, until }) =>
     [since.toString().padStart(20, "0"), `${Math.ceil(until)}`.padStart(16, "0"), addressOf(id)].join(" "),
@@ -29,7 +29,7 @@ export function formatTickets(waiting: readonly KeptTicket[] = []): readonly str
 }
 
 /** Skips malformed tickets: the order of waiters is advice, and must not make a lock fail. */
-export function parseTickets(json: string | null): readonly KeptTicket[] {
+export function parseTickets(json: string | null): readonly StoredTicket[] {
   const texts = JSON.parse(json ?? "[]") as readonly unknown[];
   return texts.slice(0, QUEUE_MAX).flatMap((text) => {
     const [, since, until, address] = TICKET.exec(typeof text === "string" ? text : "") ?? [];
@@ -39,8 +39,8 @@ export function parseTickets(json: string | null): readonly KeptTicket[] {
 }
 
 /** The notifications for the first two waiters of a free key. */
-export function callsFor(line: KeptQueue | undefined): readonly [channels: string[], messages: string[]] {
-  const calls = toWake(line).flatMap(({ id, inMs }) => {
+export function callsFor(queue: StoredQueue | undefined): readonly [channels: string[], messages: string[]] {
+  const calls = toWake(queue).flatMap(({ id, inMs }) => {
     const [, ticket, channel] = ID.exec(id) ?? [];
     return ticket === undefined || channel === undefined ? [] : [{ channel, message: `${ticket} ${inMs}` }];
   });

@@ -101,10 +101,10 @@ const QUESTIONS: readonly (readonly [command: string, kind: Kind, words: string]
   ["info", "needed", "info"],
   ["get LOCK", "needed", "get"],
   ["get COUNTER", "needed", "get"],
-  ["get EPOCH", "needed", "get"],
+  ["get METADATA", "needed", "get"],
   ["set LOCK v", "needed", "set"],
   ["set COUNTER v", "needed", "set"],
-  ["set EPOCH v", "needed", "set"],
+  ["set METADATA v", "needed", "set"],
   ["del LOCK", "needed", "del"],
   ["pttl LOCK", "needed", "pttl"],
   ["pexpire LOCK 1", "needed", "pexpire"],
@@ -132,7 +132,7 @@ export function accessQuestions(of: Pick<Observed, "prefix" | "keyPrefix">): rea
     COUNTER: `${start}:f`,
     QUEUE: `${start}:w`,
     JOBS: `${keyPrefix}${jobsKey(keyStart(prefix))}`,
-    EPOCH: `${keyPrefix}${prefix}:mark`,
+    METADATA: `${keyPrefix}${prefix}:meta`,
     CHANNEL: `${prefix}:i:x`,
   };
   return QUESTIONS.map(([command]) => command.replace(/[A-Z]+/, (name) => names[name] ?? name));
@@ -153,7 +153,7 @@ function accessFinding({ prefix, keyPrefix, user, rights: answers, rules }: Obse
   const commands = new Set(QUESTIONS.flatMap(([, kind, words]) => (kind === "needed" ? [`+${words}`] : [])));
   // The server refuses a pattern beside the one for all keys.
   const hasAllKeys = rules.some((rule) => rule?.includes("~*"));
-  const keys = hasAllKeys ? "" : `~${keyPrefix}${keyStart(prefix)}* ~${keyPrefix}${prefix}:mark `;
+  const keys = hasAllKeys ? "" : `~${keyPrefix}${keyStart(prefix)}* ~${keyPrefix}${prefix}:meta `;
   const remedy = `ACL SETUSER ${user} ${keys}${[...commands].join(" ")} ${JOB_COMMANDS}`;
   if (answers.length !== QUESTIONS.length) {
     return warning("access", `the server does not tell what user ${user} may do`, remedy);

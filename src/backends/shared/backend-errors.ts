@@ -1,47 +1,56 @@
 /** Errors that several adapters throw. */
-import { memoryOf, type Epoch, type EpochExpectation, type MemoryKind } from "../../protocol/epoch.js";
+import {
+  durabilityOf,
+  type Metadata,
+  type MetadataExpectation,
+  type Durability,
+} from "../../protocol/epoch.js";
 import { BackendError, messageOf, show, wordsOf, type BackendErrorCode } from "../../errors.js";
-import type { EpochPlace } from "./store.js";
+import type { MetadataLocation } from "./store.js";
 
-const MEMORIES: Readonly<Record<MemoryKind, string>> = {
+const MEMORIES: Readonly<Record<Durability, string>> = {
   volatile: "volatile",
   durable: "durable: true",
   off: 'restartGuard: "off"',
 };
 
-/** For an epoch record of clients with other settings. */
+/** For a metadata record of clients with other settings. */
 export function mismatch(
   backend: string,
-  theirs: Epoch,
-  ours: EpochExpectation,
-  { epoch, separateBy }: EpochPlace,
+  theirs: Metadata,
+  ours: MetadataExpectation,
+  { metadata, separateBy }: MetadataLocation,
 ): BackendError {
-  const kind = memoryOf(theirs);
+  const kind = durabilityOf(theirs);
   const text = (maxTtlMs: number, memory: string): string =>
-    `maxTtlMs ${maxTtlMs}${kind === ours.memory ? "" : `, ${memory}`}`;
+    `maxTtlMs ${maxTtlMs}${kind === ours.durability ? "" : `, ${memory}`}`;
   const found = text(theirs.maxTtlMs, kind === undefined ? "another kind of memory" : MEMORIES[kind]);
-  const own = text(ours.maxTtlMs, MEMORIES[ours.memory]);
+  const own = text(ours.maxTtlMs, MEMORIES[ours.durability]);
   const apart =
     separateBy === undefined
       ? ""
       : ` If another application uses this server too, give each its own ${separateBy}.`;
   // Under "off" nothing can be quarantined.
   const remedy =
-    ours.memory === "off"
-      ? `delete ${epoch} there`
+    ours.durability === "off"
+      ? `delete ${metadata} there`
       : `run quorum-lock quarantine ${backend} with the options of this client`;
   const what =
-    `its epoch record was written by clients with ${found}; this one is configured with ${own}, so it does not vote here. ` +
-    `Give all programs the same settings.${apart} If the epoch record is left over from a test or an old configuration, ${remedy}`;
-  return new BackendError("BACKEND_EPOCH_MISMATCH", { backend, what });
+    `its metadata record was written by clients with ${found}; this one is configured with ${own}, so it does not vote here. ` +
+    `Give all programs the same settings.${apart} If the metadata record is left over from a test or an old configuration, ${remedy}`;
+  return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
-/** For a text in the place of the epoch record that is none. */
-export function foreignEpoch(backend: string, text: string, { epoch, separateBy }: EpochPlace): BackendError {
+/** For a text in the place of the metadata record that is none. */
+export function foreignMetadata(
+  backend: string,
+  text: string,
+  { metadata, separateBy }: MetadataLocation,
+): BackendError {
   const apart = separateBy === undefined ? "" : `; use another ${separateBy} if it is somebody else's`;
   const found = /^ql\d+ /.test(text) ? "was written by another version of quorum-lock" : "has another format";
-  const what = `its epoch record, ${epoch}, ${found}: ${show(text)}${apart}`;
-  return new BackendError("BACKEND_EPOCH_MISMATCH", { backend, what });
+  const what = `its metadata record, ${metadata}, ${found}: ${show(text)}${apart}`;
+  return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
 /** For a counter that cannot count on. `found` is its text if it may be no number. */
@@ -63,10 +72,10 @@ export function newerJobFormat(backend: string, job: string): BackendError {
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
-/** For an epoch record of which a part is missing. */
-export function brokenEpoch(backend: string, where: string, why: string): BackendError {
-  const what = `its epoch record ${where} is broken: ${why}. Stop all clients, wait until the longest TTL has passed, delete it, start`;
-  return new BackendError("BACKEND_EPOCH_MISMATCH", { backend, what });
+/** For a metadata record of which a part is missing. */
+export function brokenMetadata(backend: string, where: string, why: string): BackendError {
+  const what = `its metadata record ${where} is broken: ${why}. Stop all clients, wait until the longest TTL has passed, delete it, start`;
+  return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
 export function lostConnectionFault(

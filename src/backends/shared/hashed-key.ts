@@ -1,6 +1,6 @@
 /** Records under a hash of their keys, for stores whose names cannot hold every key. */
 import { createHash } from "node:crypto";
-import { isForgotten, keptNow } from "../../protocol/lock-record.js";
+import { isExpired, withoutExpired } from "../../protocol/lock-record.js";
 import type { ClockReading } from "../../protocol/time.js";
 import { recordIn } from "./record-text.js";
 import type { ListPage, ListRequest } from "./replies.js";
@@ -16,11 +16,11 @@ export function hashedKey(key: string): string {
 }
 
 /**
- * A name for one epoch record. Its incarnation is random, so that no two records have the same name. A write
+ * A name for one metadata record. Its incarnation is random, so that no two records have the same name. A write
  * that is conditional on this name is conditional on the record.
  */
-export function sealOf(epochText: string): string {
-  return createHash("sha256").update(epochText, "utf8").digest("hex").slice(0, 32);
+export function sealOf(metadataText: string): string {
+  return createHash("sha256").update(metadataText, "utf8").digest("hex").slice(0, 32);
 }
 
 /** The keys with a live lock in some of the folders. `read` returns the records of one. */
@@ -39,7 +39,7 @@ export async function listFolders(
     for (const { now, entries } of await Promise.all(left.slice(at, at + FOLDERS_AT_ONCE).map(read))) {
       seen += entries.length;
       const records = entries.flatMap(({ text }) => recordIn(text) ?? []);
-      const locked = records.filter(({ value }) => keptNow(value, now).lock !== undefined);
+      const locked = records.filter(({ value }) => withoutExpired(value, now).lock !== undefined);
       keys.push(...locked.map(({ key }) => key).filter((key) => key.startsWith(prefix)));
     }
   }
@@ -52,7 +52,7 @@ export function foldersInTurn(): () => string {
   return () => (next++ % 256).toString(16).padStart(2, "0");
 }
 
-export function mayForget({ text }: { readonly text: string }, now: ClockReading): boolean {
+export function mayPurge({ text }: { readonly text: string }, now: ClockReading): boolean {
   const record = recordIn(text);
-  return record !== undefined && isForgotten(record.value, now);
+  return record !== undefined && isExpired(record.value, now);
 }

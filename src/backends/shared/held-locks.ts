@@ -5,7 +5,7 @@
  * An entry is only a guess at what the store has. If anybody has touched the record, the write conflicts, and the
  * release reads the record as usual. `docs/internals/decisions.md` has the whole argument.
  */
-import type { KeptKey } from "../../protocol/lock-record.js";
+import type { LockRecord } from "../../protocol/lock-record.js";
 import type { ClockReading } from "../../protocol/time.js";
 import type { Read, Stored } from "./store.js";
 
@@ -25,7 +25,7 @@ export interface LockWrite<Version> {
   readonly seen: Read<Version>;
   /** This process's clock before `seen` was requested. */
   readonly askedAtMs: number;
-  readonly written: Stored<KeptKey, Version>;
+  readonly written: Stored<LockRecord, Version>;
 }
 
 /** Fewer entries than this aren't worth a sweep. */

@@ -1,9 +1,9 @@
 /** The record of a key as JSON, which a person who looks into the store can read. */
-import type { KeptKey } from "../../protocol/lock-record.js";
+import type { LockRecord } from "../../protocol/lock-record.js";
 import { noRecord } from "./backend-errors.js";
 
 /** Writes a record. It includes the key, since a store may know only its hash. */
-export function formatRecord(key: string, { lock, counter, forgetAt }: KeptKey): string {
+export function formatRecord(key: string, { lock, counter, retainUntil }: LockRecord): string {
   return JSON.stringify({
     ql: 1,
     key,
@@ -12,7 +12,7 @@ export function formatRecord(key: string, { lock, counter, forgetAt }: KeptKey):
     fence: lock?.fence.toString(),
     expiresAt: lock && Math.ceil(lock.expiresAt),
     counter: counter.toString(),
-    forgetAt: Math.ceil(forgetAt),
+    retainUntil: Math.ceil(retainUntil),
   });
 }
 
@@ -20,7 +20,7 @@ export function formatRecord(key: string, { lock, counter, forgetAt }: KeptKey):
 export function parseRecord(
   text: string,
   where: { readonly backend: string; readonly key: string },
-): KeptKey {
+): LockRecord {
   const record = recordIn(text);
   if (record?.key !== where.key) throw noRecord(where.backend, where.key);
   return record.value;
@@ -32,11 +32,11 @@ export function keyOfRecord(text: string): string | undefined {
 }
 
 /** Reads a record with its key, for listing; undefined if the text is no record. */
-export function recordIn(text: string): { readonly key: string; readonly value: KeptKey } | undefined {
-  const { ql, key, owner, fence, expiresAt, counter, forgetAt } = fieldsOf(text);
+export function recordIn(text: string): { readonly key: string; readonly value: LockRecord } | undefined {
+  const { ql, key, owner, fence, expiresAt, counter, retainUntil } = fieldsOf(text);
   if (ql !== 1 || typeof key !== "string") return undefined;
-  if (!isCount(counter) || typeof forgetAt !== "number") return undefined;
-  const value = { lock: undefined, counter: BigInt(counter), forgetAt };
+  if (!isCount(counter) || typeof retainUntil !== "number") return undefined;
+  const value = { lock: undefined, counter: BigInt(counter), retainUntil };
   if (owner === undefined) return { key, value };
   if (typeof owner !== "string" || !isCount(fence) || typeof expiresAt !== "number") return undefined;
   return { key, value: { ...value, lock: { owner, fence: BigInt(fence), expiresAt } } };

@@ -8,7 +8,7 @@ export interface SweeperOptions {
   readonly retentionMs: number;
   readonly read: ReadPage;
   /** Deletes the rows of these keys that are still old. */
-  readonly forget: (keys: readonly Buffer[]) => Promise<unknown>;
+  readonly purge: (keys: readonly Buffer[]) => Promise<unknown>;
 }
 
 const PAGE_SIZE = 256;
@@ -19,7 +19,7 @@ const ROUND_EVERY_MS_MAX = 60_000;
  * Returns a function to call after each statement for a key. It sweeps a page if one is due, and never waits or
  * throws. It begins at the key in use, so that short-lived processes do not all sweep the same page.
  */
-export function createSweeper({ retentionMs, read, forget }: SweeperOptions): (key: string) => void {
+export function createSweeper({ retentionMs, read, purge: purge }: SweeperOptions): (key: string) => void {
   const roundEveryMs = Math.min(ROUND_EVERY_MS_MAX, Math.max(PAGE_EVERY_MS, retentionMs / 10));
   /** The last key of the page before. */
   let last: Buffer | undefined;
@@ -31,7 +31,7 @@ export function createSweeper({ retentionMs, read, forget }: SweeperOptions): (k
     try {
       const rows = (await read(keyAfter(after), PAGE_SIZE)).filter(isLockRow);
       const old = rows.filter(({ isOld }) => isOld).map(({ key }) => key);
-      if (old.length > 0) await forget(old);
+      if (old.length > 0) await purge(old);
       const isEnd = rows.length < PAGE_SIZE;
       last = isEnd ? bytesOf("") : rows.at(-1)?.key;
       if (!isEnd) pauseMs = PAGE_EVERY_MS;

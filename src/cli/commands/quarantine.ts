@@ -29,7 +29,7 @@ export async function quarantine(given: Arguments): Promise<number> {
     const examined = await locker.examine();
     const isForeign = examined.some(
       ({ backend, status }) =>
-        backend === name && status.kind === "fault" && status.error.code === "BACKEND_EPOCH_MISMATCH",
+        backend === name && status.kind === "fault" && status.error.code === "BACKEND_METADATA_MISMATCH",
     );
     const foreign = isForeign
       ? `${name} has the settings of other clients, and gets those of this command (max TTL ` +

@@ -24,7 +24,7 @@ export type Need =
 
 /** Restarts the server behind the backend; each resolves when the server answers again. */
 export interface Restarts {
-  /** With an empty memory, as after a flush: also the epoch record is gone. */
+  /** With an empty memory, as after a flush: also the metadata record is gone. */
   readonly lost?: (() => Promise<void>) | undefined;
   /** With all that it had. */
   readonly kept?: (() => Promise<void>) | undefined;

@@ -29,14 +29,18 @@ export const jobCases: readonly ConformanceCase[] = [
         checkSame("the text that is stored", (await store.readJob(key, INTENT)).job?.value, written[0]);
       }
     },
-    async "the longest job record is stored unchanged, and read together with the epoch record"(stage) {
+    async "the longest job record is stored unchanged, and read together with the metadata record"(stage) {
       const { store, key } = stage;
       const text = `{"\\'%_ ${key}`.padEnd(JOB_TEXT_LENGTH_MAX, "~");
       await swapUntilWritten(store, key, text);
 
-      const { job, epoch } = await store.readJob(key, INTENT);
+      const { job, metadata } = await store.readJob(key, INTENT);
       check(job?.value === text, "the text has changed");
-      checkSame("the epoch record", epoch?.value, (await store.read(undefined, INTENT)).epoch?.value);
+      checkSame(
+        "the metadata record",
+        metadata?.value,
+        (await store.read(undefined, INTENT)).metadata?.value,
+      );
     },
     async "a corrupt job record is reported, and says nothing about the time before its replacement"(
       stage,

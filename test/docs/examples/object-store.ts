@@ -33,39 +33,39 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     return ok ? "written" : "conflict";
   }
 
-  async function readEpoch(): Promise<Read<string>> {
-    const { object, nowMs } = await get("mark");
+  async function readMetadata(): Promise<Read<string>> {
+    const { object, nowMs } = await get("meta");
     // The clock shows whole seconds.
     const now = { atLeastMs: nowMs, atMostMs: nowMs + 1_000 };
-    return { now, wall: now, epoch: object, origin: "", serverId: "" };
+    return { now, wall: now, metadata: object, origin: "", serverId: "" };
   }
 
   const store: Store<string> = {
     async read(key) {
-      if (key === undefined) return readEpoch();
-      // The record first, so that it is never of a later memory than the epoch record.
+      if (key === undefined) return readMetadata();
+      // The record first, so that it is never of a later memory than the metadata record.
       const { object } = await get(pathOf(key));
       const kept = object && { ...object, value: parseRecord(object.value, { backend: name, key }) };
-      return { ...(await readEpoch()), key: kept };
+      return { ...(await readMetadata()), key: kept };
     },
-    async swap(key, next, { seen, underEpoch }) {
+    async swap(key, next, { seen, underMetadata }) {
       const text = formatRecord(key, next);
       const written = await write(pathOf(key), text, seen.key?.version);
-      if (written === "conflict" || !underEpoch) return written;
-      if ((await readEpoch()).epoch?.version === seen.epoch?.version) return "written";
+      if (written === "conflict" || !underMetadata) return written;
+      if ((await readMetadata()).metadata?.version === seen.metadata?.version) return "written";
       // "conflict" promises that nothing was written, so the record gets its former lock again.
       const { object } = await get(pathOf(key));
       const before = formatRecord(key, seen.key?.value ?? { ...next, lock: undefined });
       if (object?.value === text) await write(pathOf(key), before, object.version);
       return "conflict";
     },
-    swapEpoch: (text, seen) => write("mark", text, seen),
+    swapMetadata: (text, seen) => write("meta", text, seen),
     async list() {
       throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it lists no keys" });
     },
     async readJob(job) {
       const { object } = await get(jobPathOf(job));
-      return { ...(await readEpoch()), job: object };
+      return { ...(await readMetadata()), job: object };
     },
     swapJob: (job, text, seen) => write(jobPathOf(job), text, seen.job?.version),
     async listJobs() {
@@ -73,11 +73,11 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     },
     examine: async () => ({
       server: "object store",
-      wallMs: (await readEpoch()).now.atLeastMs,
+      wallMs: (await readMetadata()).now.atLeastMs,
       findings: [],
     }),
     close: async () => undefined,
-    epochPlace: { epoch: "the object mark" },
+    metadataLocation: { metadata: "the object mark" },
   };
 
   return {

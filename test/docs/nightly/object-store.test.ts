@@ -45,7 +45,7 @@ describe("the example adapter over object stores", () => {
     }
   });
 
-  it("grants nothing by a write that was decided under another epoch record", async () => {
+  it("grants nothing by a write that was decided under another metadata record", async () => {
     const server = await startTinyObjectStore();
     try {
       const backend = objectStore(server.url);

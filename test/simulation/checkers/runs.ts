@@ -3,7 +3,7 @@
  * reason, and "already-ran" names a run that somebody started, or might have.
  */
 import type { History, RunRecord, Violation } from "../history.js";
-import { EPOCH_MS } from "../process.js";
+import { START_MS } from "../process.js";
 
 /** The part of a period in which no second run may begin: that of the locker, less what clocks drift. */
 const PART_OF_PERIOD = 0.88;
@@ -23,10 +23,10 @@ export function checkRuns({ runs, assumptions }: History): readonly Violation[] 
   for (const run of runs) {
     const lastMs = run.lastRunAtMs;
     if (lastMs !== undefined && !runs.some((each) => isOrMayBe(each, run, assumptions.calm))) {
-      found(`${text(run)} was told of a run at ${lastMs - EPOCH_MS} ms that nobody started`);
+      found(`${text(run)} was told of a run at ${lastMs - START_MS} ms that nobody started`);
     }
     if (lastMs !== undefined && run.plannedMs !== undefined && lastMs < run.plannedMs) {
-      found(`${text(run)} was left out because of the run before it, at ${lastMs - EPOCH_MS} ms`);
+      found(`${text(run)} was left out because of the run before it, at ${lastMs - START_MS} ms`);
     }
     if (
       assumptions.calm &&
@@ -71,6 +71,6 @@ function isOfPeriod({ start, calledAtMs, job }: RunRecord, told: RunRecord): boo
 }
 
 function text({ key, client, plannedMs, calledAtMs }: RunRecord): string {
-  const which = plannedMs === undefined ? "" : ` of ${plannedMs - EPOCH_MS} ms`;
+  const which = plannedMs === undefined ? "" : ` of ${plannedMs - START_MS} ms`;
   return `${key}${which} on ${client}, called at ${calledAtMs.toFixed(3)} ms,`;
 }

@@ -92,7 +92,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     await direct.release(key, ALICE);
   };
 
-  /** Each ends the epoch. In the last one the record of the key is there again, too. */
+  /** Each ends the metadata. In the last one the record of the key is there again, too. */
   const ends: Readonly<
     Record<string, (direct: BackendSession, running: RunningServer, key: string) => Promise<void>>
   > = {

@@ -20,7 +20,7 @@ export interface Address {
   readonly port: number;
   /** The folder of the server. */
   readonly dir: string;
-  /** The name of a table, a database or a prefix, with an epoch record of its own. */
+  /** The name of a table, a database or a prefix, with a metadata record of its own. */
   readonly place: string;
 }
 
@@ -48,7 +48,7 @@ export interface Store {
   readonly connect: (address: Address, after: After, patience?: Patience) => Backend;
   /** Makes a place, for an adapter that makes none. */
   readonly make?: (server: Running, place: string) => Promise<unknown>;
-  /** Deletes a place with its epoch record. Default: the server is started again without its data. */
+  /** Deletes a place with its metadata record. Default: the server is started again without its data. */
   readonly wipe?: (server: Running, place: string) => Promise<unknown>;
   /** False for a store without a clock, which takes proposals as they are. */
   readonly clampsProposals?: boolean;

@@ -173,8 +173,8 @@ function observed(backend: Backend): Observed {
           },
           ...(fast && {
             fast: changed(fast, {
-              async acquire(request, epoch) {
-                const answer = await fast.acquire(request, epoch);
+              async acquire(request, metadata) {
+                const answer = await fast.acquire(request, metadata);
                 if (answer?.kind === "held" && request.ticket !== undefined) tickets.add(request.ticket.id);
                 return answer;
               },

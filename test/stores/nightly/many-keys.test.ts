@@ -17,8 +17,8 @@ async function fill(backend: Backend, keys: number): Promise<void> {
   let next = 0;
   const write = async (key: string): Promise<boolean> => {
     const seen = await store.read(key, intent);
-    const record = { lock: undefined, counter: proposal(), forgetAt: seen.now.atMostMs + 3_600_000 };
-    return (await store.swap(key, record, { seen, underEpoch: false })) === "written";
+    const record = { lock: undefined, counter: proposal(), retainUntil: seen.now.atMostMs + 3_600_000 };
+    return (await store.swap(key, record, { seen, underMetadata: false })) === "written";
   };
   const writer = async (): Promise<void> => {
     while (next < keys) {

@@ -75,7 +75,7 @@ await describeWithServer("postgres", "a locker over one PostgreSQL", () => {
     expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
   });
 
-  test("counters are deleted after their retention, but never live locks or the epoch record", async ({
+  test("counters are deleted after their retention, but never live locks or the metadata record", async ({
     inUse,
   }) => {
     const { session, client } = await inUse({ deployment: { tokenRetentionMs: 300 } });

@@ -15,7 +15,7 @@ async function field(server: RunningRedis, name: string): Promise<string | undef
 
 /** The version of the set that the server has stored, and the number of its servers. */
 async function setOf(server: RunningRedis): Promise<string> {
-  const [, , , , set = "-"] = String(await server.cli("GET", "ql:mark")).split(" ");
+  const [, , , , set = "-"] = String(await server.cli("GET", "ql:meta")).split(" ");
   const [, version = "", , ids = ""] = set.split("/");
   return `${version.split(".")[0]} of ${ids.split(".").length}`;
 }

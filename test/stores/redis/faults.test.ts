@@ -31,7 +31,7 @@ async function recovers(what: string, session: BackendSession): Promise<void> {
 
 for (const name of SERVERS) {
   await describeWithServer(name, "a server refuses", (serverName) => {
-    test("every request to a replica, also with the epoch record of its master", async ({
+    test("every request to a replica, also with the metadata record of its master", async ({
       server,
       client,
       session,
@@ -135,7 +135,7 @@ await describeWithServer("redis-7", "a refusal", () => {
 
 /** The rights for the wait queue and for wake-ups. */
 const QUEUE = "&ql:i:* +subscribe +publish +zadd +zrem +zpopmin +zrange";
-const LEAST = "on >secret ~{ql:* ~ql:mark +evalsha +eval +info +get +set +del +pttl +pexpire +time";
+const LEAST = "on >secret ~{ql:* ~ql:meta +evalsha +eval +info +get +set +del +pttl +pexpire +time";
 const COMMANDS = ["evalsha", "eval", "info", "get", "set", "del", "pttl", "pexpire", "time"];
 
 test("the page names these rights", () => {
@@ -171,7 +171,7 @@ for (const name of SERVERS) {
       expect(await isWoken(opened)).toBe(false);
     });
 
-    for (const removed of [...COMMANDS.map((command) => `+${command}`), "~{ql:*", "~ql:mark"]) {
+    for (const removed of [...COMMANDS.map((command) => `+${command}`), "~{ql:*", "~ql:meta"]) {
       test(`without ${removed} makes an operation fail with the reason`, async ({
         server,
         client,
@@ -183,7 +183,7 @@ for (const name of SERVERS) {
         });
         const opened = session(redis(client(redisServer, as)));
         const { error } = await timed(useAll(opened, redisServer.cli));
-        const code = removed === "+info" ? "BACKEND_EPOCH_UNREADABLE" : "BACKEND_NO_PERMISSION";
+        const code = removed === "+info" ? "BACKEND_METADATA_UNREADABLE" : "BACKEND_NO_PERMISSION";
         checkFault(error, code, /ACL|permission/);
       });
     }
@@ -207,7 +207,7 @@ for (const name of SERVERS) {
       await useAll(opened, redisServer.cli);
       await redisServer.cli("ACL", "SETUSER", "locks", "-info");
       await eventually("noticed", async () =>
-        expectFault(acquire(opened, "k"), "BACKEND_EPOCH_UNREADABLE", /Allow INFO/),
+        expectFault(acquire(opened, "k"), "BACKEND_METADATA_UNREADABLE", /Allow INFO/),
       );
     });
   });

@@ -44,7 +44,7 @@ for (const name of SERVERS) {
       const ended = opened.endQuarantine(identity.incarnation, { inMs: 1_000 });
       proxy.heal();
       await Promise.all([looked, ended]);
-      const [, , , until] = String(await redisServer.cli("GET", "ql:mark")).split(" ");
+      const [, , , until] = String(await redisServer.cli("GET", "ql:meta")).split(" ");
       expect(Number(until)).toBeGreaterThanOrEqual(askedAt + 1_000);
     });
 
@@ -62,7 +62,7 @@ for (const name of SERVERS) {
         await redisServer.cli("SET", "victim", "v", "EX", "60");
         await redisServer.cli("CONFIG", "SET", "maxmemory", "1");
         await redisServer.cli("CONFIG", "SET", "maxmemory", "0");
-        expect(await redisServer.cli("EXISTS", "victim", "ql:mark")).toBe(1);
+        expect(await redisServer.cli("EXISTS", "victim", "ql:meta")).toBe(1);
       };
       await evict();
       expect((await opened.inspect("k")).lock, "evicted").toBeUndefined();

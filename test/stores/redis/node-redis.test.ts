@@ -128,7 +128,7 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
     const prefixed = session(redis(createClient({ socket: { port }, keyPrefix: "app:" }), { durable: true }));
     await putInService(prefixed);
     await grant(prefixed, "k");
-    expect(await redisServer.cli("EXISTS", "app:{ql:k}:l", "app:{ql:k}:f", "app:ql:mark")).toBe(3);
+    expect(await redisServer.cli("EXISTS", "app:{ql:k}:l", "app:{ql:k}:f", "app:ql:meta")).toBe(3);
     const same = session(redis(client(redisServer, { keyPrefix: "app:" }), { durable: true }));
     expect((await acquire(same, "k", { owner: BOB })).kind).toBe("held");
     expect(await prefixed.list({ prefix: "", cursor: undefined, pageSize: 100 })).toMatchObject({

@@ -19,7 +19,7 @@ it("two prefixes never share a name on the server, whatever colons and braces th
   const namesOf = ([prefixOf, keyOf]: readonly [string, string]): readonly string[] => [
     lockKey(keyStart(prefixOf), keyOf),
     lockKey(keyStart(prefixOf), keyOf).replace(/l$/, "f"),
-    `${prefixOf}:mark`,
+    `${prefixOf}:meta`,
   ];
   fc.assert(
     fc.property(fc.tuple(prefix, key), fc.tuple(prefix, key), (one, other) => {
@@ -33,7 +33,7 @@ it("two prefixes never share a name on the server, whatever colons and braces th
 });
 
 await describeWithServer("redis-7", "prefixes with colons", (server) => {
-  test("share no locks, epoch records or lists", async ({ server: start, client, session }) => {
+  test("share no locks, metadata records or lists", async ({ server: start, client, session }) => {
     const redisServer = await start({ server });
     const sessions = [];
     for (const [i, [prefix, key]] of PLACES.entries()) {
@@ -46,6 +46,6 @@ await describeWithServer("redis-7", "prefixes with colons", (server) => {
       const { keys } = await opened.list({ prefix: "", cursor: undefined, pageSize: 1_000 });
       expect(keys).toEqual([PLACES[i]?.[1]]);
     }
-    expect(await redisServer.cli("EXISTS", ...PLACES.map(([prefix]) => `${prefix}:mark`))).toBe(4);
+    expect(await redisServer.cli("EXISTS", ...PLACES.map(([prefix]) => `${prefix}:meta`))).toBe(4);
   });
 });

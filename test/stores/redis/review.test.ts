@@ -33,7 +33,7 @@ await describeWithServer("redis-7", "after a review", () => {
   test("a server whose INFO does not name its process is refused", async ({ server, client }) => {
     const c = client(await server());
     const lua = LUA.read.replace("run_id:", "no_such_line:");
-    const [, , memory, why] = (await c.eval(lua, 1, "ql:mark", "1", "", "")) as readonly unknown[];
+    const [, , memory, why] = (await c.eval(lua, 1, "ql:meta", "1", "", "")) as readonly unknown[];
     expect([memory, why]).toEqual([null, "INFO says neither run_id nor master_replid"]);
   });
 

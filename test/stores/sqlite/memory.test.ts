@@ -176,7 +176,7 @@ test("a database in memory and other values are refused at once", async ({ datab
   expect(() => sqlite({} as never)).toThrow(/an open database of better-sqlite3, libsql or node:sqlite/);
 });
 
-test("counters are deleted after their retention, but never live locks or the epoch record", async ({
+test("counters are deleted after their retention, but never live locks or the metadata record", async ({
   path,
   database,
   ready,

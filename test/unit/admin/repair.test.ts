@@ -215,7 +215,7 @@ describe("examine", () => {
     const other = stage.client({ of: [2], maxTtlMs: 50_000 }).locker;
     const [mismatch] = await stage.wait(other.examine());
     expect(mismatch).toMatchObject({
-      status: { error: { code: "BACKEND_EPOCH_MISMATCH" } },
+      status: { error: { code: "BACKEND_METADATA_MISMATCH" } },
       examination: { kind: "reply" },
     });
     expect(await stage.session(2).status()).toMatchObject({ kind: "in-service" });

@@ -14,11 +14,11 @@ describe("the memory of held locks", () => {
     const held = new HeldLocks<number>(() => clock.nowMs);
     const lock = (key: string, { writer = "alice", ttlMs = TTL_MS } = {}): void => {
       const now = { atLeastMs: clock.nowMs, atMostMs: clock.nowMs };
-      const seen = { now, wall: now, epoch: undefined, origin: "", serverId: "" };
+      const seen = { now, wall: now, metadata: undefined, origin: "", serverId: "" };
       const value = {
         lock: { owner: "alice", fence: 1n, expiresAt: clock.nowMs + ttlMs },
         counter: 1n,
-        forgetAt: 0,
+        retainUntil: 0,
       };
       held.remember(key, { owner: writer, seen, askedAtMs: clock.nowMs, written: { value, version: 1 } });
     };

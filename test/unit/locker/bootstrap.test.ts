@@ -74,9 +74,9 @@ describe("first contact with a new deployment", () => {
     const { locker, links } = stage.client({ waitMs: 5_000 });
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     const acquiring = locker.acquire("key");
-    // The bootstraps are on their way. The first write was the new epoch record.
+    // The bootstraps are on their way. The first write was the new metadata record.
     await stage.time.advance(52);
-    expect(links.map(({ calls }) => calls.swapEpoch)).toEqual([2, 2, 2]);
+    expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([2, 2, 2]);
     for (const link of links.slice(1)) {
       link.kill();
       link.revive();

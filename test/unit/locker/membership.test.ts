@@ -50,7 +50,7 @@ describe("clients that are configured otherwise", () => {
     expect(error.code).toBe("CONFIG_MISMATCH");
     expect(error.message).toContain(named);
     expect(error.message).toContain("written by clients with maxTtlMs 60000");
-    expect((error.cause as { code: string }).code).toBe("BACKEND_EPOCH_MISMATCH");
+    expect((error.cause as { code: string }).code).toBe("BACKEND_METADATA_MISMATCH");
   });
 
   it("are told of by bootstrap() too", async () => {
@@ -65,7 +65,7 @@ describe("clients that are configured otherwise", () => {
     const other = stage.client({ maxTtlMs: 3_000, clockSkewMs: 0 });
     await stage.wait(other.locker.tryAcquire("key"));
     const { locker, links } = stage.client({ maxTtlMs: 2_000, clockSkewMs: 0 });
-    // The one that keeps its epoch record answers last.
+    // The one that keeps its metadata record answers last.
     links[2]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
     const errors = [];
     for (let i = 0; i < 3; i++) errors.push(await stage.error(locker.acquire("key")));
@@ -103,7 +103,7 @@ describe("one backend with the figures of somebody else", () => {
       await stage.wait(lease.release());
       await stage.time.advance(50);
     }
-    const told = events("backendFault").filter(({ error }) => error.code === "BACKEND_EPOCH_MISMATCH");
+    const told = events("backendFault").filter(({ error }) => error.code === "BACKEND_METADATA_MISMATCH");
     expect(told).toHaveLength(1);
     expect(told[0]?.error.message).toMatch(/does not vote.*run quorum-lock quarantine b1/);
     expect(events("backendRecovered")).toEqual([]);
@@ -151,7 +151,7 @@ describe("one backend with the figures of somebody else", () => {
     expect((await stage.wait(other.inspect("key"))).token).toBe(theirs.token);
   });
 
-  it("votes again one quarantine after its epoch record was put right", async () => {
+  it("votes again one quarantine after its metadata record was put right", async () => {
     const { stage, locker, links, events } = await strayed();
     await stage.wait(locker.withLock("key", async () => undefined));
     const { remainingMs } = await stage.wait(locker.quarantine("b1"));
@@ -184,7 +184,7 @@ describe("a look", () => {
     const { links, locker: looking } = stage.client();
     await stage.wait(looking.inspect("key"));
     await stage.time.advance(100);
-    expect(links[0]?.calls).toMatchObject({ swap: 0, swapEpoch: 0 });
+    expect(links[0]?.calls).toMatchObject({ swap: 0, swapMetadata: 0 });
     await stage.wait(locker.acquire("key"));
     await stage.time.advance(100);
     expect(await session.status()).toMatchObject({ identity: { membership: expect.any(String) } });

@@ -129,7 +129,7 @@ describe("quarantine", () => {
     lateByMs: fc.constantFrom(0, 1, 1_500),
     forgetfulSide: side,
     otherSide: side,
-    /** The epoch record is written after the loss, in milliseconds. */
+    /** The metadata record is written after the loss, in milliseconds. */
     noticedAfterMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 10_000 })),
   });
 

@@ -9,7 +9,7 @@ import {
   reservedNow,
   SHORT_MS,
   withoutTicket,
-  type KeptQueue,
+  type StoredQueue,
 } from "../../../src/protocol/key-queue.js";
 import {
   acquireKey,
@@ -18,7 +18,7 @@ import {
   leaveKey,
   raiseCounter,
   releaseKey,
-  type KeptKey,
+  type LockRecord,
   type RecordContext,
 } from "../../../src/protocol/lock-record.js";
 
@@ -31,8 +31,8 @@ const A = { id: "a", since: 1n, until: 9_000 };
 const B = { id: "b", since: 2n, until: 9_000 };
 const GONE = { id: "gone", since: 0n, until: 1_000 };
 
-const lineOf = (...waiting: KeptQueue["waiting"]): KeptQueue => ({ waiting, reserved: undefined });
-const reservedFor = (id: string, until = RESERVED_UNTIL): KeptQueue => ({
+const lineOf = (...waiting: StoredQueue["waiting"]): StoredQueue => ({ waiting, reserved: undefined });
+const reservedFor = (id: string, until = RESERVED_UNTIL): StoredQueue => ({
   waiting: [],
   reserved: { id, until },
 });
@@ -102,10 +102,10 @@ describe("a reservation", () => {
 });
 
 const LOCK = { owner: "o", fence: 7n, expiresAt: 5_000 };
-const kept = (more: Partial<KeptKey>): KeptKey => ({
+const kept = (more: Partial<LockRecord>): LockRecord => ({
   lock: undefined,
   counter: 9n,
-  forgetAt: 9_000,
+  retainUntil: 9_000,
   ...more,
 });
 const asks = (owner: string, id?: string) => ({
@@ -203,7 +203,7 @@ describe("a key with a line", () => {
     expect(granted).toEqual({
       lock: { owner: "p", fence: 20n, expiresAt: 1_110 },
       counter: 20n,
-      forgetAt: 1_510,
+      retainUntil: 1_510,
     });
     expect(releaseKey(granted, { owner: "p" }, NOW).next).toHaveProperty("queue", undefined);
   });

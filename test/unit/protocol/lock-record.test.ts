@@ -3,48 +3,52 @@ import {
   acquireKey,
   extendKey,
   forceReleaseKey,
-  isForgotten,
-  keptNow,
+  isExpired,
+  withoutExpired,
   raiseCounter,
-  NOTHING_KEPT,
+  EMPTY_RECORD,
   releaseKey,
-  type KeptKey,
+  type LockRecord,
   type RecordContext,
 } from "../../../src/protocol/lock-record.js";
 import { MAX_FENCE } from "../../../src/protocol/token.js";
 
 /** A clock that shows itself no finer than ten milliseconds, so that its two ends are told apart. */
 const NOW: RecordContext = { now: { atLeastMs: 1_000, atMostMs: 1_010 }, retentionMs: 500 };
-const FORGET_AT = 1_510;
+const RETAIN_UNTIL = 1_510;
 
-const LIVE: KeptKey = { lock: { owner: "a", fence: 7n, expiresAt: 1_001 }, counter: 9n, forgetAt: 1_400 };
-const ENDED: KeptKey = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 1_000 } };
-const FREE: KeptKey = { lock: undefined, counter: 9n, forgetAt: 1_400 };
+const LIVE: LockRecord = {
+  lock: { owner: "a", fence: 7n, expiresAt: 1_001 },
+  counter: 9n,
+  retainUntil: 1_400,
+};
+const ENDED: LockRecord = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 1_000 } };
+const FREE: LockRecord = { lock: undefined, counter: 9n, retainUntil: 1_400 };
 
 describe("what counts of a record", () => {
   it("is nothing where nothing is kept", () => {
-    expect(keptNow(undefined, NOW.now)).toBe(NOTHING_KEPT);
-    expect(NOTHING_KEPT).toEqual({ lock: undefined, counter: 0n, forgetAt: 0 });
+    expect(withoutExpired(undefined, NOW.now)).toBe(EMPTY_RECORD);
+    expect(EMPTY_RECORD).toEqual({ lock: undefined, counter: 0n, retainUntil: 0 });
   });
 
   it("is a lock until its end, and its counter alone from then on", () => {
-    expect(keptNow(LIVE, NOW.now)).toBe(LIVE);
-    expect(keptNow(ENDED, NOW.now)).toEqual(FREE);
-    expect(keptNow(FREE, NOW.now)).toBe(FREE);
+    expect(withoutExpired(LIVE, NOW.now)).toBe(LIVE);
+    expect(withoutExpired(ENDED, NOW.now)).toEqual(FREE);
+    expect(withoutExpired(FREE, NOW.now)).toBe(FREE);
   });
 
   it("is nothing from the end of its retention on, unless a lock still lives", () => {
-    expect(keptNow({ ...FREE, forgetAt: 1_000 }, NOW.now)).toBe(NOTHING_KEPT);
-    expect(keptNow({ ...ENDED, forgetAt: 1_000 }, NOW.now)).toBe(NOTHING_KEPT);
-    expect(keptNow({ ...FREE, forgetAt: 1_001 }, NOW.now).counter).toBe(9n);
-    const outlived = { ...LIVE, forgetAt: 1 };
-    expect(keptNow(outlived, NOW.now)).toBe(outlived);
+    expect(withoutExpired({ ...FREE, retainUntil: 1_000 }, NOW.now)).toBe(EMPTY_RECORD);
+    expect(withoutExpired({ ...ENDED, retainUntil: 1_000 }, NOW.now)).toBe(EMPTY_RECORD);
+    expect(withoutExpired({ ...FREE, retainUntil: 1_001 }, NOW.now).counter).toBe(9n);
+    const outlived = { ...LIVE, retainUntil: 1 };
+    expect(withoutExpired(outlived, NOW.now)).toBe(outlived);
   });
 
   it("decides whether it may be deleted", () => {
-    expect(isForgotten({ ...FREE, forgetAt: 1_000 }, NOW.now)).toBe(true);
-    expect(isForgotten(FREE, NOW.now)).toBe(false);
-    expect(isForgotten({ ...LIVE, forgetAt: 1 }, NOW.now)).toBe(false);
+    expect(isExpired({ ...FREE, retainUntil: 1_000 }, NOW.now)).toBe(true);
+    expect(isExpired(FREE, NOW.now)).toBe(false);
+    expect(isExpired({ ...LIVE, retainUntil: 1 }, NOW.now)).toBe(false);
   });
 });
 
@@ -54,7 +58,7 @@ describe("an acquire", () => {
   it("is granted where no lock lives: from the later end of the clock, with the counter gone on", () => {
     expect(acquireKey(ENDED, request, NOW)).toEqual({
       answer: { kind: "granted", fence: 10n },
-      next: { lock: { owner: "b", fence: 10n, expiresAt: 1_110 }, counter: 10n, forgetAt: FORGET_AT },
+      next: { lock: { owner: "b", fence: 10n, expiresAt: 1_110 }, counter: 10n, retainUntil: RETAIN_UNTIL },
     });
     expect(acquireKey(undefined, request, NOW).answer).toEqual({ kind: "granted", fence: 4n });
   });
@@ -87,7 +91,7 @@ describe("a raise", () => {
   it("raises the counter where the lock of this owner and fence lives, and leaves the lock alone", () => {
     expect(extendKey(LIVE, request, NOW)).toEqual({
       answer: "extended",
-      next: { lock: LIVE.lock, counter: 12n, forgetAt: FORGET_AT },
+      next: { lock: LIVE.lock, counter: 12n, retainUntil: RETAIN_UNTIL },
     });
     expect(extendKey(LIVE, { ...request, token: 3n }, NOW).next?.counter).toBe(9n);
   });
@@ -107,12 +111,12 @@ describe("an extend", () => {
   it("moves the end on, from the later end of the clock, and raises the counter", () => {
     expect(extendKey(LIVE, request, NOW)).toEqual({
       answer: "extended",
-      next: { lock: { owner: "a", fence: 7n, expiresAt: 1_110 }, counter: 12n, forgetAt: FORGET_AT },
+      next: { lock: { owner: "a", fence: 7n, expiresAt: 1_110 }, counter: 12n, retainUntil: RETAIN_UNTIL },
     });
   });
 
   it("never moves the end back, nor the counter", () => {
-    const long: KeptKey = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 5_000 } };
+    const long: LockRecord = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 5_000 } };
     const { next } = extendKey(long, { ...request, token: 1n }, NOW);
     expect([next?.lock?.expiresAt, next?.counter]).toEqual([5_000, 9n]);
   });
@@ -127,7 +131,7 @@ describe("an extend", () => {
   it("makes the lock anew where it may and none is there, with a fence that no later grant falls behind", () => {
     expect(extendKey(ENDED, { ...request, mayHeal: true }, NOW)).toEqual({
       answer: "recreated",
-      next: { lock: { owner: "a", fence: 12n, expiresAt: 1_110 }, counter: 12n, forgetAt: FORGET_AT },
+      next: { lock: { owner: "a", fence: 12n, expiresAt: 1_110 }, counter: 12n, retainUntil: RETAIN_UNTIL },
     });
   });
 
@@ -140,7 +144,7 @@ describe("an extend", () => {
 
 describe("what ends a lock", () => {
   it("is its owner's release; the counter stays", () => {
-    const next = { lock: undefined, counter: 9n, forgetAt: FORGET_AT };
+    const next = { lock: undefined, counter: 9n, retainUntil: RETAIN_UNTIL };
     expect(releaseKey(LIVE, { owner: "a" }, NOW)).toEqual({ answer: "released", next });
     for (const kept of [ENDED, FREE, undefined]) {
       expect(releaseKey(kept, { owner: "a" }, NOW)).toEqual({ answer: "not-owner", next: undefined });
@@ -149,7 +153,7 @@ describe("what ends a lock", () => {
   });
 
   it("is a forced release, whoever has it; the counter stays", () => {
-    const next = { lock: undefined, counter: 9n, forgetAt: FORGET_AT };
+    const next = { lock: undefined, counter: 9n, retainUntil: RETAIN_UNTIL };
     expect(forceReleaseKey(LIVE, NOW)).toEqual({ answer: true, next });
     expect(forceReleaseKey(ENDED, NOW)).toEqual({ answer: false, next: undefined });
   });
@@ -159,13 +163,13 @@ describe("a raised counter", () => {
   it("raises the counter and never lowers it, and leaves the lock alone", () => {
     expect(raiseCounter(LIVE, 20n, NOW)).toEqual({
       answer: 20n,
-      next: { lock: LIVE.lock, counter: 20n, forgetAt: FORGET_AT },
+      next: { lock: LIVE.lock, counter: 20n, retainUntil: RETAIN_UNTIL },
     });
     expect(raiseCounter(LIVE, 2n, NOW).answer).toBe(9n);
     expect(raiseCounter(undefined, 2n, NOW).next).toEqual({
       lock: undefined,
       counter: 2n,
-      forgetAt: FORGET_AT,
+      retainUntil: RETAIN_UNTIL,
     });
   });
 });

@@ -1,10 +1,10 @@
 --[[
   Reads what the server has about itself and about a lock or a job. Writes nothing.
 
-  KEYS: the epoch record, then the lock or the hash of jobs; either may be missing. Without the epoch record a key still leads to a server
+  KEYS: the metadata record, then the lock or the hash of jobs; either may be missing. Without the metadata record a key still leads to a server
   of a Redis Cluster.
   ARGV
-    1  "1" if the epoch record is among the keys
+    1  "1" if the metadata record is among the keys
     2  "1" if a lock is among the keys
     3  "1" for somebody who only looks at a lock: a replica may answer, the wait queue is read as well, and the memory
        is not named
@@ -12,7 +12,7 @@
 
   Reply
     1  the server's clock in us
-    2  the epoch record
+    2  the metadata record
     3  the name of the memory; "old" for a server before Redis 7
     4  its role, or why INFO cannot be read
     5  the lock, its remaining time in ms, the counter, its remaining time in ms
@@ -26,7 +26,7 @@ local t = call('TIME')
 local lock, name, role = ARGV[2] == '1' and KEYS[#KEYS]
 -- INFO takes longer than all the rest.
 if not (lock and ARGV[3] == '1') then
-  --- @include memory
+  --- @include incarnation
   name, role = memory()
 end
 if role == 'slave' then return redis.error_reply("READONLY You can't write against a read only replica.") end

@@ -3,23 +3,23 @@
 
   KEYS
     1  lock
-    2  epoch record; missing where nothing depends on it
+    2  metadata record; missing where nothing depends on it
   ARGV
-    1  the epoch record of the read
+    1  the metadata record of the read
     2  the lock of the read, or ""
     3  the counter of the read, or ""
     4  the lock to write; "" frees it for the next waiter
     5  its end in ms of the server's clock, which may be earlier than before
     6  the counter to write
     7  its end in ms of the server's clock; "" to leave it as it is
-    8  the name of the memory of the read; "" where nothing depends on it. A restarted server may have the same epoch
+    8  the name of the memory of the read; "" where nothing depends on it. A restarted server may have the same metadata
        record.
     9  "GT" or "LT" for the end of a lock that stays. Its holder may have extended it since the read.
 
   Reply: w for written, c for a conflict
 ]]
 --- @include queue
---- @include memory
+--- @include incarnation
 local lock, counter = KEYS[1], sub(KEYS[1], 1, -2) .. 'f'
 if KEYS[2] and call('GET', KEYS[2]) ~= ARGV[1] then return 'c' end
 if ARGV[8] ~= '' and memory() ~= ARGV[8] then return 'c' end

@@ -51,7 +51,7 @@ await describeWithServer("consul", "what Consul refuses", () => {
     await acquire(narrow, "k", { owner: BOB });
     expect(await narrow.list({ prefix: "", cursor: undefined, pageSize: 9 })).toMatchObject({ keys: ["k"] });
     const status = await narrow.status();
-    expect(status.identity.serverId, "known by its epoch record only").toBe(status.identity.incarnation);
+    expect(status.identity.serverId, "known by its metadata record only").toBe(status.identity.incarnation);
     expect((await narrow.examine()).server).toBe("Consul");
 
     const withName = await tokenFor(

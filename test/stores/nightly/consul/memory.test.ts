@@ -15,14 +15,14 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
     expect((await ask(place, "GET", `/v1/kv/${record}?raw`)).text).toBe("somebody else's");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
-    const [seal = ""] = await keysOn(place, `${place.prefix}/mark/`);
+    const [seal = ""] = await keysOn(place, `${place.prefix}/meta/`);
     await ask(place, "DELETE", `/v1/kv/${seal}`);
-    await expectFault(opened.status(), "BACKEND_EPOCH_MISMATCH", /is broken.*is missing/);
-    await ask(place, "PUT", "/v1/kv/other/mark", { body: "somebody else's" });
-    await ask(place, "PUT", "/v1/kv/other/mark/x", { body: "" });
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /is broken.*is missing/);
+    await ask(place, "PUT", "/v1/kv/other/meta", { body: "somebody else's" });
+    await ask(place, "PUT", "/v1/kv/other/meta/x", { body: "" });
     const foreign = session(backendOn(place, { prefix: "other" }));
-    await expectFault(foreign.status(), "BACKEND_EPOCH_MISMATCH");
-    expect((await ask(place, "GET", "/v1/kv/other/mark?raw")).text).toBe("somebody else's");
+    await expectFault(foreign.status(), "BACKEND_METADATA_MISMATCH");
+    expect((await ask(place, "GET", "/v1/kv/other/meta?raw")).text).toBe("somebody else's");
   });
 
   test("keys of the application are neither read nor changed", async ({ place, session }) => {

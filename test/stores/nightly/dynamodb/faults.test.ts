@@ -205,7 +205,7 @@ await describeWithServer("dynamodb", "the examination", () => {
       const meddle = answering({ DescribeTimeToLive: { TimeToLiveDescription } });
       return levels(session(backendOn(await meddled(place, meddle), place, SLOW)));
     };
-    const good = await with_({ TimeToLiveStatus: "ENABLED", AttributeName: "forgetAt" });
+    const good = await with_({ TimeToLiveStatus: "ENABLED", AttributeName: "retainUntil" });
     expect(good).toEqual(["storage: good: old records are deleted"]);
     const other = await with_({ TimeToLiveStatus: "ENABLED", AttributeName: "expires" });
     expect(other).toContain("storage: warning: old records are never deleted");

@@ -42,8 +42,8 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     await putInService(frankfurt);
     const dublin = session(backendOn(client(place, "eu-west-1"), place));
     const words = /through the region eu-central-1, not eu-west-1.*replicas.*do not agree/;
-    await expectFault(acquire(dublin, "k"), "BACKEND_EPOCH_MISMATCH", words);
-    await expectFault(dublin.release("k", ALICE), "BACKEND_EPOCH_MISMATCH", words);
+    await expectFault(acquire(dublin, "k"), "BACKEND_METADATA_MISMATCH", words);
+    await expectFault(dublin.release("k", ALICE), "BACKEND_METADATA_MISMATCH", words);
     await grant(frankfurt, "k");
   });
 
@@ -58,13 +58,13 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     await opened.quarantine();
     expect(await itemOf(theirs, place, "key k")).toEqual(foreign);
-    const mark = { key: { S: "mark" }, text: { S: "somebody else's" } };
+    const mark = { key: { S: "meta" }, text: { S: "somebody else's" } };
     await theirs.putItem({ TableName: place.table, Item: mark });
-    await expectFault(opened.status(), "BACKEND_EPOCH_MISMATCH", /another format.*somebody else's/);
-    expect(await itemOf(theirs, place, "mark")).toEqual(mark);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /another format.*somebody else's/);
+    expect(await itemOf(theirs, place, "meta")).toEqual(mark);
   });
 
-  test("DynamoDB may delete old items, but no lock before its end and never the epoch record", async ({
+  test("DynamoDB may delete old items, but no lock before its end and never the metadata record", async ({
     client,
     place,
     session,
@@ -74,9 +74,9 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     await putInService(opened);
     const beforeMs = Date.now();
     await grant(opened, "k", { ttlMs: 60_000 });
-    const forgetAt = Number((await itemOf(theirs, place, "key k"))?.["forgetAt"]?.N);
-    expect(forgetAt * 1_000).toBeGreaterThanOrEqual(beforeMs + 60_000 - 1_000);
-    expect(forgetAt * 1_000).toBeLessThan(beforeMs + 120_000);
-    expect(await itemOf(theirs, place, "mark")).not.toHaveProperty("forgetAt");
+    const retainUntil = Number((await itemOf(theirs, place, "key k"))?.["retainUntil"]?.N);
+    expect(retainUntil * 1_000).toBeGreaterThanOrEqual(beforeMs + 60_000 - 1_000);
+    expect(retainUntil * 1_000).toBeLessThan(beforeMs + 120_000);
+    expect(await itemOf(theirs, place, "meta")).not.toHaveProperty("retainUntil");
   });
 });

@@ -61,7 +61,7 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     expect(await keysOf(running, "ql/f/")).toEqual(["ql/f/b"]);
   });
 
-  test("an epoch record that was deleted while its quarantine goes on is written anew", async ({
+  test("a metadata record that was deleted while its quarantine goes on is written anew", async ({
     server,
     client,
     session,
@@ -69,7 +69,7 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     const running = await server("etcd-3.5");
     const opened = session(etcd(client(running)));
     expect((await opened.status()).kind).toBe("quarantined");
-    await client(running).delete().key("ql/mark");
+    await client(running).delete().key("ql/meta");
     expect((await opened.status()).kind).toBe("quarantined");
     await putInService(opened);
     await grant(opened, "k", MORE);

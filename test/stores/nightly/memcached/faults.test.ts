@@ -66,13 +66,13 @@ for (const name of MEMCACHEDS) {
       expect((await session.status()).identity.incarnation).not.toBe(before.identity.incarnation);
     });
 
-    test("flush_all is noticed even if the epoch record survives it", async ({ server, inService }) => {
+    test("flush_all is noticed even if the metadata record survives it", async ({ server, inService }) => {
       const running = await server(name);
       const session = await inService(running);
       await grant(session, "k", MORE);
-      const [, mark = ""] = (await say(running, "get ql:mark\r\n", "END\r\n")).split("\r\n");
+      const [, mark = ""] = (await say(running, "get ql:meta\r\n", "END\r\n")).split("\r\n");
       await say(running, "flush_all\r\n", "OK\r\n");
-      await say(running, `set ql:mark 0 0 ${mark.length}\r\n${mark}\r\n`, "STORED\r\n");
+      await say(running, `set ql:meta 0 0 ${mark.length}\r\n${mark}\r\n`, "STORED\r\n");
       expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("quarantined");
     });
 
@@ -90,7 +90,9 @@ for (const name of MEMCACHEDS) {
       await grant(session, "k", MORE);
       expect((await session.status()).kind).toBe("in-service");
       await evict(running, client(running));
-      expect(await say(running, "get ql:mark\r\n", "END\r\n"), "the epoch record is there").toContain("ql3");
+      expect(await say(running, "get ql:meta\r\n", "END\r\n"), "the metadata record is there").toContain(
+        "ql1",
+      );
       const { identity } = await acquire(session, "other", MORE);
       await evict(running, client(running));
       expect(await acquire(session, "other", MORE), "one that evicts all the time").toMatchObject({

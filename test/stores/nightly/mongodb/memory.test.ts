@@ -10,15 +10,15 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     const locks = theirs.db(place.database).collection<Document>("locks");
     const opened = session(backendOn(theirs, place));
     await putInService(opened);
-    const foreign = { _id: "k", text: "somebody else's", forgetAt: new Date(0) };
+    const foreign = { _id: "k", text: "somebody else's", retainUntil: new Date(0) };
     await locks.insertOne(foreign);
     await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     expect(await locks.findOne({ _id: "k" })).toEqual(foreign);
-    await locks.updateOne({ _id: { ql: "mark" } }, { $set: { text: "somebody else's" } });
-    await expectFault(opened.status(), "BACKEND_EPOCH_MISMATCH", /another format.*somebody else's/);
-    expect(await locks.findOne({ _id: { ql: "mark" } })).toMatchObject({ text: "somebody else's" });
+    await locks.updateOne({ _id: { ql: "meta" } }, { $set: { text: "somebody else's" } });
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /another format.*somebody else's/);
+    expect(await locks.findOne({ _id: { ql: "meta" } })).toMatchObject({ text: "somebody else's" });
   });
 
   test("the server deletes old documents by itself, but no lock before its end", async ({
@@ -31,12 +31,12 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     const opened = session(backendOn(theirs, place), { tokenRetentionMs: 1 });
     await putInService(opened);
     expect(await locks.indexes()).toContainEqual(
-      expect.objectContaining({ key: { forgetAt: 1 }, expireAfterSeconds: 0 }),
+      expect.objectContaining({ key: { retainUntil: 1 }, expireAfterSeconds: 0 }),
     );
     const beforeMs = Date.now();
     await grant(opened, "k", { ttlMs: 60_000 });
     const stored = await locks.findOne({ _id: "k" });
-    expect(stored?.forgetAt?.getTime()).toBeGreaterThanOrEqual(beforeMs + 60_000 - 1_000);
-    expect(await locks.findOne({ _id: { ql: "mark" } })).not.toHaveProperty("forgetAt");
+    expect(stored?.retainUntil?.getTime()).toBeGreaterThanOrEqual(beforeMs + 60_000 - 1_000);
+    expect(await locks.findOne({ _id: { ql: "meta" } })).not.toHaveProperty("retainUntil");
   });
 });

@@ -23,7 +23,7 @@ await describeWithServer("zookeeper", "a chroot", () => {
         client.getChildren(path, (error, names) => (error ? reject(error as Error) : resolve(names))),
       );
     expect(await children("/app/locks")).toEqual(["quorum-lock"]);
-    expect([...(await children("/app/locks/quorum-lock"))].sort()).toEqual(["clock", "keys", "mark"]);
+    expect([...(await children("/app/locks/quorum-lock"))].sort()).toEqual(["clock", "keys", "meta"]);
     const [one, other] = [await inChroot.status(), await beside.status()];
     expect(one.identity.serverId).toBe(other.identity.serverId);
     expect(one.identity.incarnation).not.toBe(other.identity.incarnation);

@@ -68,7 +68,7 @@ await describeWithServer("zookeeper", "what ZooKeeper refuses", () => {
     await putInService(opened);
     await grant(opened, "k");
     expect(await recordsOf(client, `${place.prefix}/quorum-lock`)).toHaveLength(1);
-    expect(await textOf(client, `/${place.prefix}/quorum-lock/mark`)).toMatch(/^ql3 d\./);
+    expect(await textOf(client, `/${place.prefix}/quorum-lock/meta`)).toMatch(/^ql1 d\./);
   });
 
   test("an unknown error number ends the connection, not the process", async ({ session, after }) => {

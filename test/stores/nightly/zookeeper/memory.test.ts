@@ -16,12 +16,12 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
     expect(await textOf(client, path)).toBe("somebody else's");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
-    const [seal = ""] = await childrenOf(client, `/${place.prefix}/mark`);
-    await removeAll(client, `/${place.prefix}/mark/${seal}`);
-    await expectFault(acquire(opened, "other"), "BACKEND_EPOCH_MISMATCH", /is broken.*is missing/);
-    await write(client, `/${place.prefix}/mark`, "somebody else's");
-    await expectFault(opened.status(), "BACKEND_EPOCH_MISMATCH", /another format/);
-    expect(await textOf(client, `/${place.prefix}/mark`)).toBe("somebody else's");
+    const [seal = ""] = await childrenOf(client, `/${place.prefix}/meta`);
+    await removeAll(client, `/${place.prefix}/meta/${seal}`);
+    await expectFault(acquire(opened, "other"), "BACKEND_METADATA_MISMATCH", /is broken.*is missing/);
+    await write(client, `/${place.prefix}/meta`, "somebody else's");
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /another format/);
+    expect(await textOf(client, `/${place.prefix}/meta`)).toBe("somebody else's");
   });
 
   test("a release leaves the next holder's lock alone after the znode was deleted by hand", async ({

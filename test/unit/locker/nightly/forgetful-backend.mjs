@@ -11,17 +11,17 @@ export function forgetful(name, answer = async () => undefined) {
     acquireRoundTrips: 1,
   };
   let asked = 0;
-  let epoch;
+  let metadata;
   const after = async (reply) => {
     await answer();
     return reply;
   };
   const now = { atLeastMs: 1, atMostMs: 1 };
   const open = () => ({
-    read: async () => ({ now, wall: undefined, epoch, origin: name, serverId: name }),
+    read: async () => ({ now, wall: undefined, metadata, origin: name, serverId: name }),
     swap: async () => "written",
-    swapEpoch: async (value) => {
-      epoch = { value, version: value };
+    swapMetadata: async (value) => {
+      metadata = { value, version: value };
       return "written";
     },
     fast: {

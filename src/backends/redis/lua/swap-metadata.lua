@@ -1,7 +1,7 @@
 --[[
-  Writes the epoch record if it is still the one of a read.
+  Writes the metadata record if it is still the one of a read.
 
-  KEYS: epoch record
+  KEYS: metadata record
   ARGV: the record of the read, or ""; the record to write
   Reply: w for written, c for a conflict
 ]]

@@ -1,5 +1,5 @@
 -- Names the memory: the process, its replication history (run_id alone misses a failover and back) and the evictions.
--- The epoch record of a volatile server begins with this name. Without it, the second value tells why.
+-- The metadata record of a volatile server begins with this name. Without it, the second value tells why.
 local function memory()
   local info = redis.pcall('INFO', 'server', 'replication', 'stats')
   if type(info) ~= 'string' then return nil, info.err end
