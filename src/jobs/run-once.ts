@@ -53,7 +53,7 @@ export type RunOutcome<T> =
       /**
        * - "paused": an operator has paused the job.
        * - "still-running": the job's lock was held for the whole wait.
-       * - "too-few-backends": too few backends answered, or too many are quarantined.
+       * - "no-quorum": too few backends answered, or too many are quarantined.
        * - "unknown": the servers cannot know whether the run has started, and `ifUnknown` is "skip".
        * - "clock-ahead": by the servers' clocks, the scheduled time has not come yet.
        * - "lock-lost": this process was frozen or lost the quorum just before it would have started the job.
@@ -174,7 +174,7 @@ async function lockUnlessDone(run: Run, slot: Slot): Promise<HeldLease | NotRun>
       return (await findDone(run)) ?? { ran: false, reason: "still-running", error };
     }
     if (error instanceof NoQuorumError || error instanceof QuarantinedError) {
-      return { ran: false, reason: "too-few-backends", error };
+      return { ran: false, reason: "no-quorum", error };
     }
     throw error;
   } finally {
@@ -237,7 +237,7 @@ async function claimRun(run: Run, lease: HeldLease): Promise<RunTracker | NotRun
   await tracker.withdraw("its host lost the lock or the quorum just before the start");
   if (lock.signal?.aborted) throw interruptionError(run);
   return loss === undefined
-    ? { ran: false, reason: "too-few-backends" }
+    ? { ran: false, reason: "no-quorum" }
     : { ran: false, reason: "lock-lost", error: loss };
 }
 
@@ -262,12 +262,12 @@ async function readRecord(run: Run): Promise<JobSnapshot> {
 
 /** Why the run must not start; undefined if it may. */
 function obstacleOf(run: Run, lease: HeldLease, { verdict, record }: JobSnapshot): NotRun | undefined {
-  if (verdict === "unanswered") return { ran: false, reason: "too-few-backends" };
+  if (verdict === "unanswered") return { ran: false, reason: "no-quorum" };
   if (verdict === "done") return doneOutcome(record, run.identity);
   if (isPaused(record)) return { ran: false, reason: "paused" };
   if (isAhead(run, lease.token)) return { ran: false, reason: "clock-ahead" };
   if (verdict === "due" || run.ifUnknown === "run") return undefined;
-  return { ran: false, reason: verdict === "unknown" ? "unknown" : "too-few-backends" };
+  return { ran: false, reason: verdict === "unknown" ? "unknown" : "no-quorum" };
 }
 
 /** A claim that is made too early would keep every host from the scheduled times before it. */

@@ -63,7 +63,7 @@ const BOOTSTRAP_MS_MAX = 10_000;
 
 const REASONS = {
   "still-running": "an earlier run had not ended, or another client held its lock",
-  "too-few-backends": "too few backends answered",
+  "no-quorum": "too few backends answered",
   "lock-lost": "this host was frozen or lost the quorum just before the start",
   "clock-ahead": "the clock of this host is ahead of the servers",
   unknown: "the servers lost data or were changed around that time, so it may already have run",
@@ -269,7 +269,7 @@ export class Schedule implements ScheduledJob {
     const latestMs = this.#nowMs() + 2 * this.#core.resolved.deployment.clockSkewMs;
     // The servers have just shown that the clock of this host is ahead.
     if (scheduledMs > latestMs) return SETTLED;
-    if (!hasQuorum) return this.#stepAfter({ ran: false, reason: "too-few-backends" }, scheduledMs);
+    if (!hasQuorum) return this.#stepAfter({ ran: false, reason: "no-quorum" }, scheduledMs);
 
     // Ignoring such a claim is not an option: to a host whose clock is behind, every real claim is in the future.
     const claimedMs = record.claim?.scheduledMs ?? -Infinity;
@@ -332,7 +332,7 @@ export class Schedule implements ScheduledJob {
         return scheduledMs > this.#view.startedMs ? { kind: "skipped", reason: REASONS[reason] } : SETTLED;
       case "unknown":
         return this.#isOnNewServers(scheduledMs) ? SETTLED : { kind: "skipped", reason: REASONS[reason] };
-      case "too-few-backends": {
+      case "no-quorum": {
         const cause = this.#core.membership.problem() ?? outcome.error;
         return { kind: "blocked", reason: cause === undefined ? REASONS[reason] : describeError(cause) };
       }

@@ -1,4 +1,4 @@
-/** What a client does beside single locks: several keys, a semaphore, readers and writers, a leader, planned runs. */
+/** What a client does beside single locks: several keys, a semaphore, readers and writers, a leader, scheduled runs. */
 import type { Locker } from "../../src/index.js";
 import type { Line } from "./history.js";
 
@@ -17,7 +17,7 @@ export interface Tools {
   work(): Promise<void>;
 }
 
-export const RECIPES = ["several keys", "semaphore", "read", "write", "leader", "planned run"] as const;
+export const RECIPES = ["several keys", "semaphore", "read", "write", "leader", "scheduled run"] as const;
 export type Recipe = (typeof RECIPES)[number];
 
 interface Held {
@@ -28,7 +28,7 @@ interface Held {
 }
 
 const PERMITS = 2;
-const PLANNED_EVERY_MS = 1_000;
+const SCHEDULED_EVERY_MS = 1_000;
 
 /** Each call uses a recipe once. */
 export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<unknown>>> {
@@ -90,8 +90,8 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
       const signal = AbortSignal.timeout(waitMs);
       return tools.locker().lead(named("leader"), { signal }, (lease) => workUnder(lease, of));
     },
-    "planned run": () => {
-      const planned = Date.now() - (Date.now() % PLANNED_EVERY_MS);
+    "scheduled run": () => {
+      const planned = Date.now() - (Date.now() % SCHEDULED_EVERY_MS);
       const options = { scheduledAt: new Date(planned), ifUnknown: "skip", waitMs: 0 } as const;
       return tools
         .locker()

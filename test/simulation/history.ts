@@ -94,7 +94,7 @@ export interface RunRecord {
   readonly job: Job;
   readonly client: string;
   /** Wall time in milliseconds; undefined where the job has a period only. */
-  readonly plannedMs: number | undefined;
+  readonly scheduledMs: number | undefined;
   readonly calledAtMs: number;
   /** The lease under which the job started, and when; undefined where it did not. */
   start: { readonly atMs: number; readonly token: bigint; readonly lockedAtMs: number } | undefined;

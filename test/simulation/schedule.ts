@@ -9,8 +9,8 @@ import { START_MS, type SimProcess } from "./process.js";
 /** A job and its schedule; the options of `runOnce`. */
 export interface Job {
   readonly everyMs: number;
-  /** Every run has a planned time; else only the period is known. */
-  readonly isPlanned: boolean;
+  /** Every run has a scheduled time; else only the period is known. */
+  readonly isScheduled: boolean;
   readonly ifInterrupted: "skip" | "rerun";
   readonly ifUnknown: "run" | "skip";
 }
@@ -32,7 +32,7 @@ interface Place {
   readonly isClosed: () => boolean;
 }
 
-/** Calls `runOnce` for one planned time after the other, until the world is over. */
+/** Calls `runOnce` for one scheduled time after the other, until the world is over. */
 export function createScheduler(surroundings: Surroundings, place: Place): () => Promise<void> {
   const { kernel, recorder, plan, profile, runs, isOver } = surroundings;
   const { process, dice, job, key } = place;
@@ -46,7 +46,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
 
   async function work(run: RunRecord, lease: HeldLease, lockedAtMs: number): Promise<void> {
     run.start = { atMs: process.atMs(), token: lease.token, lockedAtMs };
-    const which = run.plannedMs === undefined ? "" : ` of ${run.plannedMs - START_MS} ms`;
+    const which = run.scheduledMs === undefined ? "" : ` of ${run.scheduledMs - START_MS} ms`;
     kernel.trace?.({ atMs: process.atMs(), lane: process.name, kind: "write", text: `runs ${key}${which}` });
     const record = recorder.given(process, lease);
     await sleep(dice.between(0, JOB_MS_MAX));
@@ -54,12 +54,12 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
     if (!isCalm && dice.chance(BREAKS)) throw BROKEN;
   }
 
-  async function call(plannedMs: number): Promise<void> {
+  async function call(scheduledMs: number): Promise<void> {
     const run: RunRecord = {
       key,
       job,
       client: process.name,
-      plannedMs: job.isPlanned ? plannedMs : undefined,
+      scheduledMs: job.isScheduled ? scheduledMs : undefined,
       calledAtMs: process.atMs(),
       start: undefined,
       outcome: undefined,
@@ -68,7 +68,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
     runs.push(run);
     const { ifInterrupted, ifUnknown, everyMs } = job;
     const options = {
-      ...(job.isPlanned ? { scheduledAt: new Date(plannedMs) } : { everyMs }),
+      ...(job.isScheduled ? { scheduledAt: new Date(scheduledMs) } : { everyMs }),
       ifInterrupted,
       ifUnknown,
       ttlMs: dice.whole(...(profile.ttlMs ?? [plan.maxTtlMs, plan.maxTtlMs])),

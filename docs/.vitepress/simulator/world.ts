@@ -220,8 +220,8 @@ export async function createWorld(scenario: Scenario): Promise<World> {
 }
 
 function ranTwice(writes: readonly Write[]): boolean {
-  const planned = writes.flatMap(({ accepted, plannedMs }) =>
-    accepted && plannedMs !== undefined ? [plannedMs] : [],
+  const planned = writes.flatMap(({ accepted, scheduledMs }) =>
+    accepted && scheduledMs !== undefined ? [scheduledMs] : [],
   );
   return new Set(planned).size < planned.length;
 }

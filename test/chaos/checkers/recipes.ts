@@ -14,8 +14,8 @@ export function checkReaders({ judged, leases, reads }: History): readonly Viola
   });
 }
 
-/** Each planned time of a job starts at most once. */
-export function checkPlannedRuns({ judged, runs }: History): readonly Violation[] {
+/** Each scheduled time of a job starts at most once. */
+export function checkScheduledRuns({ judged, runs }: History): readonly Violation[] {
   if (!judged.exclusion) return [];
   const first = new Map<number, string>();
   return runs.flatMap(({ client, planned }) => {

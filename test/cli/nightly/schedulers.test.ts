@@ -12,7 +12,7 @@ import { block, createHosts, ROOT, type Hosts } from "../schedulers/hosts.ts";
 
 const CLOCK = join(ROOT, "test/cli/schedulers/clock.mjs");
 
-/** Planned times that follow each other, in nights in which the clocks change. */
+/** Scheduled times that follow each other, in nights in which the clocks change. */
 const NIGHTS = [
   {
     name: "at midnight, when summer time begins",

@@ -1,4 +1,4 @@
-/** `quorum-lock/node-cron` with the real node-cron: each planned time starts once. */
+/** `quorum-lock/node-cron` with the real node-cron: each scheduled time starts once. */
 import cron, { type ScheduledTask, type TaskContext } from "node-cron";
 import { afterEach, expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const locker of lockers.splice(0)) await locker.close();
 });
 
-test("one host runs each planned time, the others skip it", async () => {
+test("one host runs each scheduled time, the others skip it", async () => {
   const backends = [memory(), memory(), memory()];
   const reports = new Map<string, string[]>();
   const report = ({ date, reason }: TaskContext): void => {

@@ -18,7 +18,7 @@ const README = readFileSync(join(ROOT, "README.md"), "utf8");
 test.each([
   ["the page", block("Scheduled jobs"), "0 3 * * *"],
   ["the README", block("Run a scheduled job once", README), "* * * * *"],
-])("%s: each planned time has one report", async (_, code, cron) => {
+])("%s: each scheduled time has one report", async (_, code, cron) => {
   const program = `${code.replace(cron, "* * * * * *")}\nconsole.log("ready");`;
   const lines: string[] = [];
   let ready = 0;

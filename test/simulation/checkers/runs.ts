@@ -1,5 +1,5 @@
 /**
- * Jobs that run once: a planned time starts at most once, and so does a period. A time that nobody started has a
+ * Jobs that run once: a scheduled time starts at most once, and so does a period. A time that nobody started has a
  * reason, and "already-ran" names a run that somebody started, or might have.
  */
 import type { History, RunRecord, Violation } from "../history.js";
@@ -25,7 +25,7 @@ export function checkRuns({ runs, assumptions }: History): readonly Violation[] 
     if (lastMs !== undefined && !runs.some((each) => isOrMayBe(each, run, assumptions.calm))) {
       found(`${text(run)} was told of a run at ${lastMs - START_MS} ms that nobody started`);
     }
-    if (lastMs !== undefined && run.plannedMs !== undefined && lastMs < run.plannedMs) {
+    if (lastMs !== undefined && run.scheduledMs !== undefined && lastMs < run.scheduledMs) {
       found(`${text(run)} was left out because of the run before it, at ${lastMs - START_MS} ms`);
     }
     if (
@@ -44,7 +44,7 @@ function isSecond(first: Started, second: Started): boolean {
   if (second.key !== first.key || second.start.token <= first.start.token) return false;
   // A job that was interrupted may run again.
   if (first.job.ifInterrupted === "rerun" && first.outcome !== "ran") return false;
-  if (first.plannedMs !== undefined) return second.plannedMs === first.plannedMs;
+  if (first.scheduledMs !== undefined) return second.scheduledMs === first.scheduledMs;
   // A run is recorded after its host has the lock, and before the job starts, which a pause may delay.
   return second.start.atMs - first.start.lockedAtMs < PART_OF_PERIOD * first.job.everyMs;
 }
@@ -52,7 +52,8 @@ function isSecond(first: Started, second: Started): boolean {
 /** Whether `told` may have been left out because of `run`, which started, or may have been recorded without that. */
 function isOrMayBe(run: RunRecord, told: RunRecord, isCalm: boolean): boolean {
   if (run.key !== told.key) return false;
-  const isNamed = run.plannedMs === undefined ? isOfPeriod(run, told) : run.plannedMs === told.lastRunAtMs;
+  const isNamed =
+    run.scheduledMs === undefined ? isOfPeriod(run, told) : run.scheduledMs === told.lastRunAtMs;
   if (run.start !== undefined) return isNamed;
   if (isCalm || run.outcome === "already-ran") return false;
   // A host that does not know what was run leaves out all up to now.
@@ -70,7 +71,7 @@ function isOfPeriod({ start, calledAtMs, job }: RunRecord, told: RunRecord): boo
   return told.calledAtMs - (start?.atMs ?? calledAtMs) < PERIODS_MAX * job.everyMs;
 }
 
-function text({ key, client, plannedMs, calledAtMs }: RunRecord): string {
-  const which = plannedMs === undefined ? "" : ` of ${plannedMs - START_MS} ms`;
+function text({ key, client, scheduledMs, calledAtMs }: RunRecord): string {
+  const which = scheduledMs === undefined ? "" : ` of ${scheduledMs - START_MS} ms`;
   return `${key}${which} on ${client}, called at ${calledAtMs.toFixed(3)} ms,`;
 }

@@ -110,7 +110,7 @@ test.each([
   expect(answer).toContain(`"code":"${code}"`);
 });
 
-test("the planned time may have the zone of `date -Iseconds`, and a second client hears of another owner", async () => {
+test("the scheduled time may have the zone of `date -Iseconds`, and a second client hears of another owner", async () => {
   const planned = Math.floor(Date.now() / 60_000) * 60_000;
   const job = (ms: number): string =>
     `key=a&waitMs=0&scheduledAt=${new Date(ms).toISOString().slice(0, 16)}+00:00`;

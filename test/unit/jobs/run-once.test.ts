@@ -307,7 +307,7 @@ describe("a run that no backend has memory to record, while the lock is extended
     const host = await startedClient(stage);
     const outcome = start(stage, host, { scheduledAt: now(stage), ran: [] });
     expect(await stage.lasting(outcome)).toBeLessThan(1_200);
-    expect(await outcome).toEqual({ ran: false, reason: "too-few-backends" });
+    expect(await outcome).toEqual({ ran: false, reason: "no-quorum" });
     expect(await stage.owners("nightly")).toEqual([undefined, undefined, undefined]);
   });
 

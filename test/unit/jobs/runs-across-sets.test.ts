@@ -15,7 +15,7 @@ const STEPS = [
 
 const SCHEDULES: Readonly<Record<string, (stage: Stage) => RunOnceOptions>> = {
   "a job with a period": () => ({ everyMs: HOUR }),
-  "a job with a planned time": (stage) => ({
+  "a job with a scheduled time": (stage) => ({
     scheduledAt: new Date(Math.floor(stage.time.process().wallMs() / 1_000) * 1_000),
   }),
 };
