@@ -44,7 +44,7 @@ export type BackendErrorCode =
   /** the connection broke before the answer; the effect is unknown */
   | "BACKEND_DISCONNECTED"
   /** the circuit breaker is open: too many requests are unanswered, so no more are sent until it answers */
-  | "BACKEND_SILENT"
+  | "BACKEND_UNRESPONSIVE"
   /** it needs a password, or refuses the given one */
   | "BACKEND_AUTH"
   /** its access rules forbid what the lock needs */
@@ -349,7 +349,7 @@ export const LASTING_FAULTS: ReadonlySet<BackendErrorCode> = new Set<BackendErro
 
 /** Faults after which the backend has certainly not executed the request. */
 const WITHOUT_EFFECT: ReadonlySet<BackendErrorCode> = new Set<BackendErrorCode>([
-  "BACKEND_SILENT",
+  "BACKEND_UNRESPONSIVE",
   "BACKEND_NOT_CONNECTED",
   "BACKEND_AUTH",
   "BACKEND_NO_PERMISSION",
@@ -576,11 +576,11 @@ export class ClosedError extends QuorumLockError {
 }
 
 /**
- * The reason why a lease ended before its release. "expired": it was not extended in time. "forced-out": the
+ * The reason why a lease ended before its release. "expired": it was not extended in time. "revoked": the
  * lock was deleted on so many backends that no quorum is left, by a forced release or an eviction. "closed": its locker
  * was closed.
  */
-export type LossReason = "expired" | "forced-out" | "closed";
+export type LossReason = "expired" | "revoked" | "closed";
 
 /** `LEASE_LOST`: the lease has ended, or has less validity left than the caller needs. */
 export class LeaseLostError extends QuorumLockError {
@@ -639,7 +639,7 @@ function blockedText(ms: number): LossText {
 
 const LOSS_TEXT: Readonly<Record<LeaseLostError["reason"], LossText>> = {
   expired: ["it was not extended in time", "stop its work, and acquire the lock again"],
-  "forced-out": [
+  revoked: [
     "the lock was taken away (released by force, evicted or deleted)",
     "stop its work, and acquire the lock again",
   ],

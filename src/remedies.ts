@@ -12,7 +12,7 @@ const REMEDIES: Readonly<Record<string, string | undefined>> = {
   BACKEND_NOT_CONNECTED: UNREACHED,
   BACKEND_DISCONNECTED: UNREACHED,
   BACKEND_TIMEOUT: UNREACHED,
-  BACKEND_SILENT: UNREACHED,
+  BACKEND_UNRESPONSIVE: UNREACHED,
   BACKEND_AUTH: "check the user name and the password",
   BACKEND_NO_PERMISSION: RIGHTS,
   BACKEND_READONLY: "use the address of the primary",

@@ -8,7 +8,7 @@ import { canRedraw, print, redraw } from "./terminal.js";
 
 const PAUSE_MS = 1_000;
 /** A program notices only when it writes that nobody reads its pipe any more, as behind `grep -m1`. */
-const AGAIN_MS = 30_000;
+const RETRY_DELAY_MS = 30_000;
 
 export interface Watched<T> {
   readonly look: () => Promise<T>;
@@ -48,7 +48,7 @@ export function onChange<T>(
   let printedAt = 0;
   return (seen) => {
     const state = JSON.stringify(toJson(seen, fields), withoutTimes);
-    if (state === before && performance.now() - printedAt < AGAIN_MS) return;
+    if (state === before && performance.now() - printedAt < RETRY_DELAY_MS) return;
     print(textOf(seen, new Date().toISOString()));
     before = state;
     printedAt = performance.now();

@@ -8,7 +8,7 @@ import type { ResolvedOptions } from "../options/locker.js";
 import { tell } from "./terminal.js";
 
 /** A change counts when two looks agree, since one failure causes several faults. */
-const LOOK_EVERY_MS = 300;
+const POLL_INTERVAL_MS = 300;
 /** Between two lines, unless the quorum is lost. */
 const TELL_EVERY_MS = 10_000;
 
@@ -79,7 +79,7 @@ export class Redundancy {
       const isSettled = down.join() === before;
       before = down.join();
       if (isSettled) onSettled(down);
-    }, LOOK_EVERY_MS).unref();
+    }, POLL_INTERVAL_MS).unref();
   }
 
   #down(): readonly string[] {

@@ -42,7 +42,7 @@ export interface Outcome {
 
 /** Timers stand still while the machine is suspended, so the clocks are checked at least this often. */
 const SLICE_MS = 100;
-const CHECK_AGAIN_MS = 20;
+const RECHECK_DELAY_MS = 20;
 /** Time for child processes to end by themselves, such as a `tee` that writes the end of a log. */
 const LINGER_MS = 250;
 /** After SIGKILL. A process that is left belongs to another user, or waits for a dead disk. */
@@ -160,7 +160,7 @@ export class Supervisor implements WatchdogEvents {
     if (killAt !== undefined && msUntil(killAt) < -GIVE_UP_AFTER_MS) return this.#leave(false);
     const dueMs = msUntil(killAt ?? this.#deadline.terminateAt);
     // After SIGKILL or the end of the command, only other processes are left to check.
-    const sliceMs = this.#exitCode !== undefined || dueMs <= 0 ? CHECK_AGAIN_MS : SLICE_MS;
+    const sliceMs = this.#exitCode !== undefined || dueMs <= 0 ? RECHECK_DELAY_MS : SLICE_MS;
     // setImmediate, so that a message of the watchdog is read first: it may have sent SIGTERM already.
     const checkAgain = (): void => void setImmediate(() => this.#check());
     this.#timer = setTimeout(checkAgain, dueMs > 0 ? Math.min(sliceMs, dueMs) : sliceMs);
@@ -217,7 +217,7 @@ export class Supervisor implements WatchdogEvents {
 
   #lossText(): string {
     const keys = keysText(this.#parts.lease.keys);
-    if (this.#lost === "forced-out") {
+    if (this.#lost === "revoked") {
       return `lock ${keys} was taken away: most backends deny it (released by force, evicted or deleted)`;
     }
     if (this.#failed !== undefined) {

@@ -15,9 +15,9 @@ export async function tryLock(backend: Backend, deployment: Deployment): Promise
   const store = backend.open(deployment);
   const key = `${TRIAL_PREFIX}${randomBytes(6).toString("hex")}`;
   // A table belongs to the user who creates it, who may be another one than that of the programs.
-  const looksOnly = store.metadataLocation?.separateBy === "table" ? true : undefined;
+  const readOnly = store.metadataLocation?.separateBy === "table" ? true : undefined;
   try {
-    const seen = await store.read(key, { mayLockForMs: LOCK_MS, looksOnly });
+    const seen = await store.read(key, { mayLockForMs: LOCK_MS, readOnly });
     const end = seen.now.atMostMs + LOCK_MS;
     const lock = { owner: randomBytes(16).toString("hex"), fence: 1n, expiresAt: end };
     const written = await store.swap(
@@ -27,7 +27,7 @@ export async function tryLock(backend: Backend, deployment: Deployment): Promise
     );
     // A table that is still missing.
     if (written === "conflict") return undefined;
-    const found = await store.read(key, { mayLockForMs: undefined, looksOnly });
+    const found = await store.read(key, { mayLockForMs: undefined, readOnly });
     if (found.key?.value.lock?.owner !== lock.owner) {
       const what = "it does not return the record that was written a moment ago";
       return new BackendError("BACKEND_REFUSED", { backend: backend.name, what });

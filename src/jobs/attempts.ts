@@ -2,7 +2,7 @@
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import { calendarOf } from "../locker/time/system.js";
-import { follow, pause, type Interruption } from "../locker/time/waiting.js";
+import { follow, sleep, type Interruption } from "../locker/time/waiting.js";
 import { JobTimeoutError, type RunTracker } from "./run-tracker.js";
 import type { ResolvedSchedule } from "./schedule-options.js";
 import { formatTime, warnAboutJob } from "./warn.js";
@@ -46,7 +46,7 @@ export async function attemptRun(
     if (!hasFailed) await tracker.succeed(attemptsMax > 1 ? schedule.lock.ttlMs : 0);
     if (!hasFailed || !willRetry) return "finished";
 
-    await pause(core.system, Math.min(RETRY_DELAY_MS_MIN * 2 ** (attempt - 1), RETRY_DELAY_MS_MAX), stopped);
+    await sleep(core.system, Math.min(RETRY_DELAY_MS_MIN * 2 ** (attempt - 1), RETRY_DELAY_MS_MAX), stopped);
     if (stopped.interrupted() || lossOf(lease) !== undefined) return "handed-over";
     if (!(await tracker.startRetry())) return "handed-over";
   }

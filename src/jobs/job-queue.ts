@@ -7,7 +7,7 @@
  */
 import { ClosedError } from "../errors.js";
 import type { LockerCore } from "../locker/membership/core.js";
-import { pause, type Interruption } from "../locker/time/waiting.js";
+import { sleep, type Interruption } from "../locker/time/waiting.js";
 import { elapsedMs } from "../protocol/time.js";
 
 /** In order of precedence. A job that holds its lock goes first, so that it can release the lock soon. */
@@ -107,7 +107,7 @@ export class JobQueue {
     const startedAt = system.now();
     while (endpoints.some((endpoint) => endpoint.inFlight > BACKLOG_MAX && endpoint.state() !== "faulty")) {
       if (interruption.interrupted() || elapsedMs(startedAt, system.now()) >= BACKLOG_WAIT_MS_MAX) return;
-      await pause(system, BACKLOG_POLL_INTERVAL_MS, interruption);
+      await sleep(system, BACKLOG_POLL_INTERVAL_MS, interruption);
     }
   }
 }

@@ -23,7 +23,7 @@ import { lossOf, runUnder } from "../locker/hold/run-under.js";
 import type { SkipReason } from "../locker/report/events.js";
 import type { LockerCore } from "../locker/membership/core.js";
 import { onCalendar } from "../locker/time/system.js";
-import { createInterruption, either, pause, type Interruption } from "../locker/time/waiting.js";
+import { createInterruption, either, sleep, type Interruption } from "../locker/time/waiting.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { attemptsStarted, isPaused, runFor, type JobRecord } from "../protocol/job-record.js";
 import { periodClaimMs, type RunIdentity } from "../protocol/last-run.js";
@@ -124,7 +124,7 @@ async function startWithinWait(run: Run): Promise<RunTracker | NotRun> {
     if (started instanceof RunTracker) return started;
 
     const mustWaitForClock = started.reason === "clock-ahead" && leftMs >= CLOCK_RETRY_DELAY_MS;
-    if (mustWaitForClock) await pause(system, CLOCK_RETRY_DELAY_MS, interruption);
+    if (mustWaitForClock) await sleep(system, CLOCK_RETRY_DELAY_MS, interruption);
 
     leftMs = Math.max(0, leftMs - elapsedMs(triedAt, system.now()));
     const mayLockAgain = started.reason === "lock-lost" && leftMs > 0;
@@ -186,7 +186,7 @@ async function pollUntilDone(run: Run, slot: Slot, isWaitOver: Interruption): Pr
   const { system } = run.core;
   const startedAt = system.now();
   for (let delayMs = POLL_INTERVAL_MS_MIN; ; delayMs = Math.min(2 * delayMs, POLL_INTERVAL_MS_MAX)) {
-    await pause(system, delayMs, isWaitOver);
+    await sleep(system, delayMs, isWaitOver);
     if (isWaitOver.interrupted()) return undefined;
     if (elapsedMs(startedAt, system.now()) >= SLOT_WAIT_MS_MAX) slot.leave();
 
@@ -248,7 +248,7 @@ async function readUnderLock(run: Run, lease: HeldLease, untilAt: Instant): Prom
   for (;;) {
     const snapshot = await readRecord(run);
     if (snapshot.verdict !== "unanswered" || system.now() >= untilAt) return snapshot;
-    await pause(system, READ_RETRY_DELAY_MS, interruption);
+    await sleep(system, READ_RETRY_DELAY_MS, interruption);
     if (interruption.interrupted() || lease.remainingMs === 0) return snapshot;
   }
 }

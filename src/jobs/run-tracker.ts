@@ -2,7 +2,7 @@
 import { describeError, show } from "../errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf } from "../locker/hold/run-under.js";
-import { either, pause } from "../locker/time/waiting.js";
+import { either, sleep } from "../locker/time/waiting.js";
 import {
   attemptsStarted,
   isJob,
@@ -245,7 +245,7 @@ export class RunTracker {
     const interruption = either(closing, signal);
     while (!(await write())) {
       if (system.now() >= untilAt) return false;
-      await pause(system, WRITE_RETRY_DELAY_MS, interruption);
+      await sleep(system, WRITE_RETRY_DELAY_MS, interruption);
       if (interruption.interrupted() || this.lease.remainingMs === 0) return false;
     }
     return true;

@@ -11,7 +11,7 @@ import type { LockerCore } from "../locker/membership/core.js";
 import { shortHash } from "../locker/report/events.js";
 import type { JobReport } from "../locker/report/job.js";
 import { calendarOf } from "../locker/time/system.js";
-import { anyOf, createInterruption, either, pause, type Interruption } from "../locker/time/waiting.js";
+import { anyOf, createInterruption, either, sleep, type Interruption } from "../locker/time/waiting.js";
 import {
   attemptsStarted,
   isPaused,
@@ -179,7 +179,7 @@ export class Schedule implements ScheduledJob {
       }
 
       const sleepMs = probe.prepareFor(nextMs - this.#nowMs());
-      await pause(calendarOf(this.#core.system), Math.min(sleepMs, SLEEP_MS_MAX), this.#stopped);
+      await sleep(calendarOf(this.#core.system), Math.min(sleepMs, SLEEP_MS_MAX), this.#stopped);
     }
   }
 
@@ -208,7 +208,7 @@ export class Schedule implements ScheduledJob {
 
     const windowMs = Math.min(times.next(scheduledMs) - scheduledMs, catchUpMs);
     const leftMs = (): number => scheduledMs + catchUpMs - this.#nowMs();
-    await pause(this.#core.system, this.#jitterMs(windowMs), interruption);
+    await sleep(this.#core.system, this.#jitterMs(windowMs), interruption);
 
     let step: Step = { kind: "blocked", reason: REASONS.queued };
     let delayMs = Math.min(START_RETRY_DELAY_MS_MIN, windowMs / 4);
@@ -223,7 +223,7 @@ export class Schedule implements ScheduledJob {
       if (step.kind !== "blocked") return step;
 
       const windowLeftMs = this.#hasStarted(scheduledMs) ? Infinity : Math.max(0, leftMs());
-      await pause(calendarOf(this.#core.system), Math.min(delayMs, windowLeftMs), interruption);
+      await sleep(calendarOf(this.#core.system), Math.min(delayMs, windowLeftMs), interruption);
       delayMs = Math.min(1.5 * delayMs, START_RETRY_DELAY_MS_MAX);
     }
   }

@@ -5,7 +5,7 @@
  * the first request at 03:00 would date the loss to 03:00, and the 03:00 run would be skipped as unknown. So the servers
  * are probed before each scheduled time: once early enough for a quarantine to end, and once at the last moment.
  */
-import { lookAt } from "../locker/ask/query.js";
+import { probe } from "../locker/ask/query.js";
 import type { LockerCore } from "../locker/membership/core.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
 
@@ -50,7 +50,7 @@ export class ServerProbe {
     const { endpoints, membership, draining, system } = this.#core;
     this.#probedAt = system.now();
     // A probe rejects only if the locker is closed.
-    await Promise.allSettled(endpoints.map((endpoint) => lookAt(this.#core, endpoint)));
+    await Promise.allSettled(endpoints.map((endpoint) => probe(this.#core, endpoint)));
     if (draining.interrupted()) return;
 
     // New servers must be bootstrapped well before the first run, too.

@@ -49,7 +49,7 @@ export function attemptMsMax(maxTtlMs: number): number {
 }
 
 /** The interval at which a process with a lease looks at every backend, in milliseconds. */
-export function lookEveryMs(maxTtlMs: number): number {
+export function heartbeatIntervalMs(maxTtlMs: number): number {
   return Math.min(500, maxTtlMs / 20);
 }
 
@@ -64,7 +64,7 @@ export function bootstrapPauseMs(
   driftPpm: number,
 ): number {
   const rho = driftPpm / 1e6;
-  const longest = Math.max(5 * lookEveryMs(maxTtlMs), attemptMsMax(maxTtlMs), clockSkewMs);
+  const longest = Math.max(5 * heartbeatIntervalMs(maxTtlMs), attemptMsMax(maxTtlMs), clockSkewMs);
   return Math.ceil((longest * (1 + rho)) / (1 - rho)) + 1;
 }
 

@@ -89,7 +89,7 @@ function createGroup(name: string | undefined, counters: Counter[]): Group {
     failed: Object.fromEntries(FAILURES.map((code) => [code, counter("failed", code)])) as Group["failed"],
     lost: {
       expired: counter("lost", "expired"),
-      "forced-out": counter("lost", "forced-out"),
+      revoked: counter("lost", "revoked"),
       closed: counter("lost", "closed"),
     },
   };

@@ -1,8 +1,14 @@
-/** The program of the second thread (`locker/hold/second-thread.ts`). It gets the leases in shared memory. */
+/** The program of the renewal worker (`locker/hold/second-thread.ts`). It gets the leases in shared memory. */
 import { parentPort, workerData } from "node:worker_threads";
 import { reopen } from "../config/reopen.js";
 import { describeError } from "../errors.js";
-import { Extender, leaseClock, LOOK_EVERY_MS, openCore, type OpenedLocker } from "../locker/hold/extender.js";
+import {
+  Extender,
+  leaseClock,
+  POLL_INTERVAL_MS,
+  openCore,
+  type OpenedLocker,
+} from "../locker/hold/extender.js";
 import { LeaseTable } from "../locker/hold/lease-table.js";
 import type { LockerData } from "../locker/hold/second-thread.js";
 import { processSystem } from "../locker/time/system.js";
@@ -32,4 +38,4 @@ async function open(locker: number): Promise<OpenedLocker | undefined> {
 
 const extender = new Extender(table, { system, open });
 parentPort?.on("message", (data: LockerData) => known.push(data));
-setInterval(() => extender.look(), LOOK_EVERY_MS);
+setInterval(() => extender.look(), POLL_INTERVAL_MS);

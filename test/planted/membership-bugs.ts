@@ -80,7 +80,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a late answer that shows another holder ends the lease",
-    edits: [edit(SPLIT_BRAIN_CHECK, 'claim.lease?.lose("forced-out");', "")],
+    edits: [edit(SPLIT_BRAIN_CHECK, 'claim.lease?.lose("revoked");', "")],
     history: "loses the lock as soon as it hears of the other holder; others took it back: false",
   },
   {

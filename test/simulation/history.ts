@@ -42,7 +42,7 @@ export interface LeaseRecord {
   /** The ends that it had, the first one first. */
   readonly ends: EndRecord[];
   /** What the clock shows by which its process judges it, at a point of true time. */
-  readonly lookAt: (trueMs: number) => Instant;
+  readonly probe: (trueMs: number) => Instant;
   /** When its process gave it up, lost it, or died. */
   overAtMs: number;
 }
@@ -121,7 +121,7 @@ export interface CallRecord {
 }
 
 /** One client that holds a permit, leads, reads or writes, from the moment at which its job begins. */
-export interface HoldRecord extends Pick<LeaseRecord, "client" | "ends" | "lookAt" | "overAtMs"> {
+export interface HoldRecord extends Pick<LeaseRecord, "client" | "ends" | "probe" | "overAtMs"> {
   /** False for a reader, which may share with others. */
   readonly writes: boolean;
 }
@@ -265,9 +265,9 @@ export function endAt(lease: Pick<LeaseRecord, "ends">, trueMs: number): Instant
 }
 
 /** Whether its process may use the lease at a point of true time. */
-export function isValidAt(lease: Pick<LeaseRecord, "ends" | "lookAt" | "overAtMs">, trueMs: number): boolean {
+export function isValidAt(lease: Pick<LeaseRecord, "ends" | "probe" | "overAtMs">, trueMs: number): boolean {
   const end = endAt(lease, trueMs);
-  return end !== undefined && trueMs < lease.overAtMs && lease.lookAt(trueMs) < end;
+  return end !== undefined && trueMs < lease.overAtMs && lease.probe(trueMs) < end;
 }
 
 /** Whether it is valid, and no operator took it away: its holder is not told of that at once, and is believed no more. */

@@ -41,7 +41,7 @@ export interface SimProcess {
   /** When it can hear of something next. */
   runsAgainAtMs(): number;
   /** What `look()` shows at a point of true time. */
-  lookAt(trueMs: number): Instant;
+  probe(trueMs: number): Instant;
   /** The last point of true time at which it did not run as fast as it should; 0 if there was none. */
   disturbedUntilMs(): number;
   /** Started timers that have neither fired nor been cancelled. */
@@ -109,7 +109,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     return unseen;
   }
 
-  function lookAt(trueMs: number): Instant {
+  function probe(trueMs: number): Instant {
     return instant(zero + (trueMs - startedAtMs - unseenMs(trueMs)) * ratio);
   }
 
@@ -173,7 +173,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     },
     preciseNow(): Instant {
       seenSleepMs = (atMs() - awakeMs() - unseenMs(atMs())) * ratio;
-      const now = lookAt(atMs());
+      const now = probe(atMs());
       pauseHere();
       return now;
     },
@@ -214,7 +214,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     hasCrashed: () => crashed,
     atMs,
     runsAgainAtMs,
-    lookAt,
+    probe,
     disturbedUntilMs: () => Math.max(suspendedUntilMs, stalledUntilMs, aheadUntilMs),
     timers: () => timers,
     attempt: (isOwner) => owners.findLast(({ owner }) => isOwner(owner)),

@@ -25,7 +25,7 @@ export interface Recorder {
   /** The caller got the lease of which the event told. */
   given(process: SimProcess, lease: HeldLease): LeaseRecord | undefined;
   extended(process: SimProcess, event: LockerEvents["extended"]): void;
-  /** The second thread has extended the lease of this owner. */
+  /** The renewal worker has extended the lease of this owner. */
   readonly extendedElsewhere: (owner: string, validUntil: Instant) => void;
   lost(process: SimProcess, event: LockerEvents["lost"]): void;
   /** Its holder gives it back, or is dead. */
@@ -102,7 +102,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       wonAtMs: process.atMs(),
       attemptAtMs: from.atMs,
       ends: [],
-      lookAt: process.lookAt,
+      probe: process.probe,
       overAtMs: Number.POSITIVE_INFINITY,
     };
     const entry: Entry = { record, process, owner: from.owner, lease: undefined, lossNoted: false };
@@ -151,8 +151,8 @@ export function createRecorder(kernel: Kernel): Recorder {
       const before = record.ends.at(-1)?.validUntil;
       const behindOldEnd =
         before !== undefined &&
-        record.lookAt(atMs) >= before &&
-        record.lookAt(process.disturbedUntilMs()) < before;
+        record.probe(atMs) >= before &&
+        record.probe(process.disturbedUntilMs()) < before;
       record.ends.push({
         setAtMs: atMs,
         validUntil: lease.validUntil,
@@ -166,7 +166,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       const record = byHash.get(hashOf(owner))?.record;
       record?.ends.push({ setAtMs: kernel.nowMs, validUntil });
       if (record === undefined) return;
-      const text = `its second thread extended ${record.key} with token ${record.token}`;
+      const text = `its renewal worker extended ${record.key} with token ${record.token}`;
       kernel.trace?.({ atMs: kernel.nowMs, lane: record.client, kind: "lease", text });
     },
 
@@ -177,7 +177,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       const atMs = process.atMs();
       const end = record.ends.at(-1)?.validUntil;
       if (event.reason === "expired" && end !== undefined && record.overAtMs > atMs && isCalm(process)) {
-        losses.push({ atMs, lease: record, remainingMs: end - record.lookAt(atMs) });
+        losses.push({ atMs, lease: record, remainingMs: end - record.probe(atMs) });
       }
       entry.lossNoted = true;
       record.overAtMs = Math.min(record.overAtMs, atMs);
@@ -209,7 +209,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       const atMs = process.atMs();
       // A pause right behind the look makes any answer old; that is what guards are for.
       if (end === undefined || remainingMs <= 0 || process.disturbedUntilMs() >= atMs) return;
-      if (lease.lookAt(atMs) > end + ROUNDING_MS) overstated.push({ atMs, lease, remainingMs });
+      if (lease.probe(atMs) > end + ROUNDING_MS) overstated.push({ atMs, lease, remainingMs });
     },
 
     noteForced(record: ForcedRecord): void {
@@ -223,7 +223,7 @@ export function createRecorder(kernel: Kernel): Recorder {
           continue;
         if (process.disturbedUntilMs() !== 0 && kernel.nowMs - process.disturbedUntilMs() < SETTLED_MS)
           continue;
-        if (record.lookAt(kernel.nowMs) > end + 1) silentLosses.push(record);
+        if (record.probe(kernel.nowMs) > end + 1) silentLosses.push(record);
       }
     },
 

@@ -1,8 +1,8 @@
-/** The second thread of a simulated process: it runs while the first one is blocked, and sleeps when the machine does. */
+/** The renewal worker of a simulated process: it runs while the first one is blocked, and sleeps when the machine does. */
 import type { LockerOptions } from "../../src/index.js";
-import { Extender, leaseClock, LOOK_EVERY_MS, openCore } from "../../src/locker/hold/extender.js";
+import { Extender, leaseClock, POLL_INTERVAL_MS, openCore } from "../../src/locker/hold/extender.js";
 import { LeaseTable, type FoundLease } from "../../src/locker/hold/lease-table.js";
-import type { SecondThread } from "../../src/locker/hold/second-thread.js";
+import type { RenewalWorker } from "../../src/locker/hold/second-thread.js";
 import type { LockerCore } from "../../src/locker/membership/core.js";
 import type { Instant } from "../../src/protocol/time.js";
 import type { SimProcess } from "./process.js";
@@ -25,7 +25,7 @@ export function createSimThread(
   process: SimProcess,
   optionsOf: (locker: number) => LockerOptions,
   onExtended: OnExtended,
-): SecondThread {
+): RenewalWorker {
   const table = new WatchedTable();
   table.onExtended = onExtended;
   const numbers = new Map<LockerCore, number>();
@@ -39,7 +39,7 @@ export function createSimThread(
   });
   const look = (): void => {
     extender.look();
-    process.system.startTimer("watch", LOOK_EVERY_MS, look);
+    process.system.startTimer("watch", POLL_INTERVAL_MS, look);
   };
   let isRunning = false;
   return {

@@ -57,13 +57,13 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
     const { remainingMs } = lease;
     const atMs = process.atMs();
     if (remainingMs <= 0 || process.disturbedUntilMs() >= atMs) return;
-    hold.ends.push({ setAtMs: atMs, validUntil: (process.lookAt(atMs) + remainingMs) as never });
+    hold.ends.push({ setAtMs: atMs, validUntil: (process.probe(atMs) + remainingMs) as never });
   }
 
   async function hold(wait: WaitRecord, lease: Held): Promise<void> {
     wait.endedAtMs = process.atMs();
     const { client, writes } = wait;
-    const record: HoldRecord = { client, writes, ends: [], lookAt: process.lookAt, overAtMs: Infinity };
+    const record: HoldRecord = { client, writes, ends: [], probe: process.probe, overAtMs: Infinity };
     holds.push(record);
     look(record, lease);
     for (let steps = dice.pick(STEPS); steps > 0; steps--) {

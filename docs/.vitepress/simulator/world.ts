@@ -246,5 +246,5 @@ export function holders(world: World): readonly LeaseRecord[] {
 export function endOf(lease: LeaseRecord, latestMs: number): number {
   const end = lease.ends.at(-1)?.validUntil;
   if (end === undefined) return lease.wonAtMs;
-  return Math.min(lease.overAtMs, lease.wonAtMs + end - lease.lookAt(lease.wonAtMs), latestMs);
+  return Math.min(lease.overAtMs, lease.wonAtMs + end - lease.probe(lease.wonAtMs), latestMs);
 }

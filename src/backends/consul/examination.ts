@@ -33,10 +33,10 @@ function durabilityOf(devMode: unknown): readonly Finding[] {
 }
 
 /** The others wait for up to twice the heartbeat's timeout before they elect a leader. */
-function electionOf(debug: unknown): { readonly pauseMs?: number } {
+function electionOf(debug: unknown): { readonly failoverMs?: number } {
   const heartbeatMs = msOf(fieldOf(debug, "ConsulRaftHeartbeatTimeout"));
-  const pauseMs = 2 * heartbeatMs + msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
-  return Number.isNaN(pauseMs) ? {} : { pauseMs };
+  const failoverMs = 2 * heartbeatMs + msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
+  return Number.isNaN(failoverMs) ? {} : { failoverMs };
 }
 
 /** A duration as Go writes it, such as "5s", "50ms" or "1m0s". */

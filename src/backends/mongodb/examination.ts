@@ -24,7 +24,7 @@ export async function examine(ask: (command: object) => Promise<Fields>): Promis
     server: typeof version === "string" ? `MongoDB ${version}` : "MongoDB",
     wallMs: localTime instanceof Date ? localTime.getTime() : undefined,
     // A standalone server holds no elections.
-    ...(topologyOf(hello) === "standalone" && { pauseMs: 0 }),
+    ...(topologyOf(hello) === "standalone" && { failoverMs: 0 }),
     findings: [
       ...(typeof version === "string" ? [versionFinding("MongoDB", version, VERSION_MIN)] : []),
       roleOf(hello),

@@ -46,7 +46,7 @@ export interface Examination {
   /** The precision of `wallMs` in milliseconds. Default 1. */
   readonly wallGrainMs?: number | undefined;
   /** As in `Capabilities`, by the settings of this server. */
-  readonly pauseMs?: number | undefined;
+  readonly failoverMs?: number | undefined;
   /** As in `BackendIdentity`; left out when the server does not tell. */
   readonly serverId?: string | undefined;
   readonly findings: readonly Finding[];

@@ -27,18 +27,18 @@ export function createSweeper({ retentionMs, read, purge: purge }: SweeperOption
   let dueAt = performance.now() + PAGE_EVERY_MS;
 
   async function sweep(after: Buffer): Promise<void> {
-    let pauseMs = roundEveryMs;
+    let failoverMs = roundEveryMs;
     try {
       const rows = (await read(keyAfter(after), PAGE_SIZE)).filter(isLockRow);
       const old = rows.filter(({ isOld }) => isOld).map(({ key }) => key);
       if (old.length > 0) await purge(old);
       const isEnd = rows.length < PAGE_SIZE;
       last = isEnd ? bytesOf("") : rows.at(-1)?.key;
-      if (!isEnd) pauseMs = PAGE_EVERY_MS;
+      if (!isEnd) failoverMs = PAGE_EVERY_MS;
     } catch {
       // The next operation meets the same fault, and reports it. Old rows can wait.
     }
-    dueAt = performance.now() + pauseMs;
+    dueAt = performance.now() + failoverMs;
   }
 
   return (key) => {

@@ -3,7 +3,7 @@
  * deployment exists, also when nobody extends the lease, and no new process starts the deployment anew.
  */
 import { after, type Instant, type Timer } from "../../protocol/time.js";
-import { lookEveryMs } from "../../protocol/timing.js";
+import { heartbeatIntervalMs } from "../../protocol/timing.js";
 import { endQuarantineEarly, mayEndEarly } from "./end-quarantine.js";
 import type { Endpoint } from "../member/member.js";
 import type { LockerCore } from "../membership/core.js";
@@ -16,7 +16,7 @@ export interface HeldByLocker {
   readonly extendLeases: () => Promise<void>;
 }
 
-export class Lookout {
+export class Heartbeat {
   readonly #core: LockerCore;
   readonly #held: HeldByLocker;
   readonly #everyMs: number;
@@ -27,7 +27,7 @@ export class Lookout {
   constructor(core: LockerCore, held: HeldByLocker) {
     this.#core = core;
     this.#held = held;
-    this.#everyMs = lookEveryMs(core.resolved.deployment.maxTtlMs);
+    this.#everyMs = heartbeatIntervalMs(core.resolved.deployment.maxTtlMs);
   }
 
   /**
@@ -37,7 +37,7 @@ export class Lookout {
   start(): void {
     if (this.#timer !== undefined) return;
     const { endpoints, system } = this.#core;
-    for (const endpoint of endpoints) this.#lookAt(endpoint);
+    for (const endpoint of endpoints) this.#probe(endpoint);
     this.#timer = system.startTimer("watch", this.#everyMs, () => {
       this.#timer = undefined;
       if (this.#held.holdsLeases()) this.start();
@@ -49,7 +49,7 @@ export class Lookout {
   }
 
   /** Asks a member at every second look, unless it has answered another request that was sent since and knew the set. */
-  #lookAt(endpoint: Endpoint): void {
+  #probe(endpoint: Endpoint): void {
     const { membership, system } = this.#core;
     const askedAt = system.now();
     if (!membership.view.wasConfirmed(endpoint.index, askedAt, 1.5 * this.#everyMs)) {

@@ -14,7 +14,7 @@ export interface Undecided {
 /** Votes that may still count. */
 const OPEN: ReadonlySet<VoteState> = new Set(["unanswered", "granted", "behind", "raising", "known"]);
 
-export class Patience {
+export class StragglerWait {
   readonly #core: LockerCore;
   /** The attempt may be the only one of its caller. */
   readonly #doesNotWait: boolean;

@@ -131,7 +131,7 @@ const WHILE_RESTARTING: readonly unknown[] = [
   "BACKEND_DISCONNECTED",
   "BACKEND_LOADING",
   "BACKEND_TIMEOUT",
-  "BACKEND_SILENT",
+  "BACKEND_UNRESPONSIVE",
 ];
 
 /** Repeats a request until the backend answers, since a session reconnects after a restart. */

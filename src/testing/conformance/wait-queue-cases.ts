@@ -12,7 +12,7 @@ const SECOND: Place = { id: "2", since: 2n };
 
 /** The longest time until a wake-up arrives, and the longest reservation. */
 const WAKE_MS_MAX = 5_000;
-const LOOK_EVERY_MS = 5;
+const POLL_INTERVAL_MS = 5;
 const WAITS_MS = 60_000;
 const SHORT_WAIT_MS = 20;
 /** After a later request the reservation may be over, which proves nothing. */
@@ -180,7 +180,7 @@ async function waitersOf(
       for (const until = context.nowMs() + WAKE_MS_MAX; context.nowMs() < until;) {
         const inMs = wakeUps.get(id);
         if (inMs !== undefined) return inMs;
-        await context.waitMs(LOOK_EVERY_MS);
+        await context.waitMs(POLL_INTERVAL_MS);
       }
       check(false, `the waiter with ticket ${id} was not woken within ${WAKE_MS_MAX} ms`);
     },
@@ -200,6 +200,6 @@ async function untilListening(
     await session.acquire({ ...request, owner: ALICE, proposal: context.proposal() });
     await session.acquire({ ...request, owner: BOB, proposal: context.proposal(), ticket });
     await session.release(request.key, ALICE);
-    await context.waitMs(10 * LOOK_EVERY_MS);
+    await context.waitMs(10 * POLL_INTERVAL_MS);
   }
 }

@@ -25,12 +25,12 @@ interface How {
   readonly findings?: readonly Finding[];
   readonly capabilities?: Partial<BackendExamination["capabilities"]>;
   /** By the settings of the server. */
-  readonly pauseMs?: number;
+  readonly failoverMs?: number;
 }
 
 function seen(backend: string, how: How = {}): BackendExamination {
   const { offsetMs = 0, uncertaintyMs = 1, latencyMs = 1, status = IN_SERVICE, findings = [] } = how;
-  const pause = how.pauseMs === undefined ? {} : { pauseMs: how.pauseMs };
+  const pause = how.failoverMs === undefined ? {} : { failoverMs: how.failoverMs };
   return {
     backend,
     kind: "redis",
@@ -159,8 +159,8 @@ test("problems and what mends them stand before advice", () => {
 });
 
 test("a backend that elects a leader for longer than a lock lasts is warned of, where it is needed", () => {
-  const slow = seen("consul", { capabilities: { pauseMs: 15_000 } });
-  const fast = seen("consul", { capabilities: { pauseMs: 15_000 }, pauseMs: 3_000 });
+  const slow = seen("consul", { capabilities: { failoverMs: 15_000 } });
+  const fast = seen("consul", { capabilities: { failoverMs: 15_000 }, failoverMs: 3_000 });
   const alone = { ...DEPLOYMENT, backends: 1, quorum: 1 };
   const advice = (examined: BackendExamination[], deployment: Deployment, ttlMs: number) =>
     notesOf(judge(examined, { ...deployment, ttlMs }, new Map())).find(({ note }) =>

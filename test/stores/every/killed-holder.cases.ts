@@ -4,7 +4,7 @@ import type { RecipeCase } from "./recipe-case.ts";
 
 const HELD = { acquired: false, reason: "held" };
 /** Longer than the TTL of the holder, which renews its locks. */
-const PATIENCE_MS = 5_000;
+const GIVE_UP_AFTER_MS = 5_000;
 
 export const killedHolderCases: readonly RecipeCase[] = [
   {
@@ -25,7 +25,7 @@ export const killedHolderCases: readonly RecipeCase[] = [
       leaders.catch(() => undefined);
 
       expect(await lock.withRead(() => "beside it")).toBe("beside it");
-      const refused = lock.withWrite({ waitMs: PATIENCE_MS }, () => "written");
+      const refused = lock.withWrite({ waitMs: GIVE_UP_AFTER_MS }, () => "written");
       await expect(refused).rejects.toMatchObject({ code: "LOCK_HELD" });
       expect(await locker.tryAcquire(keys)).toMatchObject(HELD);
       expect(await semaphore.tryAcquire()).toMatchObject(HELD);

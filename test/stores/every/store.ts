@@ -25,7 +25,7 @@ export interface Address {
 }
 
 /** Replaces the usual deadline of an adapter that has one, for many requests at once on a busy machine. */
-export interface Patience {
+export interface StragglerWait {
   readonly requestTimeoutMs?: number;
 }
 
@@ -45,7 +45,7 @@ export interface Store {
   /** Default: all lists. */
   readonly lists?: readonly List[];
   /** A backend through a client as people make them. */
-  readonly connect: (address: Address, after: After, patience?: Patience) => Backend;
+  readonly connect: (address: Address, after: After, patience?: StragglerWait) => Backend;
   /** Makes a place, for an adapter that makes none. */
   readonly make?: (server: Running, place: string) => Promise<unknown>;
   /** Deletes a place with its metadata record. Default: the server is started again without its data. */

@@ -80,7 +80,7 @@ function expectKept({ said, nextAtMs }: Awaited<ReturnType<typeof play>>): void 
   expect(end).toMatchObject({ isHeld: true, isAborted: false });
   expect(nextAtMs).toBeGreaterThanOrEqual(end?.atMs ?? Infinity);
   expect(closed?.warnings?.join()).toMatch(
-    /nothing ran in this process for \d+\.\d s: .* A second thread extended 1 lock meanwhile/,
+    /nothing ran in this process for \d+\.\d s: .* A renewal worker extended 1 lock meanwhile/,
   );
 }
 

@@ -1,4 +1,4 @@
-// Ends jobs just when the second thread extends their locks. Its argument is the port of a Redis; it prints how many
+// Ends jobs just when the renewal worker extends their locks. Its argument is the port of a Redis; it prints how many
 // locks the thread has extended, and how many are left.
 import { Redis } from "ioredis";
 import { redis } from "../../../dist/backends/redis.js";

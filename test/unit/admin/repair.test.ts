@@ -42,8 +42,8 @@ describe("forceRelease", () => {
     expect(() => guardInProcess(marks, lease)).toThrow(StaleTokenError);
     const error = (await stage.error(lease.extend())) as LeaseLostError;
     expect(error).toBeInstanceOf(LeaseLostError);
-    expect(error.reason).toBe("forced-out");
-    expect(events("lost")).toMatchObject([{ reason: "forced-out" }]);
+    expect(error.reason).toBe("revoked");
+    expect(events("lost")).toMatchObject([{ reason: "revoked" }]);
     expect(await stage.wait(lease.release())).toBe("not-owner");
     next.assertHeld();
     expect(await stage.wait(next.extend())).toBeGreaterThan(900);
@@ -54,7 +54,7 @@ describe("forceRelease", () => {
     const lease = await stage.wait(locker.acquire("key", { keepAlive: true }));
     await stage.wait(locker.forceRelease("key"));
     await stage.time.advance(350);
-    expect((lease.signal.reason as LeaseLostError).reason).toBe("forced-out");
+    expect((lease.signal.reason as LeaseLostError).reason).toBe("revoked");
     expect((await stage.wait(locker.inspect("key"))).state).toBe("free");
   });
 

@@ -79,7 +79,7 @@ test("a request that waits too long for a connection is refused, and never sent"
   const { opened, open } = gate();
   const long = lanes.use(() => opened);
   const error = await lanes.use(async () => "sent").catch((reason: unknown) => reason);
-  expect(error).toMatchObject({ code: "BACKEND_SILENT", effect: "none" });
+  expect(error).toMatchObject({ code: "BACKEND_UNRESPONSIVE", effect: "none" });
   open();
   await long;
   expect(await lanes.use(async () => "sent")).toBe("sent");

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { LeaseTable, type KeptLease } from "../../../src/locker/hold/lease-table.js";
+import { LeaseTable, type RenewedLease } from "../../../src/locker/hold/lease-table.js";
 import { instant } from "../../../src/protocol/time.js";
 
 const LOCKER = 7;
-const LEASE: KeptLease = {
+const LEASE: RenewedLease = {
   key: "job",
   owner: "0123456789abcdef:web%201",
   token: 1_796_000_000_000_000n,
@@ -23,7 +23,7 @@ it.each(["job", "a key with blanks", "two\nlines", "café ☕ 鍵", "é".repeat(
     const { first, second } = createTables();
     first.add(LOCKER, { ...LEASE, key }, instant(5_000.7));
     expect([...second.held(instant(0))]).toEqual([
-      { ...LEASE, locker: LOCKER, key, place: 0, turn: expect.any(Number) as number, validUntil: 5_000.7 },
+      { ...LEASE, locker: LOCKER, key, slot: 0, sequence: expect.any(Number) as number, validUntil: 5_000.7 },
     ]);
     expect([...second.held(instant(5_000.7))]).toEqual([]);
   },

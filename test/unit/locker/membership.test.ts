@@ -253,7 +253,7 @@ describe("a silent backend", () => {
       events("acquired")
         .at(-1)
         ?.votes.map(({ code }) => code),
-    ).toContain("BACKEND_SILENT");
+    ).toContain("BACKEND_UNRESPONSIVE");
     links[0]?.resume();
     await stage.time.advance(2_000);
     await stage.wait(locker.acquire("last"));
@@ -269,7 +269,7 @@ describe("a silent backend", () => {
       await stage.wait((await stage.wait(locker.acquire(`key-${i}`))).release());
       await stage.time.advance(100);
     }
-    expect(events("acquired").at(-1)?.votes[0]).toMatchObject({ code: "BACKEND_SILENT" });
+    expect(events("acquired").at(-1)?.votes[0]).toMatchObject({ code: "BACKEND_UNRESPONSIVE" });
     links[0]?.loseReplies(0);
     for (let i = 0; i < 10; i++) {
       await stage.wait((await stage.wait(locker.acquire(`again-${i}`))).release());

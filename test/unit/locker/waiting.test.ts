@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { createInterruption, Deadline, pause } from "../../../src/locker/time/waiting.js";
+import { createInterruption, Deadline, sleep } from "../../../src/locker/time/waiting.js";
 import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../src/testing/index.js";
 import { drain } from "./stage.js";
 
@@ -54,6 +54,6 @@ it("a pause that was interrupted before it began takes no time", async () => {
   const time = createVirtualTime({ seed: 1, drain });
   const interruption = createInterruption();
   interruption.interrupt();
-  await time.until(pause(time.process(), 1_000, interruption), { limitMs: 2_000 });
+  await time.until(sleep(time.process(), 1_000, interruption), { limitMs: 2_000 });
   expect(time.trueMs()).toBe(0);
 });

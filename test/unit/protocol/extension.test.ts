@@ -48,16 +48,16 @@ describe("an extension", () => {
 
   it("is forced out when more than N - q backends deny it, and not before", () => {
     expect(extensionVerdict(extension(3, 2, "not-owner"), BEFORE)).toBe("pending");
-    expect(extensionVerdict(extension(3, 2, "not-owner", "not-owner"), BEFORE)).toBe("forced-out");
+    expect(extensionVerdict(extension(3, 2, "not-owner", "not-owner"), BEFORE)).toBe("revoked");
     expect(extensionVerdict(extension(5, 3, "not-owner", "not-owner", "extended", "extended"), BEFORE)).toBe(
       "pending",
     );
-    expect(extensionVerdict(extension(4, 3, "not-owner", "not-owner"), BEFORE)).toBe("forced-out");
-    expect(extensionVerdict(extension(1, 1, "not-owner"), BEFORE)).toBe("forced-out");
+    expect(extensionVerdict(extension(4, 3, "not-owner", "not-owner"), BEFORE)).toBe("revoked");
+    expect(extensionVerdict(extension(1, 1, "not-owner"), BEFORE)).toBe("revoked");
   });
 
   it("is forced out even after the end, which tells more", () => {
-    expect(extensionVerdict(extension(3, 2, "not-owner", "not-owner"), END)).toBe("forced-out");
+    expect(extensionVerdict(extension(3, 2, "not-owner", "not-owner"), END)).toBe("revoked");
   });
 });
 

@@ -121,7 +121,7 @@ describe("a key with a line", () => {
     expect(step).toEqual({
       answer: { kind: "held", remainingMs: 4_000 },
       next: kept({ lock: LOCK, queue: lineOf(A, B) }),
-      isAdvice: true,
+      isBestEffort: true,
     });
     const again = acquireKey(step.next, asks("p", "a"), NOW);
     expect(again).toEqual({ answer: step.answer, next: undefined });
@@ -138,7 +138,7 @@ describe("a key with a line", () => {
     expect(step).toEqual({
       answer: { kind: "granted", fence: 7n },
       next: kept({ lock: LOCK, queue: lineOf(B) }),
-      isAdvice: true,
+      isBestEffort: true,
     });
   });
 
@@ -152,7 +152,7 @@ describe("a key with a line", () => {
       const remainingMs = RESERVATION_MS;
       expect(other).toEqual({ answer: { kind: "held", remainingMs, reserved: true }, next: undefined });
       const third = acquireKey(next, asks("p", "c"), NOW);
-      expect(third.isAdvice).toBe(true);
+      expect(third.isBestEffort).toBe(true);
       expect(third.next?.queue?.waiting.map(({ id }) => id)).toEqual(["c", "b"]);
       expect(third.next?.queue?.reserved?.id).toBe("a");
       const { answer, next: granted } = acquireKey(next, asks("p", "a"), NOW);

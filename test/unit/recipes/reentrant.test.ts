@@ -130,7 +130,7 @@ it("after the loss of the outer lease an inner call acquires the lock anew", asy
     expect(outer.signal.aborted).toBe(true);
     await locker.withLock("a", REENTRANT, (inner) => expect(inner.token).toBeGreaterThan(outer.token));
   });
-  expect(await stage.error(job)).toMatchObject({ code: "LEASE_LOST", reason: "forced-out" });
+  expect(await stage.error(job)).toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
 });
 
 it("several keys: an inner call borrows those that are held, and acquires the others", async () => {

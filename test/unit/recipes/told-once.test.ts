@@ -95,8 +95,8 @@ test("a write is lost once, whichever of its slots is lost", async () => {
     });
     await stage.time.advance(100);
     await stage.wait(operator.locker.forceRelease(`catalogue#slot-${slot}`));
-    expect(await stage.error(writing)).toMatchObject({ code: "LEASE_LOST", reason: "forced-out" });
-    expect(seen().counted).toEqual(["acquired catalogue", "forced-out catalogue"]);
+    expect(await stage.error(writing)).toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
+    expect(seen().counted).toEqual(["acquired catalogue", "revoked catalogue"]);
   }
 });
 

@@ -65,7 +65,7 @@ await describeWithServer("consul", "what Consul refuses", () => {
     const examined = await wide.examine();
     expect(examined.server).toMatch(/^Consul 1\./);
     // Two heartbeats and an election of a second each, by the settings of this server.
-    expect(examined.pauseMs).toBe(3_000);
+    expect(examined.failoverMs).toBe(3_000);
     expect(examined.findings.map(({ level }) => level)).toEqual(examined.findings.map(() => "good"));
   });
 });
