@@ -62,7 +62,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
   /** The last shutdown hook. By now the HTTP server has closed. */
   async onApplicationShutdown(): Promise<void> {
     const { locker, logger } = this.#context;
-    const { left } = await locker.close({ drainMs: this.#drainLeftMs });
+    const { unreleased: left } = await locker.close({ drainMs: this.#drainLeftMs });
     for (const { key } of left)
       logger.warn(`lock ${show(key)} was not released, and stays held until it expires`);
   }

@@ -157,19 +157,19 @@ async function overcome(
     const run = cli(["check", "--json", "--backend", address.href]);
     await run.exited;
     const { backends } = JSON.parse(run.stdout()) as {
-      readonly backends: readonly { readonly notes: Note[] }[];
+      readonly backends: readonly { readonly findings: Note[] }[];
     };
-    return backends[0]?.notes.find((note) => note.level === level && says.test(note.text));
+    return backends[0]?.findings.find((finding) => finding.level === level && says.test(finding.text));
   };
   if (before !== undefined) await query(url, before);
   if (after !== undefined || user === undefined) expect(await lock(url)).toBe(0);
   if (after !== undefined) await query(url, after);
   if (level === "problem") expect(await lock(address.href), "no lock can be had").not.toBe(0);
 
-  const note = await found();
-  expect(note).toBeDefined();
+  const finding = await found();
+  expect(finding).toBeDefined();
   const [, statement = "", urlEnd = ""] =
-    /^(.*?)(?:(?:; then )?write (\?\S+) .*|, and the same in .*)?$/.exec(note?.remedy ?? "") ?? [];
+    /^(.*?)(?:(?:; then )?write (\?\S+) .*|, and the same in .*)?$/.exec(finding?.remedy ?? "") ?? [];
   if (statement !== "") await query(url, statement);
   address.search = urlEnd;
   expect(await found(), "it is mended").toBeUndefined();

@@ -23,7 +23,7 @@ const WANTS_TLS = "it ends new connections at once";
  * Connects without the client, and listens. Resolves to undefined if the server answers as it should, or is silent.
  * One that ends the connection without a word is asked again, since it may have died at that moment.
  */
-export function lastWords(client: RedisLike, isAgain = false): Promise<Error | undefined> {
+export function diagnoseClosedConnection(client: RedisLike, isAgain = false): Promise<Error | undefined> {
   const { options, isCluster } = client;
   const { host, port, path, tls, sentinels } = options as Readonly<Record<string, string | undefined>>;
   if (isCluster || Array.isArray(sentinels)) return Promise.resolve(undefined);
@@ -43,7 +43,7 @@ export function lastWords(client: RedisLike, isAgain = false): Promise<Error | u
       if (Reflect.get(error, "code") !== "ECONNRESET") end(error);
     });
     socket.on("close", () => {
-      if (isPlain) end(isAgain ? new Error(WANTS_TLS) : lastWords(client, true));
+      if (isPlain) end(isAgain ? new Error(WANTS_TLS) : diagnoseClosedConnection(client, true));
       else end();
     });
   });

@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import type { Deployment, Finding, StatusReply } from "../../../src/backend.ts";
 import { BackendError } from "../../../src/errors.ts";
-import { verdictText } from "../../../src/cli/verdict-text.ts";
-import { judge, notesOf, type Note, type Verdict } from "../../../src/cli/verdict.ts";
+import { checkReportText } from "../../../src/cli/verdict-text.ts";
+import { diagnose, findingsOf, type CheckFinding, type CheckReport } from "../../../src/cli/verdict.ts";
 import type { BackendExamination } from "../../../src/admin/examine.ts";
 
 const DEPLOYMENT: Deployment = {
@@ -45,17 +45,17 @@ function seen(backend: string, how: How = {}): BackendExamination {
   };
 }
 
-function judged(...examined: readonly BackendExamination[]): Verdict {
-  return judge(examined, DEPLOYMENT, new Map());
+function judged(...examined: readonly BackendExamination[]): CheckReport {
+  return diagnose(examined, DEPLOYMENT, new Map());
 }
 
 /** As "LEVEL TOPIC about: text". */
-function bad(verdict: Verdict): readonly string[] {
-  return notesOf(verdict)
-    .filter(({ note }) => note.level !== "good")
+function bad(report: CheckReport): readonly string[] {
+  return findingsOf(report)
+    .filter(({ finding }) => finding.level !== "good")
     .map(
-      ({ about, note }: { about: string; note: Note }) =>
-        `${note.level} ${note.topic} ${about}: ${note.text}`,
+      ({ about, finding }: { about: string; finding: CheckFinding }) =>
+        `${finding.level} ${finding.topic} ${about}: ${finding.text}`,
     );
 }
 
@@ -93,7 +93,7 @@ test("a failed trial lock is a problem whatever its cause, and that backend has 
     (code, i) =>
       ["bc"[i] ?? "", new BackendError(code, { backend: "bc"[i] ?? "", what: "it says no" })] as const,
   );
-  expect(bad(judge([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
+  expect(bad(diagnose([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
     "problem trial b: gives no lock: it says no",
     "problem trial c: gives no lock: it says no",
     "problem number all: 1 of 3 vote, 2 needed: no lock is granted or renewed",
@@ -103,7 +103,9 @@ test("a failed trial lock is a problem whatever its cause, and that backend has 
 test("one durable backend gets no warning, but one volatile backend and two of any kind do", () => {
   const warnings = (durable: boolean, ...names: readonly string[]): readonly string[] => {
     const examined = names.map((name) => seen(name, { capabilities: { durable } }));
-    return bad(judge(examined, { ...DEPLOYMENT, backends: names.length, quorum: names.length }, new Map()));
+    return bad(
+      diagnose(examined, { ...DEPLOYMENT, backends: names.length, quorum: names.length }, new Map()),
+    );
   };
   expect(warnings(true, "a")).toEqual([]);
   expect(warnings(false, "a")).toEqual([expect.stringContaining("the only backend is not durable")]);
@@ -116,9 +118,9 @@ test("a set that still votes, but cannot lose another one, is a warning", () => 
     remainingMs: 41_000,
     identity: IN_SERVICE.identity,
   };
-  const verdict = judged(seen("a"), seen("b"), seen("c", { status }));
-  expect([verdict.votes, verdict.quorum]).toEqual([2, 2]);
-  expect(bad(verdict)).toEqual([
+  const report = judged(seen("a"), seen("b"), seen("c", { status }));
+  expect([report.votes, report.quorum]).toEqual([2, 2]);
+  expect(bad(report)).toEqual([
     "warning service c: does not vote for another 41s: its memory is new (restart, restore or first use)",
     "warning number all: 2 of 3 vote, 2 needed: the next failure stops all locks",
   ]);
@@ -126,9 +128,11 @@ test("a set that still votes, but cannot lose another one, is a warning", () => 
 
 test("whoever does not name all servers that decide is told so", () => {
   const identity = { ...IN_SERVICE.identity, membership: "n/2.0/a/a.b.c/2" };
-  const [note] = judged(seen("a", { status: { kind: "in-service", identity } })).together;
-  expect(note?.text).toBe("1 of 3 vote, 2 needed: no lock is granted or renewed");
-  expect(note?.remedy).toMatch(/^name all 3; if some are stopped for good, run quorum-lock change-servers/);
+  const [finding] = judged(seen("a", { status: { kind: "in-service", identity } })).overall;
+  expect(finding?.text).toBe("1 of 3 vote, 2 needed: no lock is granted or renewed");
+  expect(finding?.remedy).toMatch(
+    /^name all 3; if some are stopped for good, run quorum-lock change-servers/,
+  );
 });
 
 test("what an adapter finds is told as it says it", () => {
@@ -136,21 +140,21 @@ test("what an adapter finds is told as it says it", () => {
     { level: "problem", topic: "storage", text: "disk is full", remedy: "make room" },
     { level: "good", topic: "version", text: "Redis 7.0.15" },
   ];
-  const verdict = judged(seen("a", { findings }), seen("b"), seen("c"));
-  expect(verdict.backends[0]?.notes[0]).toEqual({
+  const report = judged(seen("a", { findings }), seen("b"), seen("c"));
+  expect(report.backends[0]?.findings[0]).toEqual({
     level: "problem",
     topic: "storage",
     text: "disk is full",
     remedy: "make room",
   });
-  expect(verdict.backends[0]?.notes.some(({ topic }) => topic === "version")).toBe(false);
+  expect(report.backends[0]?.findings.some(({ topic }) => topic === "version")).toBe(false);
 });
 
 test("problems and what mends them stand before advice", () => {
   const warning: Finding = { level: "warning", topic: "storage", text: "nearly full", remedy: "add a disk" };
   const problem: Finding = { level: "problem", topic: "role", text: "a replica", remedy: "use its primary" };
   const examined = [seen("a", { findings: [warning] }), seen("b", { findings: [problem] }), seen("c")];
-  const text = verdictText(judge(examined, DEPLOYMENT, new Map()));
+  const text = checkReportText(diagnose(examined, DEPLOYMENT, new Map()));
   const places = ["a replica", "nearly full", "use its primary", "add a disk"].map((each) =>
     text.indexOf(each),
   );
@@ -163,9 +167,9 @@ test("a backend that elects a leader for longer than a lock lasts is warned of, 
   const fast = seen("consul", { capabilities: { failoverMs: 15_000 }, failoverMs: 3_000 });
   const alone = { ...DEPLOYMENT, backends: 1, quorum: 1 };
   const advice = (examined: BackendExamination[], deployment: Deployment, ttlMs: number) =>
-    notesOf(judge(examined, { ...deployment, ttlMs }, new Map())).find(({ note }) =>
-      /election/.test(note.text),
-    )?.note.remedy;
+    findingsOf(diagnose(examined, { ...deployment, ttlMs }, new Map())).find(({ finding }) =>
+      /election/.test(finding.text),
+    )?.finding.remedy;
   const [, seconds] =
     /^use a TTL of (\d+)s/.exec(advice([slow], alone, 10_000) ?? "") ?? expect.fail("no advice");
   expect(advice([slow], alone, 1_000 * Number(seconds))).toBeUndefined();

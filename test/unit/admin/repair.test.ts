@@ -156,7 +156,7 @@ describe("quarantine", () => {
     const { backend, remainingMs } = await stage.wait(locker.quarantine("b2"));
     expect(backend).toBe("b2");
     expect(remainingMs).toBeGreaterThan(4_000);
-    expect(events("quarantineBegun")).toEqual([{ backend, remainingMs }]);
+    expect(events("quarantineStarted")).toEqual([{ backend, remainingMs }]);
     expect(events("backendQuarantined")).toMatchObject([{ backend }]);
     links[2]?.kill();
     expect((await stage.error(locker.acquire("key", { waitMs: 0 }))).code).toBe("QUARANTINED");

@@ -19,12 +19,12 @@ it("tells of a step that was only noted, also if the servers are those of the li
   while ((await notes()).includes(undefined)) await stage.time.advance(5);
   for (const link of cutOff.links) link.kill();
 
-  expect(await stage.wait(locker.planServerChange())).toMatchObject({ steps: [], isCutOff: true });
+  expect(await stage.wait(locker.planServerChange())).toMatchObject({ steps: [], wasInterrupted: true });
   expect(await stage.wait(stage.client(QUICK).locker.changeServers())).toMatchObject({
     servers: ["b1", "b2", "b3"],
   });
   expect(await notes()).toEqual([undefined, undefined, undefined]);
-  expect(await stage.wait(locker.planServerChange())).toMatchObject({ steps: [], isCutOff: false });
+  expect(await stage.wait(locker.planServerChange())).toMatchObject({ steps: [], wasInterrupted: false });
 });
 
 it("names a server that must answer, and an unknown option", async () => {

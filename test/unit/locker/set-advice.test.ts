@@ -1,6 +1,6 @@
 /** Each refusal that is about the servers that decide names a deed. Who does it gets a lock. */
 import { expect, it } from "vitest";
-import { judge, notesOf } from "../../../src/cli/verdict.js";
+import { diagnose, findingsOf } from "../../../src/cli/verdict.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js";
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
@@ -59,7 +59,7 @@ async function quarantine(stage: Stage, client: Client, name: string): Promise<C
 }
 
 async function init(stage: Stage, client: Client): Promise<Client> {
-  await stage.wait(client.locker.bootstrap({ withoutSilent: true }));
+  await stage.wait(client.locker.bootstrap({ skipUnreachable: true }));
   return client;
 }
 
@@ -252,8 +252,8 @@ it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follo
 it("check finds a problem where programs are refused, since the servers were started separately", async () => {
   const stage = createStage();
   for (const i of [0, 1]) await used(stage, [i]);
-  const verdict = judge(await stage.wait(stage.client(QUICK).locker.examine()), ANY_DEPLOYMENT, new Map());
-  expect(notesOf(verdict).map(({ note }) => note.level)).toContain("problem");
+  const report = diagnose(await stage.wait(stage.client(QUICK).locker.examine()), ANY_DEPLOYMENT, new Map());
+  expect(findingsOf(report).map(({ finding }) => finding.level)).toContain("problem");
 });
 
 it.each([
@@ -270,8 +270,8 @@ it.each([
     const client = stage.client({ ...QUICK, of });
     for (const [i, link] of client.links.entries()) link.setDelay({ toMs: [i, i], backMs: [0, 0] });
     const check = async (): Promise<readonly (string | undefined)[]> => {
-      const { backends } = judge(await stage.wait(client.locker.examine()), ANY_DEPLOYMENT, new Map());
-      return backends.flatMap(({ notes }) =>
+      const { backends } = diagnose(await stage.wait(client.locker.examine()), ANY_DEPLOYMENT, new Map());
+      return backends.flatMap(({ findings: notes }) =>
         notes.flatMap(({ topic, remedy }) => (topic === "service" && remedy) || []),
       );
     };

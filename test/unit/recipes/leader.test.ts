@@ -102,7 +102,7 @@ describe("a leader", () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 30), await candidate(stage)];
     const startedAt = stage.time.trueMs();
-    expect(await stage.wait(a.locker.close({ drainMs: 30_000 }))).toEqual({ left: [] });
+    expect(await stage.wait(a.locker.close({ drainMs: 30_000 }))).toEqual({ unreleased: [] });
     await stage.wait(a.led);
     await stage.time.advance(20);
     expect((b.terms[0]?.fromMs ?? Infinity) - startedAt).toBeLessThan(50);
