@@ -187,7 +187,7 @@ export class InvalidOptionError extends QuorumLockError {
   readonly value: unknown;
 
   constructor(option: string, rule: string, value: unknown) {
-    super(`option ${option} must be ${rule}; got ${show(value)}`);
+    super(`option ${option} must be ${rule}; got ${formatValue(value)}`);
     this.option = option;
     this.rule = rule;
     this.value = withoutSecret(value);
@@ -195,7 +195,7 @@ export class InvalidOptionError extends QuorumLockError {
 }
 
 /** Refuses a misspelt option, which would otherwise get its default. `which` is for the message. */
-export function refuseUnknownOptions(options: object, known: ReadonlySet<string>, which: string): void {
+export function rejectUnknownOptions(options: object, known: ReadonlySet<string>, which: string): void {
   if (typeof options !== "object" || options === null || Array.isArray(options))
     throw new InvalidOptionError("options", "an object", options);
   for (const option of Object.keys(options)) {
@@ -208,7 +208,7 @@ export function refuseUnknownOptions(options: object, known: ReadonlySet<string>
   }
 }
 
-export function whole(
+export function checkInteger(
   option: string,
   value: number,
   range: { readonly min: number; readonly max: number },
@@ -240,7 +240,7 @@ export class InvalidKeyError extends QuorumLockError {
   readonly key: unknown;
 
   constructor(rule: string, key: unknown) {
-    super(`a key must be ${rule}; got ${show(key)}`);
+    super(`a key must be ${rule}; got ${formatValue(key)}`);
     this.rule = rule;
     this.key = withoutSecret(key);
   }
@@ -387,7 +387,10 @@ export class BackendError extends QuorumLockError {
 }
 
 /** The message of a {@link BackendError} without the name of its backend. */
-export function wordsOf({ message, backend }: Pick<BackendError, "message" | "backend">): string {
+export function messageWithoutBackend({
+  message,
+  backend,
+}: Pick<BackendError, "message" | "backend">): string {
   return message.replace(`backend ${backend}: `, "");
 }
 
@@ -432,11 +435,11 @@ abstract class RefusedError extends QuorumLockError implements RefusalData {
  * itself, but not inherited ones. So the reasons end the stack, and the fields move to the prototype. Loggers such as
  * pino read them there.
  */
-export function endWithReasons(error: unknown): void {
+export function formatForUncaught(error: unknown): void {
   const screen = error instanceof QuorumLockError ? SCREENS.get(error) : undefined;
   if (screen === undefined) return;
   const callers: { stack?: string } = {};
-  Error.captureStackTrace(callers, endWithReasons);
+  Error.captureStackTrace(callers, formatForUncaught);
   const frames = callers.stack?.split("\n").slice(1) ?? [];
   const inherited = Object.create(Object.getPrototypeOf(error) as object) as object;
   for (const [name, value] of Object.entries(error as object)) {
@@ -469,7 +472,7 @@ export class LockHeldError extends RefusedError {
     by: keyof typeof HELD_TEXT | HeldHere | Holder = "another",
     holder: Holder | undefined = typeof by === "object" && "label" in by ? by : undefined,
   ) {
-    super(`lock ${show(data.key)} ${heldText(by)}`, data);
+    super(`lock ${formatValue(data.key)} ${heldText(by)}`, data);
     this.contended = by === "contenders";
     this.holder = holder;
   }
@@ -511,7 +514,7 @@ export class NoQuorumError extends RefusedError {
   /** `hint` is the remedy if the backends were never in service. */
   constructor(data: RefusalData, hint?: string) {
     super(
-      `no quorum of backends answered for lock ${show(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
+      `no quorum of backends answered for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
       data,
       remedyAgainst(data),
     );
@@ -521,7 +524,7 @@ export class NoQuorumError extends RefusedError {
 /** For a single attempt that ends a call. */
 export function noQuorum(...of: ConstructorParameters<typeof NoQuorumError>): NoQuorumError {
   const error = new NoQuorumError(...of);
-  endWithReasons(error);
+  formatForUncaught(error);
   return error;
 }
 
@@ -544,7 +547,7 @@ export class QuarantinedError extends RefusedError {
   ) {
     const wait = data.retryAfterMs === undefined ? "a while" : `another ${seconds(data.retryAfterMs)}`;
     super(
-      `lock ${show(data.key)} cannot be granted for ${wait}: backends have a new memory (restart, failover, eviction or ` +
+      `lock ${formatValue(data.key)} cannot be granted for ${wait}: backends have a new memory (restart, failover, eviction or ` +
         `flush) and do not vote until all locks that they may have forgotten have ended` +
         `; ${hint}; tests that flush their store should use memory() or restartGuard: "off"`,
       data,
@@ -560,7 +563,7 @@ export class AbortedError extends QuorumLockError {
   readonly key: string;
 
   constructor(key: string, reason: unknown) {
-    super(`waiting for lock ${show(key)} was aborted`, { cause: reason });
+    super(`waiting for lock ${formatValue(key)} was aborted`, { cause: reason });
     this.key = key;
   }
 }
@@ -608,7 +611,7 @@ export class LeaseLostError extends QuorumLockError {
   ) {
     const { what, blockedMs, job } = more;
     const [why, todo] = blockedMs === undefined ? LOSS_TEXT[reason] : blockedText(blockedMs);
-    const text = `lease of ${show(lease.key)} with token ${lease.token} has ended: ${why}`;
+    const text = `lease of ${formatValue(lease.key)} with token ${lease.token} has ended: ${why}`;
     super(what ?? (job === undefined ? `${text}; ${todo}` : `${text}. ${finishedText(job)}`));
     this.key = lease.key;
     this.token = lease.token;
@@ -664,7 +667,7 @@ export class StaleTokenError extends QuorumLockError {
     seen: { readonly token: bigint; readonly highest: bigint; readonly todo?: string },
   ) {
     super(
-      `write refused: token ${seen.token} of ${show(key)} is stale, the resource has seen token ${seen.highest}` +
+      `write refused: token ${seen.token} of ${formatValue(key)} is stale, the resource has seen token ${seen.highest}` +
         (seen.todo === undefined ? "" : `; ${seen.todo}`),
     );
     this.key = key;
@@ -708,7 +711,7 @@ export class MarkBrokenError extends QuorumLockError {
 
   constructor(key: string, where: string, cause?: unknown) {
     super(
-      `write refused: the high-water mark of ${show(key)} in ${where} is not a token: another program writes there`,
+      `write refused: the high-water mark of ${formatValue(key)} in ${where} is not a token: another program writes there`,
       { cause },
     );
     this.key = key;
@@ -729,7 +732,7 @@ export class GuardBlockedError extends QuorumLockError {
       connection === undefined
         ? "another transaction"
         : `the transaction of connection ${connection} (${about})`;
-    super(`write refused: ${who} blocks ${show(key)}. Roll back; ${todo}, then try again`, { cause });
+    super(`write refused: ${who} blocks ${formatValue(key)}. Roll back; ${todo}, then try again`, { cause });
     this.key = key;
     this.connection = connection;
   }
@@ -772,7 +775,7 @@ function classOf(code: string): object | undefined {
 /** Objects and URLs may hold a password, and errors are logged. */
 function withoutSecret(value: unknown): unknown {
   if (typeof value === "string") return withoutPasswords(value);
-  return typeof value === "object" && value !== null ? show(value) : value;
+  return typeof value === "object" && value !== null ? formatValue(value) : value;
 }
 
 /** The message of anything that was thrown. */
@@ -835,7 +838,7 @@ export function describeStack(error: unknown): string | undefined {
 }
 
 /** A value for an error message: one short line without passwords. */
-export function show(value: unknown): string {
+export function formatValue(value: unknown): string {
   if (typeof value === "string") {
     const text = JSON.stringify(withoutPasswords(value));
     return text.length <= 80 ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
@@ -873,7 +876,7 @@ function voteText(vote: VoteReport): string {
     case "fault": {
       const { backend, error } = vote;
       const [message] = error?.message.split(CAN_RUN) ?? [];
-      return `${backend} failed${message === undefined ? "" : ` (${wordsOf({ backend, message })})`}`;
+      return `${backend} failed${message === undefined ? "" : ` (${messageWithoutBackend({ backend, message })})`}`;
     }
   }
 }

@@ -29,7 +29,7 @@ export interface PositionalSpec {
 }
 
 /** Runs a command and resolves to the exit code. */
-export type Run = (given: Arguments) => Promise<number>;
+export type Run = (args: Arguments) => Promise<number>;
 
 export interface CommandSpec {
   readonly name: string;
@@ -39,7 +39,7 @@ export interface CommandSpec {
   readonly options: Readonly<Record<string, CommandOption>>;
   /** `-- COMMAND [ARG...]` follows the options. */
   readonly runsCommand?: true;
-  readonly notes: string;
+  readonly details: string;
   readonly exits: readonly ExitCode[];
   readonly example?: readonly string[];
   /** The code is loaded on demand, since help and completion do not need it. */

@@ -5,7 +5,7 @@ import { readFile } from "../config/file.js";
 import { readConfig, type Config } from "../config/read-config.js";
 import { flagOf, SETTING_NAMES } from "../config/schema.js";
 import { splitList } from "../config/url.js";
-import { InvalidKeyError, show } from "../errors.js";
+import { InvalidKeyError, formatValue } from "../errors.js";
 import { checkKey } from "../keys.js";
 import { LIMITS } from "../options/limits.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
@@ -13,31 +13,31 @@ import type { Arguments } from "./command-spec.js";
 
 /** Rejects with a `ConfigError`. `ttlMsMin` is the shortest TTL that the command can use. */
 export async function readCommonOptions(
-  given: Arguments,
+  args: Arguments,
   ttlMsMin: number = LIMITS.ttlMsMin,
 ): Promise<Config> {
   const { env } = process;
-  const sources = [argumentsOf(given), readEnvironment(env), await readFile(entryOf(given, "--config"), env)];
+  const sources = [argumentsOf(args), readEnvironment(env), await readFile(entryOf(args, "--config"), env)];
   return readConfig(sources, ttlMsMin);
 }
 
-export function readKey(given: Arguments): string {
+export function readKey(args: Arguments): string {
   try {
-    return checkKey(given.positional("KEY"));
+    return checkKey(args.positional("KEY"));
   } catch (error) {
     if (!(error instanceof InvalidKeyError)) throw error;
-    throw new CommandLineError(EXIT.usage, `KEY must be ${error.rule}; got ${show(error.key)}`);
+    throw new CommandLineError(EXIT.usage, `KEY must be ${error.rule}; got ${formatValue(error.key)}`);
   }
 }
 
-function argumentsOf(given: Arguments): RawConfig {
-  const settings = new Map(SETTING_NAMES.map((name) => [name, entryOf(given, flagOf(name))]));
-  const urls = given.all("backend").flatMap(splitList);
+function argumentsOf(args: Arguments): RawConfig {
+  const settings = new Map(SETTING_NAMES.map((name) => [name, entryOf(args, flagOf(name))]));
+  const urls = args.all("backend").flatMap(splitList);
   const backends = urls.length === 0 ? undefined : urlList({ kind: "option", name: "--backend" }, urls);
   return { ...NOTHING, settings, backends };
 }
 
-function entryOf(given: Arguments, flag: string): Entry | undefined {
-  const text = given.one(flag.slice(2));
+function entryOf(args: Arguments, flag: string): Entry | undefined {
+  const text = args.one(flag.slice(2));
   return text === undefined ? undefined : { text, place: { kind: "option", name: flag } };
 }

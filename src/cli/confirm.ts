@@ -3,19 +3,19 @@ import { createInterface } from "node:readline";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import type { Arguments } from "./command-spec.js";
 import { usage } from "./parse-arguments.js";
-import { canAsk, show } from "./terminal.js";
+import { canAsk, writeStderr } from "./terminal.js";
 
 const ANSWER_WITHIN_MS = 300_000;
 
 /** Asks before a change, unless `--yes` was given. Throws a {@link CommandLineError} without a yes. */
-export async function confirm(command: string, given: Arguments, question: string): Promise<void> {
-  if (given.has("yes")) return;
+export async function confirm(command: string, args: Arguments, question: string): Promise<void> {
+  if (args.has("yes")) return;
   if (!canAsk()) {
     throw usage(command, `${command} asks first, and there is no terminal to ask on: add --yes to go ahead`);
   }
-  show(`${question} [y/N] `);
+  writeStderr(`${question} [y/N] `);
   const answer = await line();
-  if (answer === undefined) show("\n");
+  if (answer === undefined) writeStderr("\n");
   if (!/^y(es)?$/i.test(answer?.trim() ?? "")) {
     throw new CommandLineError(EXIT.problem, "not confirmed, nothing was changed; answer y, or add --yes");
   }

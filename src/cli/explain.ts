@@ -8,7 +8,7 @@ import {
   LockHeldError,
   MissingPackageError,
   QuorumLockError,
-  show,
+  formatValue,
 } from "../errors.js";
 import { remedyFor } from "../remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
@@ -55,9 +55,10 @@ function textOf(error: QuorumLockError): string {
   if (error instanceof InvalidOptionError) {
     const setting = SETTING_NAMES.find((name) => SETTINGS[name].option === error.option);
     const option = setting === undefined ? (OWN_OPTIONS[error.option] ?? error.option) : flagOf(setting);
-    return `option ${option} must be ${error.rule}; got ${show(error.value)}`;
+    return `option ${option} must be ${error.rule}; got ${formatValue(error.value)}`;
   }
-  if (error instanceof InvalidKeyError) return `option --key must be ${error.rule}; got ${show(error.key)}`;
+  if (error instanceof InvalidKeyError)
+    return `option --key must be ${error.rule}; got ${formatValue(error.key)}`;
   if (error instanceof MissingPackageError) {
     return `${message} (with -g if quorum-lock was installed with -g; with npx: npx -p quorum-lock -p ${error.packages[0] ?? ""} quorum-lock …)`;
   }
@@ -69,14 +70,14 @@ function heldText({ key, retryAfterMs, holder }: LockHeldError): string {
   const by = holder === undefined ? "another process" : `${keyText(holder.label)}${since}`;
   const left =
     retryAfterMs === undefined ? "" : ` for another ${formatMs(retryAfterMs)} unless it is renewed`;
-  return `lock ${show(key)} is held by ${by}${left}; to wait longer, use --wait 5m`;
+  return `lock ${formatValue(key)} is held by ${by}${left}; to wait longer, use --wait 5m`;
 }
 
 /** The refusal of a semaphore. Each of its permits has a holder of its own. */
 export function noFreePermit({ key }: LockHeldError, permits: number): CommandLineError {
   const text =
-    `lock ${show(key)} has no free permit of ${permits}; to wait longer, use --wait 5m; to see the holders, run ` +
-    `quorum-lock list ${show(`${key}#permit-`)}`;
+    `lock ${formatValue(key)} has no free permit of ${permits}; to wait longer, use --wait 5m; to see the holders, run ` +
+    `quorum-lock list ${formatValue(`${key}#permit-`)}`;
   return new CommandLineError(EXIT.held, text);
 }
 

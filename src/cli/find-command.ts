@@ -1,6 +1,6 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { show } from "../errors.js";
+import { formatValue } from "../errors.js";
 import { CommandLineError, EXIT, type ExitCode } from "./exit-codes.js";
 
 /** Throws a {@link CommandLineError} if a command cannot be executed, before a lock is taken for it. */
@@ -17,7 +17,7 @@ export function checkCommand(name: string, path: string = process.env["PATH"] ??
 }
 
 function refused(exit: ExitCode, name: string, why: string): CommandLineError {
-  return new CommandLineError(exit, `command ${show(name)} ${why}; nothing was locked`);
+  return new CommandLineError(exit, `command ${formatValue(name)} ${why}; nothing was locked`);
 }
 
 function kindOf(file: string): "executable" | "missing" | "no file" | "denied" {

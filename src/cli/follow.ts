@@ -17,12 +17,12 @@ export interface Watched<T> {
 }
 
 /** Resolves to the exit code. */
-export async function follow<T extends object>(given: Arguments, watched: Watched<T>): Promise<number> {
+export async function watch<T extends object>(args: Arguments, watched: Watched<T>): Promise<number> {
   const stopped = new Promise<number>((resolve) => {
     for (const name of ENDING_SIGNALS) process.once(name, () => resolve(signalExitCode(name)));
   });
   const { look, fields, textOf } = watched;
-  const show = given.has("json")
+  const show = args.has("json")
     ? onChange(fields, (seen, at) => JSON.stringify({ at, ...toJson(seen, fields) }))
     : canRedraw()
       ? redraw((seen: T) => `${new Date().toTimeString().slice(0, 8)}, Ctrl-C ends it\n${textOf(seen)}`)

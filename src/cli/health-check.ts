@@ -1,7 +1,7 @@
 /** The check behind `GET /health` of `quorum-lock serve`: does a quorum of backends answer? */
 import type { Locker } from "../api/locker.js";
 import { processSystem } from "../locker/time/system.js";
-import { within } from "../locker/time/waiting.js";
+import { orTimeout } from "../locker/time/waiting.js";
 
 /** Only ever read, so it doesn't matter if an application locks the same key. */
 const PROBE_KEY = "quorum-lock-health";
@@ -32,7 +32,7 @@ export function createHealthCheck(locker: Locker): () => Promise<boolean> {
     const awaited = probing;
     if (awaited === undefined) return hasQuorum;
 
-    await within(processSystem, PROBE_TIMEOUT_MS, awaited);
+    await orTimeout(processSystem, PROBE_TIMEOUT_MS, awaited);
     const isTimedOut = probing === awaited;
     return hasQuorum && !isTimedOut;
   };

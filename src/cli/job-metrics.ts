@@ -3,9 +3,9 @@ import type { Locker } from "../api/locker.js";
 import { ClosedError, messageOf } from "../errors.js";
 import type { JobReport } from "../locker/report/job.js";
 import { processSystem } from "../locker/time/system.js";
-import { within } from "../locker/time/waiting.js";
+import { orTimeout } from "../locker/time/waiting.js";
 import { createMetricsPage } from "../prometheus.js";
-import { tell } from "./terminal.js";
+import { printError } from "./terminal.js";
 
 export interface JobMetricsPage {
   readonly contentType: string;
@@ -30,7 +30,7 @@ export function createJobMetricsPage(locker: Locker): JobMetricsPage {
     } catch (error) {
       // The last known state stays on the page, so its jobs become overdue and raise an alert.
       if (!isFailing && !(error instanceof ClosedError))
-        tell(`cannot list the jobs for /metrics: ${messageOf(error)}`);
+        printError(`cannot list the jobs for /metrics: ${messageOf(error)}`);
       isFailing = true;
     }
     refreshedAtMs = performance.now();
@@ -46,7 +46,7 @@ export function createJobMetricsPage(locker: Locker): JobMetricsPage {
     contentType: page.contentType,
     async text() {
       if (performance.now() - refreshedAtMs >= REFRESH_INTERVAL_MS_MIN) refreshing ??= refresh();
-      if (refreshing !== undefined) await within(processSystem, REFRESH_WAIT_MS_MAX, refreshing);
+      if (refreshing !== undefined) await orTimeout(processSystem, REFRESH_WAIT_MS_MAX, refreshing);
       return page.text();
     },
   };

@@ -2,11 +2,11 @@
 /** The program `quorum-lock`. */
 import { dispatch } from "./dispatch.js";
 import { explain } from "./explain.js";
-import { tell } from "./terminal.js";
+import { printError } from "./terminal.js";
 
 function fail(error: unknown): never {
   const { exitCode, line } = explain(error);
-  tell(line);
+  printError(line);
   // The watchdog notices this end, and ends a running command.
   process.exit(exitCode);
 }
@@ -15,6 +15,6 @@ process.on("uncaughtException", fail);
 process.on("unhandledRejection", fail);
 // Node's own listener adds the process id and an advice about Node. Deprecations are for those who write clients.
 process.removeAllListeners("warning").on("warning", ({ name, message }) => {
-  if (name !== "DeprecationWarning") tell(message);
+  if (name !== "DeprecationWarning") printError(message);
 });
 dispatch(process.argv.slice(2)).then((code) => process.exit(code), fail);

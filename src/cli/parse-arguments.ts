@@ -2,7 +2,7 @@
 import { parseArgs, type ParseArgsConfig } from "node:util";
 import { nearest } from "../config/nearest.js";
 import { readValue } from "../config/entry.js";
-import { show } from "../errors.js";
+import { formatValue } from "../errors.js";
 import type { Arguments, CommandSpec } from "./command-spec.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 
@@ -47,13 +47,13 @@ function checkPositionals(
     const separated = runsCommand === true ? ": write -- before the command" : "";
     const hint =
       takes === "" ? separated : `: ${command} takes one ${takes}, in quotes if it contains spaces`;
-    throw usage(command, `unexpected argument ${show(extra)}${hint}`);
+    throw usage(command, `unexpected argument ${formatValue(extra)}${hint}`);
   }
   for (const [index, { name, about, optional, values }] of positionals.entries()) {
     const word = words[index];
     if (word === undefined && optional !== true) throw usage(command, `${name} is missing: ${about}`);
     if (word !== undefined && values?.includes(word) === false) {
-      throw usage(command, `${name} must be one of ${values.join(", ")}; got ${show(word)}`);
+      throw usage(command, `${name} must be one of ${values.join(", ")}; got ${formatValue(word)}`);
     }
   }
 }

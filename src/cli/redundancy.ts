@@ -2,10 +2,16 @@
  * Reports on stderr when backends fail or recover during a run, so that the first failure is noticed before a second
  * one loses the lock. Also ends a wait that cannot succeed.
  */
-import { LASTING_FAULTS, NoQuorumError, wordsOf, type BackendError, type VoteReport } from "../errors.js";
+import {
+  LASTING_FAULTS,
+  NoQuorumError,
+  messageWithoutBackend,
+  type BackendError,
+  type VoteReport,
+} from "../errors.js";
 import type { Locker } from "../api/locker.js";
 import type { ResolvedOptions } from "../options/locker.js";
-import { tell } from "./terminal.js";
+import { printError } from "./terminal.js";
 
 /** A change counts when two looks agree, since one failure causes several faults. */
 const POLL_INTERVAL_MS = 300;
@@ -103,7 +109,7 @@ export class Redundancy {
     if (texts.length === 0) return;
     this.#told = known;
     this.#toldAtMs = performance.now();
-    tell([...texts, this.#outlook(left, backends.length)].join("; "));
+    printError([...texts, this.#outlook(left, backends.length)].join("; "));
   }
 
   #failureText(name: string): string {
@@ -111,7 +117,7 @@ export class Redundancy {
     if (state === "quarantined") return `backend ${name} has a new memory and does not vote for a while`;
     const fault = this.#faults.get(name);
     // Without a fault, its address has come to lead to the server of another one.
-    return `backend ${name} failed (${fault === undefined ? "same server as another" : wordsOf(fault)})`;
+    return `backend ${name} failed (${fault === undefined ? "same server as another" : messageWithoutBackend(fault)})`;
   }
 
   #outlook(left: number, all: number): string {

@@ -2,7 +2,7 @@
  * Supervises the command of `quorum-lock run`: it passes signals on, and ends all processes of the command
  * before the lease ends or the lock is released. The watchdog does the same if quorum-lock itself fails.
  */
-import { NoQuorumError, show, type LossReason, type VoteReport } from "../errors.js";
+import { NoQuorumError, formatValue, type LossReason, type VoteReport } from "../errors.js";
 import type { Locker } from "../api/locker.js";
 import type { MultiLease } from "../recipes/several-keys.js";
 import { formatMs } from "../config/duration.js";
@@ -11,7 +11,7 @@ import type { GatedCommand } from "./gate.js";
 import { groupOf, livingGroups, send, signalAll, signalGroup, terminateAll } from "./process-group.js";
 import { before, earlier, instantIn, msUntil, type SharedInstant } from "./shared-clock.js";
 import { LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIGNAL } from "./signals.js";
-import { tell } from "./terminal.js";
+import { printError } from "./terminal.js";
 import type { Watchdog, WatchdogEvents } from "./watchdog.js";
 
 export interface Supervised {
@@ -101,7 +101,7 @@ export class Supervisor implements WatchdogEvents {
 
   signal(signal: NodeJS.Signals): void {
     if (this.#isOver) return;
-    if (signal === PAUSE_SIGNAL) return tell(PAUSE_REFUSED);
+    if (signal === PAUSE_SIGNAL) return printError(PAUSE_REFUSED);
     if (signal === "SIGINT") {
       const patienceMs = Math.max(IMPATIENCE_MS, this.#parts.times.graceMs);
       const sinceMs = this.#interruptedAt === undefined ? Infinity : -msUntil(this.#interruptedAt);
@@ -182,7 +182,7 @@ export class Supervisor implements WatchdogEvents {
     if (askedBy === "us") terminateAll(this.#group);
     this.#instruct();
     // Last, since it blocks if nobody reads stderr.
-    tell(this.#endingText(cause));
+    printError(this.#endingText(cause));
   }
 
   #kill(): void {
@@ -190,7 +190,7 @@ export class Supervisor implements WatchdogEvents {
     this.#ending = { cause: this.#ending?.cause ?? "interrupted", killAt: instantIn(0) };
     this.#instruct();
     this.#check();
-    if (isFirst) tell(this.#endingText("interrupted"));
+    if (isFirst) printError(this.#endingText("interrupted"));
   }
 
   #leave(allGone: boolean): void {
@@ -232,7 +232,7 @@ export class Supervisor implements WatchdogEvents {
 }
 
 export function keysText(keys: readonly string[]): string {
-  return keys.map(show).join(" and ");
+  return keys.map(formatValue).join(" and ");
 }
 
 /** The clocks are read first, so that a stall makes the result early, not late. */

@@ -31,19 +31,19 @@ export function print(text: string): void {
   if (error === undefined) return;
   // 128 + SIGPIPE
   if (error === "EPIPE") process.exit(141);
-  tell(`the output cannot be written (${error})`);
+  printError(`the output cannot be written (${error})`);
   process.exit(EXIT.internal.code);
 }
 
-export function tell(line: string): void {
+export function printError(line: string): void {
   const text = `quorum-lock: ${sentenceWithoutPasswords(line)}`;
   // Programs get one line. A terminal would break it within words.
   write(STDERR, `${isatty(STDERR) ? wrapped(text) : text}\n`);
 }
 
 /** Tells only somebody who watches. cron mails every other word to the administrator. */
-export function tellTerminal(line: string): void {
-  if (isatty(STDERR)) tell(line);
+export function printErrorIfTerminal(line: string): void {
+  if (isatty(STDERR)) printError(line);
 }
 
 /** Respects https://no-color.org. */
@@ -70,7 +70,7 @@ export function canAsk(): boolean {
   return isatty(STDIN) && isatty(STDERR);
 }
 
-export function show(text: string): void {
+export function writeStderr(text: string): void {
   write(STDERR, text);
 }
 

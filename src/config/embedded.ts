@@ -2,7 +2,7 @@
 import { accessSync, constants, existsSync, mkdirSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
-import { ConfigError, show } from "../errors.js";
+import { ConfigError, formatValue } from "../errors.js";
 import type { Environment } from "./environment.js";
 import type { BackendSettings } from "./kind.js";
 
@@ -23,7 +23,10 @@ function homeOfUser(env: Environment): string {
   try {
     return userInfo().homedir;
   } catch {
-    throw unusable(env, `${env["HOME"] ? show(env["HOME"]) : "nothing"}, and this user has no home folder`);
+    throw unusable(
+      env,
+      `${env["HOME"] ? formatValue(env["HOME"]) : "nothing"}, and this user has no home folder`,
+    );
   }
 }
 
@@ -56,13 +59,13 @@ function makeFolder(folder: string, env: Environment): void {
     ({ mode, uid } = statSync(folder));
   } catch (error) {
     const [reason] = (error as Error).message.split(",");
-    throw unusable(env, `${show(folder)} (${reason})`);
+    throw unusable(env, `${formatValue(folder)} (${reason})`);
   }
   const me = process.getuid?.();
   // On Windows every folder has the mode 777, and no user id.
   if (me !== undefined && ((mode & OTHERS_MAY_WRITE) !== 0 || uid !== me)) {
     const rule = "such that only this user may write to the folder for locks of this host (chmod 700)";
-    throw new ConfigError(placeOf(env), rule, show(folder));
+    throw new ConfigError(placeOf(env), rule, formatValue(folder));
   }
 }
 

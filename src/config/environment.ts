@@ -1,5 +1,5 @@
 /** The variables `QUORUM_LOCK_…`. */
-import { ConfigError, show } from "../errors.js";
+import { ConfigError, formatValue } from "../errors.js";
 import { type Entry, type RawConfig, refuse, urlList } from "./entry.js";
 import { nearest } from "./nearest.js";
 import {
@@ -63,6 +63,6 @@ function refuseMisspelt(env: Environment): void {
     if (near === undefined && !isList) continue;
     const meant = isList ? variableOf("backends") : `${name.slice(0, shared)}${near}`;
     const rule = `spelt ${meant}, if that is meant, or named otherwise`;
-    throw new ConfigError({ kind: "variable", name }, rule, show(name));
+    throw new ConfigError({ kind: "variable", name }, rule, formatValue(name));
   }
 }

@@ -1,11 +1,11 @@
 /** Suggestions for misspelt words. */
-import { ConfigError, show, type ConfigPlace } from "../errors.js";
+import { ConfigError, formatValue, type ConfigPlace } from "../errors.js";
 import { FIELD_NAMES, type FieldName } from "./schema.js";
 
 export function unknownName(place: ConfigPlace, name: string, known: readonly string[]): ConfigError {
   const near = nearest(name, known);
   const rule = near === undefined ? `one of ${known.join(", ")}` : `spelt ${near}, if that is meant`;
-  return new ConfigError(place, rule, show(name));
+  return new ConfigError(place, rule, formatValue(name));
 }
 
 /** The property of a backend with this name. Throws a `ConfigError` for an unknown one. */

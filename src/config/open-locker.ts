@@ -1,7 +1,7 @@
 /** `openLocker`: a locker from the environment, which owns its clients. */
 import { createLockerOwning } from "../api/create-locker.js";
 import type { Locker } from "../api/locker.js";
-import { refuseUnknownOptions } from "../errors.js";
+import { rejectUnknownOptions } from "../errors.js";
 import type { Logger } from "../options/locker.js";
 import { loadConfig, LOAD_CONFIG_OPTIONS, type LoadConfigOptions } from "./load-config.js";
 
@@ -30,7 +30,7 @@ const OPTIONS: ReadonlySet<string> = new Set([...LOAD_CONFIG_OPTIONS, "logger"])
  * ```
  */
 export async function openLocker(options: OpenLockerOptions = {}): Promise<Locker> {
-  refuseUnknownOptions(options, OPTIONS, "the options of openLocker()");
+  rejectUnknownOptions(options, OPTIONS, "the options of openLocker()");
   const { logger, ...configOptions } = options;
   const config = await loadConfig(configOptions);
   try {

@@ -1,6 +1,6 @@
 /** Opens the backends of a configuration, with clients of their own. */
 import type { Backend, BackendData } from "../backend.js";
-import { ConfigError, InvalidOptionError, QuorumLockError, show } from "../errors.js";
+import { ConfigError, InvalidOptionError, QuorumLockError, formatValue } from "../errors.js";
 import { NOT_SHOWN } from "./entry.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, Kind, OpenedBackend } from "./kind.js";
@@ -61,14 +61,18 @@ function explained(settings: BackendSettings, error: unknown): unknown {
     const place = settings.shown.find(({ name }) => name === property)?.place ?? settings.place;
     const inUrl = place === settings.place;
     const rule = inUrl && property !== "url" ? `a URL whose ${property} is ${error.rule}` : error.rule;
-    return new ConfigError(place, rule, property === "password" ? NOT_SHOWN : show(error.value));
+    return new ConfigError(place, rule, property === "password" ? NOT_SHOWN : formatValue(error.value));
   }
   if (error instanceof QuorumLockError) return error;
   // Without the message of the client, which may show a password.
   const code = (error as NodeJS.ErrnoException | undefined)?.code;
   const name = error instanceof Error ? error.name : "failure";
   const reason = typeof code === "string" ? code : name;
-  return new ConfigError(settings.place, `a backend that can be opened (${reason})`, show(settings.url));
+  return new ConfigError(
+    settings.place,
+    `a backend that can be opened (${reason})`,
+    formatValue(settings.url),
+  );
 }
 
 async function closeInTime({ close }: OpenedBackend): Promise<void> {

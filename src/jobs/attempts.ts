@@ -2,7 +2,7 @@
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import { calendarOf } from "../locker/time/system.js";
-import { follow, sleep, type Interruption } from "../locker/time/waiting.js";
+import { linkSignals, sleep, type Interruption } from "../locker/time/waiting.js";
 import { JobTimeoutError, type RunTracker } from "./run-tracker.js";
 import type { ResolvedSchedule } from "./schedule-options.js";
 import { formatTime, warnAboutJob } from "./warn.js";
@@ -37,7 +37,7 @@ export async function attemptRun(
     const { attempt } = tracker;
     const willRetry = attempt < attemptsMax;
     const onFailure = (error: unknown): void => {
-      if (core.reporter.hears("jobFailed")) return;
+      if (core.reporter.hasListeners("jobFailed")) return;
       const which = attemptsMax > 1 ? ` in attempt ${attempt} of ${attemptsMax}` : "";
       warnAboutJob(core, key, `failed for ${formatTime(scheduledMs)}${which}`, error);
     };
@@ -107,7 +107,7 @@ function startTimeout(
 
   const calendar = calendarOf(lease.core.system);
   const timeout = new AbortController();
-  const followed = follow(lease.signal, timeout.signal);
+  const followed = linkSignals(lease.signal, timeout.signal);
   const timer = calendar.startTimer("watch", timeoutMs, () => {
     const error = new JobTimeoutError(`timed out after ${timeoutMs} ms`);
     onTimeout(error);

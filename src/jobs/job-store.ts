@@ -1,7 +1,7 @@
 /** Reads and writes the record of a job on a quorum of servers. Every function rejects only with `CLOSED`. */
 import { isDeepStrictEqual } from "node:util";
 import type { BackendSession } from "../backend.js";
-import { InvalidKeyError, show } from "../errors.js";
+import { InvalidKeyError, formatValue } from "../errors.js";
 import { checkKey } from "../keys.js";
 import { mayBeHeld } from "../locker/ask/holders.js";
 import { gather } from "../locker/ask/query.js";
@@ -167,7 +167,7 @@ export async function writeBack(
 export function reportCorruption(core: LockerCore, name: string, { corruption }: JobSnapshot): void {
   if (corruption === undefined) return;
   core.reporter.alert(
-    `job ${show(name)}: ${corruption}. It is being replaced, so a pause or some history may be lost`,
+    `job ${formatValue(name)}: ${corruption}. It is being replaced, so a pause or some history may be lost`,
   );
 }
 

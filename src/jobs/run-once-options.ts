@@ -1,5 +1,5 @@
 /** The options of `runOnce`, and their validation. */
-import { InvalidOptionError, refuseUnknownOptions, whole } from "../errors.js";
+import { InvalidOptionError, rejectUnknownOptions, checkInteger } from "../errors.js";
 import type { LockerCore } from "../locker/membership/core.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
 import { oneOf } from "../options/checks.js";
@@ -54,7 +54,7 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof RunOnceOptions>([
 
 /** Throws `INVALID_OPTION`. @internal */
 export function resolveRun(core: LockerCore, options: RunOnceOptions): ResolvedRun {
-  refuseUnknownOptions(options, OPTIONS, "the options of runOnce");
+  rejectUnknownOptions(options, OPTIONS, "the options of runOnce");
   const { scheduledAt, everyMs, ifInterrupted = "skip", ifUnknown = "run", ...lock } = options;
   const mayRerun = oneOf("ifInterrupted", ifInterrupted, ["skip", "rerun"]) === "rerun";
 
@@ -75,7 +75,7 @@ function identityOf(
     return { kind: "scheduled", atMs: checkScheduledAt(scheduledAt, nowMs, resolved.deployment.clockSkewMs) };
   }
   if (everyMs !== undefined && scheduledAt === undefined) {
-    whole("everyMs", everyMs, { min: 1, max: LIMITS.lookbackMsMax }, " (40 days)");
+    checkInteger("everyMs", everyMs, { min: 1, max: LIMITS.lookbackMsMax }, " (40 days)");
     return { kind: "period", apartMs: apartMsOf(everyMs, nowMs) };
   }
   throw new InvalidOptionError("scheduledAt", "given, or everyMs, but not both", scheduledAt);

@@ -1,5 +1,5 @@
 /** Records the progress of one run in the job's record, for the host that holds the job's lock. */
-import { describeError, show } from "../errors.js";
+import { describeError, formatValue } from "../errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import { either, sleep } from "../locker/time/waiting.js";
@@ -184,7 +184,9 @@ export class RunTracker {
     const untilAt = after(core.system.now(), timeoutMs);
     if (await this.#writeUntil(untilAt, undefined, () => this.#writeResult())) return;
     const consequence = timeoutMs > 0 ? "it may be run again" : "quorum-lock jobs may show it as unfinished";
-    core.reporter.warn(`job ${show(key)} succeeded, but too few backends recorded that: ${consequence}`);
+    core.reporter.warn(
+      `job ${formatValue(key)} succeeded, but too few backends recorded that: ${consequence}`,
+    );
   }
 
   /** Records a failed attempt, and emits `jobFailed`. */

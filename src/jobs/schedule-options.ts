@@ -1,5 +1,5 @@
 /** The public types of `schedule`, and the validation of its options. */
-import { InvalidOptionError, refuseUnknownOptions, whole } from "../errors.js";
+import { InvalidOptionError, rejectUnknownOptions, checkInteger } from "../errors.js";
 import type { LockerCore } from "../locker/membership/core.js";
 import type { Lease } from "../locker/report/lease.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
@@ -99,7 +99,7 @@ export async function resolveSchedule(
   options: ScheduleOptions,
   job: ScheduledFunction,
 ): Promise<ResolvedSchedule> {
-  refuseUnknownOptions(options, OPTIONS, "the options of schedule");
+  rejectUnknownOptions(options, OPTIONS, "the options of schedule");
   const {
     cron,
     timeZone = "UTC",
@@ -110,9 +110,9 @@ export async function resolveSchedule(
   } = options;
   if (typeof job !== "function") throw new InvalidOptionError("job", "a function", job);
 
-  whole("catchUpMs", catchUpMs, { min: CATCH_UP_MS_MIN, max: LIMITS.lookbackMsMax });
-  whole("retries", retries, { min: 0, max: RETRIES_MAX });
-  if (timeoutMs !== undefined) whole("timeoutMs", timeoutMs, { min: 1, max: LIMITS.timeoutMsMax });
+  checkInteger("catchUpMs", catchUpMs, { min: CATCH_UP_MS_MIN, max: LIMITS.lookbackMsMax });
+  checkInteger("retries", retries, { min: 0, max: RETRIES_MAX });
+  if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.timeoutMsMax });
 
   return {
     catchUpMs,

@@ -1,5 +1,5 @@
 /** Keeps the schedule in a job record current, so that `jobs` and the alerts know when the next run is expected. */
-import { show } from "../errors.js";
+import { formatValue } from "../errors.js";
 import { isPaused, mergeJobs, nextRevision, type JobRecord } from "../protocol/job-record.js";
 import { storedLabel } from "../protocol/job-limits.js";
 import type { CronSchedule, CronText } from "./cron.js";
@@ -60,7 +60,7 @@ export function isPausedAt(record: JobRecord, scheduledMs: number, nowMs: number
 
 /** The warning for a host whose schedule is not the stored one. */
 export function otherScheduleText(stored: CronText & { readonly label: string }, own: CronText): string {
-  const textOf = ({ cron, timeZone }: CronText): string => `${show(cron)} (${timeZone})`;
+  const textOf = ({ cron, timeZone }: CronText): string => `${formatValue(cron)} (${timeZone})`;
   return (
     `has another schedule on ${stored.label}: ${textOf(stored)} there, and ${textOf(own)} here. ` +
     "It runs at the times of both until all hosts agree"

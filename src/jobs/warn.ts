@@ -1,11 +1,11 @@
 /** Warnings about scheduled jobs. No caller waits for such a job, so these must reach an operator some other way. */
-import { describeError, describeStack, show } from "../errors.js";
+import { describeError, describeStack, formatValue } from "../errors.js";
 import type { LockerCore } from "../locker/membership/core.js";
 
 /** Emits a `warning`, or a warning of the process if there is neither a listener nor a logger. */
 export function warnAboutJob({ reporter }: LockerCore, name: string, what: string, error?: unknown): void {
-  const text = `job ${show(name)} ${what}${error === undefined ? "" : `: ${describeError(error)}`}`;
-  if (reporter.hears("warning")) reporter.emit("warning", () => ({ text, error }));
+  const text = `job ${formatValue(name)} ${what}${error === undefined ? "" : `: ${describeError(error)}`}`;
+  if (reporter.hasListeners("warning")) reporter.emit("warning", () => ({ text, error }));
   else process.emitWarning(text, { code: "QUORUM_LOCK_JOB", detail: describeStack(error) });
 }
 

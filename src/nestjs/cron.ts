@@ -1,5 +1,5 @@
 /** The `@Cron` decorator. It only records what to schedule; `LockModule` starts the jobs. */
-import { InvalidOptionError, refuseUnknownOptions } from "../errors.js";
+import { InvalidOptionError, rejectUnknownOptions } from "../errors.js";
 import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule-options.js";
 
 /** Options of {@link Cron}. */
@@ -75,7 +75,7 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof CronOptions>([
  * ```
  */
 export function Cron(cron: string, options: CronOptions = {}): CronDecorator {
-  refuseUnknownOptions(options, OPTIONS, "the options of @Cron");
+  rejectUnknownOptions(options, OPTIONS, "the options of @Cron");
   // A string such as "false", straight from an environment variable, would silently disable the job.
   if (options.disabled !== undefined && typeof options.disabled !== "boolean") {
     throw new InvalidOptionError("disabled", "true or false", options.disabled);

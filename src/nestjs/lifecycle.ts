@@ -7,7 +7,7 @@ import type {
 } from "@nestjs/common";
 import type { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../api/locker.js";
-import { show } from "../errors.js";
+import { formatValue } from "../errors.js";
 import { findJobs, type FoundJob } from "./find-jobs.js";
 import type { ResolvedModuleOptions } from "./module-options.js";
 import type { RunningJobs } from "./running-jobs.js";
@@ -54,7 +54,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
 
     for (const name of unfinished) {
       logger.warn(
-        `job ${show(name)} is still running after drainMs (${options.drainMs} ms); shutting down anyway`,
+        `job ${formatValue(name)} is still running after drainMs (${options.drainMs} ms); shutting down anyway`,
       );
     }
   }
@@ -64,7 +64,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
     const { locker, logger } = this.#context;
     const { unreleased: left } = await locker.close({ drainMs: this.#drainLeftMs });
     for (const { key } of left)
-      logger.warn(`lock ${show(key)} was not released, and stays held until it expires`);
+      logger.warn(`lock ${formatValue(key)} was not released, and stays held until it expires`);
   }
 
   async #schedule({ name, options, run, location }: FoundJob): Promise<void> {
@@ -77,7 +77,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
       logger.error(`cannot schedule ${location}`);
       throw error;
     }
-    logger.log(`scheduled job ${show(name)}: ${options.cron} (${timeZone})`);
+    logger.log(`scheduled job ${formatValue(name)}: ${options.cron} (${timeZone})`);
   }
 
   /**
@@ -86,7 +86,9 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
    */
   #warnAboutTimeZone(found: readonly FoundJob[]): void {
     const { options, logger } = this.#context;
-    const names = found.filter((job) => job.options.timeZone === undefined).map(({ name }) => show(name));
+    const names = found
+      .filter((job) => job.options.timeZone === undefined)
+      .map(({ name }) => formatValue(name));
     if (options.timeZone !== undefined || names.length === 0 || isHostOnUtc()) return;
 
     const hostZone = Intl.DateTimeFormat().resolvedOptions().timeZone;

@@ -3,7 +3,7 @@ import { Global, Logger, Module, type DynamicModule } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../api/locker.js";
 import { openLocker } from "../config/index.js";
-import { InvalidOptionError, refuseUnknownOptions } from "../errors.js";
+import { InvalidOptionError, rejectUnknownOptions } from "../errors.js";
 import { LOCKER } from "./inject-locker.js";
 import { Lifecycle } from "./lifecycle.js";
 import { lockerLogger } from "./locker-logger.js";
@@ -50,7 +50,7 @@ export class LockModule {
 
   /** Like `forRoot`, with options that depend on other providers, such as `ConfigService`. */
   static forRootAsync(options: LockModuleAsyncOptions): DynamicModule {
-    refuseUnknownOptions(options, ASYNC_OPTIONS, "the options of LockModule.forRootAsync()");
+    rejectUnknownOptions(options, ASYNC_OPTIONS, "the options of LockModule.forRootAsync()");
     const { imports = [], inject = [], useFactory } = options;
     if (typeof useFactory !== "function")
       throw new InvalidOptionError("useFactory", "a function", useFactory);

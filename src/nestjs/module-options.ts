@@ -1,7 +1,7 @@
 /** The options of `LockModule`, and their validation. */
 import type { FactoryProvider, ModuleMetadata } from "@nestjs/common";
 import type { OpenLockerOptions } from "../config/index.js";
-import { InvalidOptionError, whole } from "../errors.js";
+import { InvalidOptionError, checkInteger } from "../errors.js";
 import { LIMITS } from "../options/limits.js";
 
 /** Options of `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
@@ -42,7 +42,7 @@ export function resolveModuleOptions(options: LockModuleOptions): ResolvedModule
   const { timeZone, cronJobs = true, drainMs = DRAIN_MS_DEFAULT, ...locker } = options;
 
   if (typeof cronJobs !== "boolean") throw new InvalidOptionError("cronJobs", "true or false", cronJobs);
-  whole("drainMs", drainMs, { min: 0, max: LIMITS.waitMsMax });
+  checkInteger("drainMs", drainMs, { min: 0, max: LIMITS.waitMsMax });
   if ("embedded" in locker) {
     const rule =
       'omitted, because with host-local locks every host runs every job (for tests, use backends: ["memory:"])';

@@ -1,5 +1,5 @@
 /** The part of the AWS SDK 3 that the adapter uses: the client and its errors. */
-import { BackendError, messageOf, wordsOf, type BackendErrorCode } from "../../errors.js";
+import { BackendError, messageOf, messageWithoutBackend, type BackendErrorCode } from "../../errors.js";
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 
@@ -89,6 +89,6 @@ export function otherRegion(backend: string, theirs: string, ours: string): Back
 
 /** For a write that was done, whatever the code of the later `error` says. */
 export function unconfirmed(backend: string, error: unknown): BackendError {
-  const what = `its answer was not confirmed (it may still act on the request): ${wordsOf(faultOf(backend, error))}`;
+  const what = `its answer was not confirmed (it may still act on the request): ${messageWithoutBackend(faultOf(backend, error))}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }

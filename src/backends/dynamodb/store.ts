@@ -16,7 +16,7 @@ import { good, warning } from "../shared/findings.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
 import { closedFault, noRecord, orDenied } from "../shared/backend-errors.js";
-import { within } from "../shared/within.js";
+import { withTimeout } from "../shared/within.js";
 import { faultOf, isConflict, otherRegion, ownView, unconfirmed, type DynamoLike } from "./client.js";
 
 export interface DynamoStoreOptions {
@@ -225,7 +225,7 @@ export class DynamoStore implements Store<string> {
     if (this.#closed) throw closedFault(backend);
     const request = new AbortController();
     const bound = { backend, timeoutMs, onTimeout: () => request.abort() };
-    return within(bound, () => send(request.signal)).catch((error: unknown) => {
+    return withTimeout(bound, () => send(request.signal)).catch((error: unknown) => {
       throw faultOf(backend, error);
     });
   }

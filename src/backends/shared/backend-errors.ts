@@ -5,7 +5,13 @@ import {
   type MetadataExpectation,
   type Durability,
 } from "../../protocol/epoch.js";
-import { BackendError, messageOf, show, wordsOf, type BackendErrorCode } from "../../errors.js";
+import {
+  BackendError,
+  messageOf,
+  formatValue,
+  messageWithoutBackend,
+  type BackendErrorCode,
+} from "../../errors.js";
 import type { MetadataLocation } from "./store.js";
 
 const MEMORIES: Readonly<Record<Durability, string>> = {
@@ -49,26 +55,28 @@ export function foreignMetadata(
 ): BackendError {
   const apart = separateBy === undefined ? "" : `; use another ${separateBy} if it is somebody else's`;
   const found = /^ql\d+ /.test(text) ? "was written by another version of quorum-lock" : "has another format";
-  const what = `its metadata record, ${metadata}, ${found}: ${show(text)}${apart}`;
+  const what = `its metadata record, ${metadata}, ${found}: ${formatValue(text)}${apart}`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
 /** For a counter that cannot count on. `found` is its text if it may be no number. */
 export function counterBroken(backend: string, key: string, found?: string): BackendError {
   const state =
-    found === undefined ? "has reached 2^53 - 2" : `is ${show(found)}, which is no number or above 2^53 - 3`;
-  const what = `the counter of key ${show(key)} ${state}: it cannot count any further`;
+    found === undefined
+      ? "has reached 2^53 - 2"
+      : `is ${formatValue(found)}, which is no number or above 2^53 - 3`;
+  const what = `the counter of key ${formatValue(key)} ${state}: it cannot count any further`;
   return new BackendError("BACKEND_COUNTER_BROKEN", { backend, what });
 }
 
 /** For a value in the place of a record that is none. */
 export function noRecord(backend: string, key: string): BackendError {
-  const what = `something else than a lock is stored in the place of ${show(key)}; it is left alone`;
+  const what = `something else than a lock is stored in the place of ${formatValue(key)}; it is left alone`;
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
 export function newerJobFormat(backend: string, job: string): BackendError {
-  const what = `the record of job ${show(job)} was written by a newer version of quorum-lock; upgrade this client`;
+  const what = `the record of job ${formatValue(job)} was written by a newer version of quorum-lock; upgrade this client`;
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
@@ -103,7 +111,7 @@ export function closedFault(backend: string): BackendError {
 /** The same error for another backend, since several may share a connection. */
 export function renamed(backend: string, error: BackendError): BackendError {
   if (error.backend === backend) return error;
-  return new BackendError(error.code, { backend, what: wordsOf(error) }, error.cause);
+  return new BackendError(error.code, { backend, what: messageWithoutBackend(error) }, error.cause);
 }
 
 /** Where a store keeps the lock's data, and how a user gets access to that place or moves it. */
@@ -115,7 +123,7 @@ export interface AccessAdvice {
 /** Adds the advice to a `BACKEND_NO_PERMISSION`, because servers seldom say what was denied. Other faults pass. */
 export function withAccessAdvice(fault: BackendError, { place, remedy }: AccessAdvice): BackendError {
   if (fault.code !== "BACKEND_NO_PERMISSION") return fault;
-  const what = `${wordsOf(fault)}. Its user must be able to read and write ${place}. ${remedy}`;
+  const what = `${messageWithoutBackend(fault)}. Its user must be able to read and write ${place}. ${remedy}`;
   return new BackendError(fault.code, { backend: fault.backend, what }, fault.cause);
 }
 

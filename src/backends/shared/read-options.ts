@@ -1,5 +1,5 @@
 /** The options of an adapter. Wrong ones throw `INVALID_OPTION`, which names the option. */
-import { InvalidOptionError, refuseUnknownOptions } from "../../errors.js";
+import { InvalidOptionError, rejectUnknownOptions } from "../../errors.js";
 
 type Check = readonly [rule: string, fits: (value: never) => boolean];
 
@@ -26,7 +26,7 @@ export function readOptions<
   given: Options,
   defaults: Defaults,
 ): { readonly [Name in keyof Defaults & keyof Options]: NonNullable<Options[Name]> | Defaults[Name] } {
-  refuseUnknownOptions(given, new Set(Object.keys(defaults)), `the options of ${adapter}()`);
+  rejectUnknownOptions(given, new Set(Object.keys(defaults)), `the options of ${adapter}()`);
   const read: Record<string, unknown> = { ...defaults };
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;

@@ -9,7 +9,7 @@ export interface Bound {
 }
 
 /** Settles as `call`, or rejects with `BACKEND_TIMEOUT`. A later result is ignored. */
-export function within<T>(bound: Bound, call: () => Promise<T>): Promise<T> {
+export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T> {
   const { backend, timeoutMs, onTimeout } = bound;
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {

@@ -2,7 +2,7 @@
 import { BackendError } from "../../errors.js";
 import { closedFault, renamed } from "../shared/backend-errors.js";
 import { SharedByClient } from "../shared/shared-by-client.js";
-import { within } from "../shared/within.js";
+import { withTimeout } from "../shared/within.js";
 import { Calls } from "./calls.js";
 import type { ZooKeeperAcl, ZooKeeperLike } from "./client.js";
 import { Connection } from "./connection.js";
@@ -45,7 +45,9 @@ export class Ensemble {
       const what = `its connection was given up after ${timeoutMs} ms without an answer (it may still act on the request)`;
       connection.giveUp(new BackendError("BACKEND_DISCONNECTED", { backend: name, what }));
     };
-    return within({ backend: name, timeoutMs, onTimeout }, () => calls(new Calls(connection, this.#options)));
+    return withTimeout({ backend: name, timeoutMs, onTimeout }, () =>
+      calls(new Calls(connection, this.#options)),
+    );
   }
 
   async close(): Promise<void> {

@@ -5,8 +5,8 @@ import { print } from "../terminal.js";
 
 const PROGRAM = "quorum-lock";
 
-export async function completion(given: Arguments, commands: readonly CommandSpec[]): Promise<number> {
-  print(given.positional("SHELL") === "zsh" ? zshCompletion(commands) : bashCompletion(commands));
+export async function completion(args: Arguments, commands: readonly CommandSpec[]): Promise<number> {
+  print(args.positional("SHELL") === "zsh" ? zshCompletion(commands) : bashCompletion(commands));
   return EXIT.ok.code;
 }
 

@@ -1,6 +1,6 @@
 /** `quorum-lock quarantine`: excludes a backend from votes for a while, as after a restore. */
 import { nearest } from "../../config/nearest.js";
-import { show } from "../../errors.js";
+import { formatValue } from "../../errors.js";
 import type { BackendExamination } from "../../admin/examine.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
@@ -11,9 +11,9 @@ import type { Arguments } from "../command-spec.js";
 import { usage } from "../parse-arguments.js";
 import { print, wrapped } from "../terminal.js";
 
-export async function quarantine(given: Arguments): Promise<number> {
-  const name = given.positional("BACKEND");
-  const config = await readCommonOptions(given);
+export async function quarantine(args: Arguments): Promise<number> {
+  const name = args.positional("BACKEND");
+  const config = await readCommonOptions(args);
   if (config.options.restartGuard === "off") {
     const why = "there is no quarantine then; give the same options as your programs";
     throw usage("quarantine", `option --restart-guard must not be off: ${why}`);
@@ -23,7 +23,7 @@ export async function quarantine(given: Arguments): Promise<number> {
     if (!names.includes(name)) {
       const near = nearest(name, names);
       const hint = near === undefined ? "" : `; did you mean ${near}?`;
-      const problem = `BACKEND must be the name of one of the backends: ${names.join(", ")}; got ${show(name)}${hint}`;
+      const problem = `BACKEND must be the name of one of the backends: ${names.join(", ")}; got ${formatValue(name)}${hint}`;
       throw new CommandLineError(EXIT.usage, problem);
     }
     const examined = await locker.examine();
@@ -36,7 +36,7 @@ export async function quarantine(given: Arguments): Promise<number> {
         `${formatMs(deployment.maxTtlMs)}). First stop all programs with the old settings. `
       : "";
     const effect = effectText(examined, name, deployment.quorum);
-    await confirm("quarantine", given, `${wrapped(`${foreign}${effect}`)}\nKeep ${name} from voting?`);
+    await confirm("quarantine", args, `${wrapped(`${foreign}${effect}`)}\nKeep ${name} from voting?`);
     const { remainingMs } = await locker.quarantine(name);
     const text = `${name} does not vote for another ${formatMs(remainingMs)}; then it votes again by itself. Its locks can be renewed meanwhile.`;
     print(wrapped(text));

@@ -9,16 +9,16 @@ import { keyText, print, wrapped } from "../terminal.js";
 /** Tokens are about microseconds since 1970. One that is a day ahead is probably a typing error. */
 const AHEAD_MICROS_MAX = 86_400_000_000n;
 
-export async function raiseToken(given: Arguments): Promise<number> {
-  const key = readKey(given);
-  const token = BigInt(given.number("at-least") ?? 0);
+export async function raiseToken(args: Arguments): Promise<number> {
+  const key = readKey(args);
+  const token = BigInt(args.number("at-least") ?? 0);
   const nowMicros = BigInt(Date.now()) * 1000n;
-  return withLocker(await readCommonOptions(given), async (locker) => {
+  return withLocker(await readCommonOptions(args), async (locker) => {
     if (token > nowMicros + AHEAD_MICROS_MAX) {
       const what =
         `Tokens are about microseconds since 1970, now ${nowMicros}. ${token} is far above, and cannot be lowered again. ` +
         `Compare it with the "highest" of the StaleTokenError.`;
-      await confirm("raise-token", given, `${wrapped(what)}\nUse it all the same?`);
+      await confirm("raise-token", args, `${wrapped(what)}\nUse it all the same?`);
     }
     const { backends } = await locker.raiseToken(key, token);
     const missed = backends.flatMap((each) => (each.outcome === "fault" ? [each.backend] : []));

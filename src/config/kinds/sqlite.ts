@@ -2,7 +2,7 @@
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { SqliteLike } from "../../backends/sqlite.js";
-import { ConfigError, MissingPackageError, show } from "../../errors.js";
+import { ConfigError, MissingPackageError, formatValue } from "../../errors.js";
 import { given, type Kind } from "../kind.js";
 
 /** All three packages have such a class. */
@@ -26,7 +26,7 @@ export const sqliteKind: Kind = {
       database = new Database(path);
     } catch (error) {
       const rule = "the path of a file that this user can write, in a folder that is there";
-      throw new ConfigError(place, rule, `${show(path)} (${whyNot(path) ?? String(error)})`);
+      throw new ConfigError(place, rule, `${formatValue(path)} (${whyNot(path) ?? String(error)})`);
     }
     try {
       const backend = sqlite(database, given(fields, "name", "table", "synchronous"));

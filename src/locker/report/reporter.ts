@@ -41,7 +41,7 @@ export class Reporter {
     };
   }
 
-  hears(name: LockerEventName): boolean {
+  hasListeners(name: LockerEventName): boolean {
     return this.#listeners.has(name) || this.#log?.logs(name) === true;
   }
 
@@ -63,7 +63,7 @@ export class Reporter {
 
   /** A warning that must also reach somebody who has neither a logger nor a listener. */
   alert(text: string, code = "QUORUM_LOCK_MEMBERSHIP"): void {
-    if (this.hears("warning")) this.warn(text);
+    if (this.hasListeners("warning")) this.warn(text);
     else this.#warnProcess?.(text, code);
   }
 
@@ -90,7 +90,7 @@ export class Reporter {
   }
 
   /** An event costs ten times as much to build as a lock costs to count. */
-  tellObservers(tell: (observer: LockObserver) => void): void {
+  notifyObservers(tell: (observer: LockObserver) => void): void {
     for (const observer of this.#observers) quietly(() => tell(observer));
   }
 
@@ -113,7 +113,7 @@ export class Reporter {
       const waitedMs = elapsedMs(startedAt, this.#system.now());
       // A call for several keys fails because of one.
       const { key: refused = key } = error as { readonly key?: string };
-      this.tellObservers((observer) => observer.failed(refused, error, waitedMs));
+      this.notifyObservers((observer) => observer.failed(refused, error, waitedMs));
       throw error;
     }
   }

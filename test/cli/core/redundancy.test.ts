@@ -8,7 +8,7 @@ import type { ResolvedOptions } from "../../../src/options/locker.ts";
 import { Redundancy } from "../../../src/cli/redundancy.ts";
 
 const told = vi.hoisted(() => [] as string[]);
-vi.mock("../../../src/cli/terminal.ts", () => ({ tell: (line: string) => told.push(line) }));
+vi.mock("../../../src/cli/terminal.ts", () => ({ printError: (line: string) => told.push(line) }));
 
 /** Two looks. */
 const SETTLED_MS = 600;
