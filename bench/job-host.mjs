@@ -4,13 +4,13 @@ import pg from "pg";
 import { postgres } from "../dist/lib/backends/postgres.js";
 import { createLocker } from "../dist/lib/index.js";
 
-const BURST_MS_MAX = 90_000;
+const MAX_BURST_MS = 90_000;
 
 const { url, kind, count, leadMs, idleMs } = JSON.parse(process.argv[2]);
 const locker = createLocker({ backends: [postgres(new pg.Pool({ connectionString: url }))] });
 const warnings = [];
 locker.on("warning", ({ text }) => warnings.push(text));
-locker.on("backendFault", ({ error }) => warnings.push(error.message));
+locker.on("backendError", ({ error }) => warnings.push(error.message));
 
 console.log(JSON.stringify(await (kind === "burst" ? burst() : idle())));
 process.exit();
@@ -27,7 +27,7 @@ async function burst() {
     });
   }
 
-  const isOver = () => started === count || Date.now() - due.getTime() > BURST_MS_MAX;
+  const isOver = () => started === count || Date.now() - due.getTime() > MAX_BURST_MS;
   while (!isOver()) await sleep(100);
   await locker.close({ drainMs: 10_000 });
   return { started, lastStartMs, warnings };

@@ -22,7 +22,7 @@ import { createTools } from "./tools.mjs";
 
 const CASES = { peers, faults, waiting, stores, operations, leases, jobs, manyJobs, guards, protocol };
 /** None takes half as long on a quiet machine. */
-const CASE_MS_MAX = 480_000;
+const MAX_CASE_MS = 480_000;
 const SELF = fileURLToPath(import.meta.url);
 const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
 
@@ -47,7 +47,7 @@ function measureAll(names) {
     const seconds = Math.round((performance.now() - startedAt) / 1_000);
     console.error(`\n${name}: case ${i + 1} of ${names.length}, after ${seconds} s`);
     const args = [...process.execArgv, SELF, name, ...(values.quick ? ["--quick"] : [])];
-    const { status } = spawnSync(process.execPath, args, { stdio: "inherit", timeout: CASE_MS_MAX });
+    const { status } = spawnSync(process.execPath, args, { stdio: "inherit", timeout: MAX_CASE_MS });
     return status !== 0;
   });
   if (failed.length === 0) return;

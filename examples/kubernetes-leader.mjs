@@ -13,7 +13,7 @@ const stopping = new AbortController();
 process.once("SIGTERM", () => stopping.abort());
 
 // Waits for as long as somebody else leads, and again after a loss.
-await locker.lead("leader", { signal: stopping.signal }, async ({ signal }) => {
+await locker.runAsLeader("leader", { signal: stopping.signal }, async ({ signal }) => {
   console.log(`${name} leads`);
   while (!signal.aborted) {
     await sleep(1_000, undefined, { signal }).catch(() => undefined);

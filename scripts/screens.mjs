@@ -5,7 +5,7 @@
 import { reportText } from "../dist/cli/commands/inspect.js";
 import { judge } from "../dist/cli/verdict.js";
 import { verdictText } from "../dist/cli/verdict-text.js";
-import { accessQuestions, examination } from "../dist/backends/redis/examination.js";
+import { accessQuestions, health } from "../dist/backends/redis/examination.js";
 import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
 
@@ -21,7 +21,7 @@ function redis(policy) {
   const rights = accessQuestions(stored)
     .map((question) => (/^(flushall|config set|del quorum-lock-somebody)/.test(question) ? "0" : "1"))
     .join("");
-  return examination({
+  return health({
     info,
     serverMs: 0,
     mark: "ql2",
@@ -42,7 +42,7 @@ function examined(backend, { offsetMs = 1, policy = "noeviction" }) {
     capabilities: { durable: false },
     status: { kind: "reply", reply: { kind: "in-service", identity } },
     latencyMs: 0.4,
-    examination: { kind: "reply", reply: redis(policy) },
+    health: { kind: "reply", reply: redis(policy) },
     clock: { offsetMs, uncertaintyMs: 1 },
     sameServerAs: [],
   };

@@ -60,7 +60,7 @@ export type BackendErrorCode =
   /** something else is stored under a key of the lock */
   | "BACKEND_WRONG_TYPE"
   /** a stored counter is not a number, or has reached its limit */
-  | "BACKEND_COUNTER_BROKEN"
+  | "BACKEND_COUNTER_CORRUPT"
   /** its metadata record cannot be read, so it may have forgotten locks */
   | "BACKEND_METADATA_UNREADABLE"
   /** its metadata record has the settings of other clients; it does not vote, the other backends do */
@@ -90,8 +90,8 @@ export type ErrorCode =
   | "LEASE_LOST"
   | "STALE_TOKEN"
   | "NO_TRANSACTION"
-  | "MARKS_MISSING"
-  | "MARK_BROKEN"
+  | "FENCE_TABLE_MISSING"
+  | "FENCE_CORRUPT"
   | "GUARD_BLOCKED"
   | BackendErrorCode;
 
@@ -123,8 +123,8 @@ export type AnyQuorumLockError =
   | LeaseLostError
   | StaleTokenError
   | NoTransactionError
-  | MarksMissingError
-  | MarkBrokenError
+  | FenceTableMissingError
+  | FenceCorruptError
   | GuardBlockedError;
 
 /** The union for the base class, and the instance type for any other class. */
@@ -212,10 +212,10 @@ export function checkInteger(
   option: string,
   value: number,
   range: { readonly min: number; readonly max: number },
-  whyMax = "",
+  maxWhy = "",
 ): number {
   if (!Number.isInteger(value) || value < range.min || value > range.max) {
-    throw new InvalidOptionError(option, `a whole number from ${range.min} to ${range.max}${whyMax}`, value);
+    throw new InvalidOptionError(option, `a whole number from ${range.min} to ${range.max}${maxWhy}`, value);
   }
   return value;
 }
@@ -360,7 +360,7 @@ const WITHOUT_EFFECT: ReadonlySet<BackendErrorCode> = new Set<BackendErrorCode>(
   "BACKEND_METADATA_MISMATCH",
 ]);
 
-/** One backend failed or refused a request. Part of quorum errors and of the event `backendFault`. */
+/** One backend failed or refused a request. Part of quorum errors and of the event `backendError`. */
 export class BackendError extends QuorumLockError {
   override readonly name: string = "BackendError";
   readonly code: BackendErrorCode;
@@ -395,7 +395,7 @@ export function messageWithoutBackend({
 }
 
 /** The data of an acquire that was refused. */
-export interface RefusalData {
+export interface AcquireFailureData {
   readonly key: string;
   readonly votes: readonly VoteReport[];
   readonly attempts: number;
@@ -407,7 +407,7 @@ export interface RefusalData {
 /** The messages of refusals with a line for each server. */
 const SCREENS = new WeakMap<QuorumLockError, string>();
 
-abstract class RefusedError extends QuorumLockError implements RefusalData {
+abstract class RefusedError extends QuorumLockError implements AcquireFailureData {
   readonly key: string;
   readonly votes: readonly VoteReport[];
   readonly attempts: number;
@@ -415,7 +415,7 @@ abstract class RefusedError extends QuorumLockError implements RefusalData {
   readonly retryAfterMs: number | undefined;
 
   /** `todo`: the next step, if there is one. */
-  constructor(sentence: string, data: RefusalData, todo?: string) {
+  constructor(sentence: string, data: AcquireFailureData, todo?: string) {
     const votes = data.votes.map(voteText);
     const start = `${sentence}${attemptsText(data)}`;
     const end = todo === undefined ? "" : `; ${todo}`;
@@ -468,8 +468,8 @@ export class LockHeldError extends RefusedError {
   readonly holder: Holder | undefined;
 
   constructor(
-    data: RefusalData,
-    by: keyof typeof HELD_TEXT | HeldHere | Holder = "another",
+    data: AcquireFailureData,
+    by: keyof typeof HELD_TEXT | LocalLease | Holder = "another",
     holder: Holder | undefined = typeof by === "object" && "label" in by ? by : undefined,
   ) {
     super(`lock ${formatValue(data.key)} ${heldText(by)}`, data);
@@ -478,7 +478,7 @@ export class LockHeldError extends RefusedError {
   }
 }
 
-function heldText(by: keyof typeof HELD_TEXT | HeldHere | Holder): string {
+function heldText(by: keyof typeof HELD_TEXT | LocalLease | Holder): string {
   if (typeof by === "string") return HELD_TEXT[by];
   if ("label" in by) {
     const since = by.since?.toISOString().replace(/\.\d+/, "");
@@ -500,7 +500,7 @@ const HELD_TEXT = {
 } as const;
 
 /** A lease that refuses another call of its own process. */
-export interface HeldHere {
+export interface LocalLease {
   readonly token: bigint;
   /** It belongs to a `withLock` whose job made the refused call. */
   readonly isOuter: boolean;
@@ -512,7 +512,7 @@ export class NoQuorumError extends RefusedError {
   readonly code = "NO_QUORUM";
 
   /** `hint` is the remedy if the backends were never in service. */
-  constructor(data: RefusalData, hint?: string) {
+  constructor(data: AcquireFailureData, hint?: string) {
     super(
       `no quorum of backends answered for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
       data,
@@ -528,7 +528,7 @@ export function noQuorum(...of: ConstructorParameters<typeof NoQuorumError>): No
   return error;
 }
 
-function remedyAgainst({ votes }: RefusalData): string | undefined {
+function remedyAgainst({ votes }: AcquireFailureData): string | undefined {
   const faults = votes.flatMap(({ error }) => (error instanceof BackendError ? [error] : []));
   // Statements come last, so that people can copy them up to the end of the line.
   const statements = new Set(faults.flatMap(({ message }) => message.split(CAN_RUN).slice(1)));
@@ -542,7 +542,7 @@ export class QuarantinedError extends RefusedError {
   readonly code = "QUARANTINED";
 
   constructor(
-    data: RefusalData,
+    data: AcquireFailureData,
     hint = "wait, or run quorum-lock init with the same options if no lock was in use",
   ) {
     const wait = data.retryAfterMs === undefined ? "a while" : `another ${seconds(data.retryAfterMs)}`;
@@ -689,10 +689,10 @@ export class NoTransactionError extends QuorumLockError {
   }
 }
 
-/** `MARKS_MISSING`: the table for the high-water marks of a guard does not exist. `statement` creates it. */
-export class MarksMissingError extends QuorumLockError {
-  override readonly name: string = "MarksMissingError";
-  readonly code = "MARKS_MISSING";
+/** `FENCE_TABLE_MISSING`: the table for the high-water marks of a guard does not exist. `statement` creates it. */
+export class FenceTableMissingError extends QuorumLockError {
+  override readonly name: string = "FenceTableMissingError";
+  readonly code = "FENCE_TABLE_MISSING";
   readonly table: string;
   readonly statement: string;
 
@@ -703,10 +703,10 @@ export class MarksMissingError extends QuorumLockError {
   }
 }
 
-/** `MARK_BROKEN`: the stored high-water mark of a key is not a token. Nothing was written. */
-export class MarkBrokenError extends QuorumLockError {
-  override readonly name: string = "MarkBrokenError";
-  readonly code = "MARK_BROKEN";
+/** `FENCE_CORRUPT`: the stored high-water mark of a key is not a token. Nothing was written. */
+export class FenceCorruptError extends QuorumLockError {
+  override readonly name: string = "FenceCorruptError";
+  readonly code = "FENCE_CORRUPT";
   readonly key: string;
 
   constructor(key: string, where: string, cause?: unknown) {
@@ -762,8 +762,8 @@ const CLASSES: Readonly<Record<Exclude<ErrorCode, BackendErrorCode>, object>> = 
   LEASE_LOST: LeaseLostError,
   STALE_TOKEN: StaleTokenError,
   NO_TRANSACTION: NoTransactionError,
-  MARKS_MISSING: MarksMissingError,
-  MARK_BROKEN: MarkBrokenError,
+  FENCE_TABLE_MISSING: FenceTableMissingError,
+  FENCE_CORRUPT: FenceCorruptError,
   GUARD_BLOCKED: GuardBlockedError,
 };
 
@@ -791,15 +791,15 @@ export function messageOf(error: unknown): string {
   }
 }
 
-const CAUSES_MAX = 8;
+const MAX_CAUSES = 8;
 /** Keeps the cost of redacting bounded. */
-const MESSAGE_LENGTH_MAX = 4_000;
+const MAX_MESSAGE_LENGTH = 4_000;
 
 /** An error followed by its chain of causes. @internal */
 export function causeChainOf(error: unknown): readonly unknown[] {
   const chain = [error];
   try {
-    while (chain.length <= CAUSES_MAX) {
+    while (chain.length <= MAX_CAUSES) {
       const { cause } = Object(chain.at(-1)) as { readonly cause?: unknown };
       if (cause === undefined || cause === null || chain.includes(cause)) break;
       chain.push(cause);
@@ -815,7 +815,7 @@ export function describeError(error: unknown): string {
   const text = causeChainOf(error)
     .map(messageOf)
     .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
-  return textWithoutPasswords(text.slice(0, MESSAGE_LENGTH_MAX));
+  return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
 }
 
 /** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. @internal */
@@ -828,7 +828,7 @@ export function describeStack(error: unknown): string | undefined {
         const stack = each instanceof Error ? String(each.stack) : message;
         // An AggregateError has its details outside of its stack.
         const text = stack.includes(message) ? stack : `${message}\n${stack}`;
-        return textWithoutPasswords(text.slice(0, MESSAGE_LENGTH_MAX));
+        return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
       })
       .join("\nCaused by: ");
   } catch {
@@ -851,7 +851,7 @@ export function formatValue(value: unknown): string {
   return typeof value === "bigint" ? `${value}n` : String(value);
 }
 
-function attemptsText({ attempts, waitedMs }: RefusalData): string {
+function attemptsText({ attempts, waitedMs }: AcquireFailureData): string {
   if (attempts === 0) {
     return waitedMs === 0 ? "" : ` (${seconds(waitedMs)} behind other waiters of this process)`;
   }

@@ -2,9 +2,9 @@
 import { InvalidKeyError, InvalidOptionError } from "./errors.js";
 
 /** The length of a key in UTF-8. */
-export const KEY_BYTES_MAX = 512;
+export const MAX_KEY_BYTES = 512;
 /** The keys of one call. Each is a lock of its own, with its own requests and extensions. */
-export const KEYS_MAX = 100;
+export const MAX_KEYS = 100;
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const encoder = new TextEncoder();
@@ -14,9 +14,9 @@ export function checkKey(key: string): string {
   if (typeof key !== "string") throw new InvalidKeyError("a string", key);
   if (key.length === 0) throw new InvalidKeyError("a string of at least one character", key);
   // A character is at most three bytes, so most keys need no encoding to be measured.
-  const isShort = key.length * 3 <= KEY_BYTES_MAX;
-  if (!isShort && (key.length > KEY_BYTES_MAX || encoder.encode(key).length > KEY_BYTES_MAX)) {
-    throw new InvalidKeyError(`at most ${KEY_BYTES_MAX} bytes in UTF-8`, key);
+  const isShort = key.length * 3 <= MAX_KEY_BYTES;
+  if (!isShort && (key.length > MAX_KEY_BYTES || encoder.encode(key).length > MAX_KEY_BYTES)) {
+    throw new InvalidKeyError(`at most ${MAX_KEY_BYTES} bytes in UTF-8`, key);
   }
   // Stores would turn every lone surrogate into the same replacement character, and two keys into one.
   if (LONE_SURROGATE.test(key)) throw new InvalidKeyError("well-formed Unicode (no lone surrogate)", key);
@@ -27,8 +27,8 @@ export function checkKey(key: string): string {
 export function checkKeyOrKeys(keys: string | readonly string[]): string | readonly string[] {
   if (typeof keys === "string" || !Array.isArray(keys)) return checkKey(keys as string);
   const unique = [...new Set<string>(keys)];
-  if (unique.length === 0 || unique.length > KEYS_MAX) {
-    throw new InvalidOptionError("keys", `1 to ${KEYS_MAX} different keys`, unique.length);
+  if (unique.length === 0 || unique.length > MAX_KEYS) {
+    throw new InvalidOptionError("keys", `1 to ${MAX_KEYS} different keys`, unique.length);
   }
   unique.forEach(checkKey);
   return unique;

@@ -12,8 +12,8 @@ import {
 } from "./telemetry/instruments.js";
 import { checkArguments, countLocks, readGauges, type Reading } from "./telemetry/count-locks.js";
 
-/** Options of {@link createMetricsPage}. */
-export interface MetricsPageOptions {
+/** Options of {@link createMetricsExporter}. */
+export interface MetricsExporterOptions {
   /**
    * The group of a key, such as `invoice` for `invoice:42`, as the label `dlock_group`. After 100 groups the
    * rest is "other". Without it, all keys are counted together.
@@ -22,7 +22,7 @@ export interface MetricsPageOptions {
 }
 
 /** The metrics of some lockers. */
-export interface MetricsPage {
+export interface MetricsExporter {
   /** For the HTTP header `content-type`. */
   readonly contentType: string;
   /** The page as it is now. Asks no backend, and never throws. */
@@ -40,10 +40,10 @@ export interface MetricsPage {
  * import { createServer } from "node:http";
  * import { createLocker } from "quorum-lock";
  * import { memory } from "quorum-lock/memory";
- * import { createMetricsPage } from "quorum-lock/prometheus";
+ * import { createMetricsExporter } from "quorum-lock/prometheus";
  *
  * const locker = createLocker({ backends: [memory(), memory(), memory()] });
- * const page = createMetricsPage(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
+ * const page = createMetricsExporter(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
  * createServer((_request, response) => {
  *   response.setHeader("content-type", page.contentType);
  *   response.end(page.text());
@@ -52,10 +52,10 @@ export interface MetricsPage {
  *
  * @throws InvalidOptionError
  */
-export function createMetricsPage(
+export function createMetricsExporter(
   lockers: Pick<Locker, "observe" | "status"> | readonly Pick<Locker, "observe" | "status">[],
-  options: MetricsPageOptions = {},
-): MetricsPage {
+  options: MetricsExporterOptions = {},
+): MetricsExporter {
   const all = checkArguments(lockers, options, ["groupKey"]);
   const durations: Readonly<Record<DurationName, Map<Labels, Histogram>>> = {
     hold: new Map(),

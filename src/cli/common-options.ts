@@ -11,14 +11,14 @@ import { LIMITS } from "../options/limits.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import type { Arguments } from "./command-spec.js";
 
-/** Rejects with a `ConfigError`. `ttlMsMin` is the shortest TTL that the command can use. */
+/** Rejects with a `ConfigError`. `minTtlMs` is the shortest TTL that the command can use. */
 export async function readCommonOptions(
   args: Arguments,
-  ttlMsMin: number = LIMITS.ttlMsMin,
+  minTtlMs: number = LIMITS.minTtlMs,
 ): Promise<Config> {
   const { env } = process;
   const sources = [argumentsOf(args), readEnvironment(env), await readFile(entryOf(args, "--config"), env)];
-  return readConfig(sources, ttlMsMin);
+  return readConfig(sources, minTtlMs);
 }
 
 export function readKey(args: Arguments): string {

@@ -5,14 +5,14 @@ import { CommandLineError, EXIT } from "./exit-codes.js";
 import { before, type SharedInstant } from "./shared-clock.js";
 
 /** A renewal, the grace and the margin must fit into one validity. */
-export const RUN_TTL_MS_MIN = 1000;
+export const MIN_RUN_TTL_MS = 1000;
 
 // The margin is for SIGKILL to take effect on a busy machine.
 const MARGIN_SHARE = 1 / 10;
-const MARGIN_MS_MIN = 100;
-const MARGIN_MS_MAX = 1000;
+const MIN_MARGIN_MS = 100;
+const MAX_MARGIN_MS = 1000;
 const DEFAULT_GRACE_SHARE = 1 / 5;
-const DEFAULT_GRACE_MS_MAX = 10_000;
+const MAX_DEFAULT_GRACE_MS = 10_000;
 
 export interface EndingTimes {
   /** From SIGTERM to SIGKILL, in milliseconds. */
@@ -39,14 +39,14 @@ export function endingTimes(
   { ttlMs, validityMs }: { readonly ttlMs: number; readonly validityMs: number },
   graceMs: number | undefined,
 ): EndingTimes {
-  const marginMs = Math.min(MARGIN_MS_MAX, Math.max(MARGIN_MS_MIN, validityMs * MARGIN_SHARE));
+  const marginMs = Math.min(MAX_MARGIN_MS, Math.max(MIN_MARGIN_MS, validityMs * MARGIN_SHARE));
   const renewAfterMs = renewalDelayMs({ remainingMs: validityMs, validityMs, failures: 0 }, 0);
   const renewalMs = requestDeadlineMs(ttlMs);
-  const graceMsMax = Math.floor(validityMs - renewAfterMs - renewalMs - marginMs);
-  const usualMs = Math.floor(Math.min(validityMs * DEFAULT_GRACE_SHARE, DEFAULT_GRACE_MS_MAX, graceMsMax));
+  const maxGraceMs = Math.floor(validityMs - renewAfterMs - renewalMs - marginMs);
+  const usualMs = Math.floor(Math.min(validityMs * DEFAULT_GRACE_SHARE, MAX_DEFAULT_GRACE_MS, maxGraceMs));
   if (graceMs === undefined) return { marginMs, graceMs: usualMs };
-  if (graceMs <= graceMsMax) return { marginMs, graceMs };
-  const rule = `at most ${formatMs(graceMsMax)} with --ttl ${formatMs(ttlMs)}; got ${formatMs(graceMs)}`;
+  if (graceMs <= maxGraceMs) return { marginMs, graceMs };
+  const rule = `at most ${formatMs(maxGraceMs)} with --ttl ${formatMs(ttlMs)}; got ${formatMs(graceMs)}`;
   const text = `option --kill-grace must be ${rule}. Use a longer --ttl or a shorter grace`;
   throw new CommandLineError(EXIT.usage, text);
 }

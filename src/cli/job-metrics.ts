@@ -4,20 +4,20 @@ import { ClosedError, messageOf } from "../errors.js";
 import type { JobReport } from "../locker/report/job.js";
 import { processSystem } from "../locker/time/system.js";
 import { orTimeout } from "../locker/time/waiting.js";
-import { createMetricsPage } from "../prometheus.js";
+import { createMetricsExporter } from "../prometheus.js";
 import { printError } from "./terminal.js";
 
-export interface JobMetricsPage {
+export interface JobMetricsExporter {
   readonly contentType: string;
   text(): Promise<string>;
 }
 
 /** Several Prometheus servers may scrape at about the same time. */
-const REFRESH_INTERVAL_MS_MIN = 1_000;
+const MIN_REFRESH_INTERVAL_MS = 1_000;
 /** Well below the default scrape timeout. A listing that takes longer shows up in the next scrape. */
-const REFRESH_WAIT_MS_MAX = 3_000;
+const MAX_REFRESH_WAIT_MS = 3_000;
 
-export function createJobMetricsPage(locker: Locker): JobMetricsPage {
+export function createJobMetricsExporter(locker: Locker): JobMetricsExporter {
   let jobs: readonly JobReport[] = [];
   let refreshing: Promise<void> | undefined;
   let refreshedAtMs = -Infinity;
@@ -37,7 +37,7 @@ export function createJobMetricsPage(locker: Locker): JobMetricsPage {
     refreshing = undefined;
   }
 
-  const page = createMetricsPage({
+  const page = createMetricsExporter({
     observe: (observer) => locker.observe(observer),
     status: () => ({ ...locker.status(), jobs }),
   });
@@ -45,8 +45,8 @@ export function createJobMetricsPage(locker: Locker): JobMetricsPage {
   return {
     contentType: page.contentType,
     async text() {
-      if (performance.now() - refreshedAtMs >= REFRESH_INTERVAL_MS_MIN) refreshing ??= refresh();
-      if (refreshing !== undefined) await orTimeout(processSystem, REFRESH_WAIT_MS_MAX, refreshing);
+      if (performance.now() - refreshedAtMs >= MIN_REFRESH_INTERVAL_MS) refreshing ??= refresh();
+      if (refreshing !== undefined) await orTimeout(processSystem, MAX_REFRESH_WAIT_MS, refreshing);
       return page.text();
     },
   };

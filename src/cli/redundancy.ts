@@ -34,7 +34,7 @@ export class Redundancy {
     this.#locker = locker;
     this.#needed = deployment.quorum;
     this.#key = key;
-    locker.on("backendFault", ({ backend, error }) => this.#faults.set(backend, error));
+    locker.on("backendError", ({ backend, error }) => this.#faults.set(backend, error));
   }
 
   /** For one wait: aborts when too many backends have a lasting fault, such as a wrong password. */

@@ -41,7 +41,7 @@ class ReportedFailure extends Error {}
 /** The locker extends a lease after a third of its validity, and the client should hear of it soon. */
 const LINES_PER_VALIDITY = 4;
 /** The rest of a longer body is discarded. */
-const OUTCOME_LENGTH_MAX = 4_000;
+const MAX_OUTCOME_LENGTH = 4_000;
 
 /** Clients treat 409 as "another host takes care of it", so it must never hide a run that may happen nowhere. */
 const SKIP_STATUS: Readonly<Record<NotRun["reason"], 409 | 503>> = {
@@ -137,7 +137,7 @@ function watchClient({ request, response }: Exchange): Client {
   });
 
   request.setEncoding("utf8").on("data", (text: string) => {
-    body = (body + text).slice(0, OUTCOME_LENGTH_MAX);
+    body = (body + text).slice(0, MAX_OUTCOME_LENGTH);
   });
   request.once("end", () => {
     // A client without a body, such as curl, holds the lock until it disconnects.

@@ -12,7 +12,7 @@ import { EXIT } from "./exit-codes.js";
 /** Of a terminal that does not know its size. It says 0. */
 const COLUMNS = 80;
 const ROWS = 24;
-const CELL_MAX = 60;
+const MAX_CELL = 60;
 
 // oxlint-disable-next-line no-control-regex -- colours are control sequences
 const COLOUR_OR_CHARACTER = /(\x1b\[\d+m)|./g;
@@ -21,7 +21,7 @@ const STDOUT = 1;
 const STDERR = 2;
 const TRY_EVERY_MS = 5;
 /** A message is given up after a second, since a command may have to be ended. */
-const MESSAGE_TRIES_MAX = 200;
+const MAX_MESSAGE_TRIES = 200;
 
 type Colours = Readonly<Record<"bold" | "dim" | "good" | "doubtful" | "bad", (text: string) => string>>;
 
@@ -106,7 +106,7 @@ export function table(rows: readonly (readonly string[])[]): string {
   const width = (column: number): number => Math.max(...rows.map((row) => row[column]?.length ?? 0));
   const line = (row: readonly string[]): string =>
     row
-      .map((cell, i) => (i === row.length - 1 ? cell : cell.padEnd(Math.min(width(i), CELL_MAX))))
+      .map((cell, i) => (i === row.length - 1 ? cell : cell.padEnd(Math.min(width(i), MAX_CELL))))
       .join("  ")
       .trimEnd();
   return rows.map(line).join("\n");
@@ -125,9 +125,9 @@ export function cut(line: string, width: number | undefined): string {
 }
 
 /** Writes the whole text, or returns the code of the error that stopped it. */
-function write(fd: number, text: string, triesMax = MESSAGE_TRIES_MAX): string | undefined {
+function write(fd: number, text: string, maxTries = MAX_MESSAGE_TRIES): string | undefined {
   let rest = Buffer.from(text);
-  for (let tries = 0; rest.length > 0 && tries < triesMax; tries++) {
+  for (let tries = 0; rest.length > 0 && tries < maxTries; tries++) {
     try {
       rest = rest.subarray(writeSync(fd, rest));
     } catch (error) {

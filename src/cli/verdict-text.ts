@@ -43,7 +43,7 @@ function problemsFirst<T>(items: readonly T[], notesIn: (item: T) => readonly Ch
   return items.toSorted((a, b) => isCalm(a) - isCalm(b));
 }
 
-function titleOf({ backend, server, state: state, latencyMs }: BackendReport): string {
+function titleOf({ backend, server, state, latencyMs }: BackendReport): string {
   const parts = [
     server,
     LABELS[state],

@@ -15,7 +15,7 @@ const SLICE_MS = 100;
 /** Between two SIGKILLs, since new child processes may have been started. */
 const KILL_EVERY_MS = 10;
 /** Quorum-lock itself sends SIGTERM first. If it is this late, it does not run. */
-const LAG_MS_MAX = 200;
+const MAX_LAG_MS = 200;
 /** After SIGKILL. A process that is left belongs to another user, or waits for a dead disk. */
 const GIVE_UP_AFTER_MS = 60_000;
 
@@ -81,7 +81,7 @@ function nextCheckMs(current: Orders): number {
 }
 
 function lagMs({ graceMs }: Orders): number {
-  return Math.min(LAG_MS_MAX, graceMs / 2);
+  return Math.min(MAX_LAG_MS, graceMs / 2);
 }
 
 /** From here on nothing may be signalled, since the process ids may be reused. */

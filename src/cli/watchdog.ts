@@ -30,7 +30,7 @@ export interface WatchdogEvents {
 }
 
 const STOP_WITHIN_MS = 500;
-const REPLACEMENTS_MAX = 3;
+const MAX_REPLACEMENTS = 3;
 /** A watchdog that ran this long does not count towards the replacements. */
 const STEADY_AFTER_MS = 60_000;
 
@@ -101,7 +101,7 @@ export class Watchdog {
   #replace(): void {
     if (this.#state !== "needed") return;
     if (performance.now() - this.#startedAtMs > STEADY_AFTER_MS) this.#replacements = 0;
-    if (this.#replacements++ < REPLACEMENTS_MAX) {
+    if (this.#replacements++ < MAX_REPLACEMENTS) {
       try {
         this.#child = this.#start();
         return;

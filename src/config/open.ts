@@ -11,7 +11,7 @@ export interface OpenBackends {
   close(): Promise<void>;
 }
 
-const CLOSE_MS_MAX = 1_000;
+const MAX_CLOSE_MS = 1_000;
 
 /** Most clients do not connect yet. Rejects with a `QuorumLockError`. */
 export async function openBackends(all: readonly BackendSettings[]): Promise<OpenBackends> {
@@ -78,7 +78,7 @@ function explained(settings: BackendSettings, error: unknown): unknown {
 async function closeInTime({ close }: OpenedBackend): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const bound = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, CLOSE_MS_MAX);
+    timer = setTimeout(resolve, MAX_CLOSE_MS);
   });
   await Promise.race([close().catch(() => undefined), bound]);
   clearTimeout(timer);

@@ -20,8 +20,8 @@ export interface AttemptOptions {
   readonly onFailure?: ((error: unknown) => void) | undefined;
 }
 
-const RETRY_DELAY_MS_MIN = 2_000;
-const RETRY_DELAY_MS_MAX = 60_000;
+const MIN_RETRY_DELAY_MS = 2_000;
+const MAX_RETRY_DELAY_MS = 60_000;
 
 /** Attempts a run until it succeeds or has no retries left. Rejects only with `CLOSED`. */
 export async function attemptRun(
@@ -31,22 +31,22 @@ export async function attemptRun(
 ): Promise<RunEnd> {
   const { lease } = tracker;
   const { core, key } = lease;
-  const { attemptsMax } = schedule.retry;
+  const { maxAttempts } = schedule.retry;
 
   for (;;) {
     const { attempt } = tracker;
-    const willRetry = attempt < attemptsMax;
+    const willRetry = attempt < maxAttempts;
     const onFailure = (error: unknown): void => {
       if (core.reporter.hasListeners("jobFailed")) return;
-      const which = attemptsMax > 1 ? ` in attempt ${attempt} of ${attemptsMax}` : "";
+      const which = maxAttempts > 1 ? ` in attempt ${attempt} of ${maxAttempts}` : "";
       warnAboutJob(core, key, `failed for ${formatTime(scheduledMs)}${which}`, error);
     };
 
     const { hasFailed } = await attemptOnce(schedule, tracker, { scheduledMs, willRetry, onFailure });
-    if (!hasFailed) await tracker.succeed(attemptsMax > 1 ? schedule.lock.ttlMs : 0);
+    if (!hasFailed) await tracker.succeed(maxAttempts > 1 ? schedule.lock.ttlMs : 0);
     if (!hasFailed || !willRetry) return "finished";
 
-    await sleep(core.system, Math.min(RETRY_DELAY_MS_MIN * 2 ** (attempt - 1), RETRY_DELAY_MS_MAX), stopped);
+    await sleep(core.system, Math.min(MIN_RETRY_DELAY_MS * 2 ** (attempt - 1), MAX_RETRY_DELAY_MS), stopped);
     if (stopped.interrupted() || lossOf(lease) !== undefined) return "handed-over";
     if (!(await tracker.startRetry())) return "handed-over";
   }

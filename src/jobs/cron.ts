@@ -1,7 +1,7 @@
 /** The scheduled times of a cron expression. The package croner does the calendar arithmetic. */
 import type * as Croner from "croner";
 import { InvalidOptionError, messageOf, MissingPackageError } from "../errors.js";
-import { CRON_LENGTH_MAX } from "../protocol/job-limits.js";
+import { MAX_CRON_LENGTH } from "../protocol/job-limits.js";
 
 type CronClass = typeof Croner.Cron;
 
@@ -21,7 +21,7 @@ interface Interval {
 const TIMES_TO_COMPARE = 10;
 const HALF_YEAR_MS = 182 * 86_400_000;
 /** A parsed expression takes about 80 kB, because croner has a flag for each of 10,000 years. So few are kept. */
-const PARSED_MAX = 16;
+const MAX_PARSED = 16;
 
 const parsed = new Map<string, Croner.Cron>();
 const validTimeZones = new Set<string>();
@@ -69,10 +69,10 @@ export class CronSchedule implements CronText {
     return this.#parsed().nextRun(new Date(ms))?.getTime() ?? Infinity;
   }
 
-  /** The number of scheduled times strictly between two moments, up to `countMax`. */
-  countBetween(afterMs: number, beforeMs: number, countMax: number): number {
+  /** The number of scheduled times strictly between two moments, up to `maxCount`. */
+  countBetween(afterMs: number, beforeMs: number, maxCount: number): number {
     let count = 0;
-    for (let ms = this.next(afterMs); ms < beforeMs && count < countMax; ms = this.next(ms)) count++;
+    for (let ms = this.next(afterMs); ms < beforeMs && count < maxCount; ms = this.next(ms)) count++;
     return count;
   }
 
@@ -103,8 +103,8 @@ export class CronSchedule implements CronText {
   }
 
   #problem(): string | undefined {
-    if (this.cron.length > CRON_LENGTH_MAX || !/^[ !#-[\]-~]*$/.test(this.cron)) {
-      return `at most ${CRON_LENGTH_MAX} ASCII characters, without quotes or backslashes`;
+    if (this.cron.length > MAX_CRON_LENGTH || !/^[ !#-[\]-~]*$/.test(this.cron)) {
+      return `at most ${MAX_CRON_LENGTH} ASCII characters, without quotes or backslashes`;
     }
     const dialectProblem = dialectProblemOf(this.cron);
     if (dialectProblem !== undefined) return dialectProblem;
@@ -124,7 +124,7 @@ export class CronSchedule implements CronText {
     // Without this rule, "0 2,14 * * *" runs twice when daylight saving time ends, and not at 2:00 when it begins.
     const options = { timezone: this.timeZone, fixedTimeRule: "no-wildcard" } as const;
     const cron = new this.#Cron(withExplicitRanges(this.cron), options);
-    if (parsed.size >= PARSED_MAX) parsed.clear();
+    if (parsed.size >= MAX_PARSED) parsed.clear();
     parsed.set(id, cron);
     return cron;
   }

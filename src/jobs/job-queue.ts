@@ -22,9 +22,9 @@ export interface Slot {
 /** Enough to keep a pool of five connections busy, and few enough to wait only about three round trips for one. */
 const SLOTS = 16;
 /** A backend with more unanswered requests than this is falling behind the quorum. */
-const BACKLOG_MAX = 2 * SLOTS;
+const MAX_BACKLOG = 2 * SLOTS;
 const BACKLOG_POLL_INTERVAL_MS = 10;
-const BACKLOG_WAIT_MS_MAX = 500;
+const MAX_BACKLOG_WAIT_MS = 500;
 
 const queues = new WeakMap<LockerCore, JobQueue>();
 
@@ -105,8 +105,8 @@ export class JobQueue {
   async #waitForSlowBackends(interruption: Interruption): Promise<void> {
     const { endpoints, system } = this.#core;
     const startedAt = system.now();
-    while (endpoints.some((endpoint) => endpoint.inFlight > BACKLOG_MAX && endpoint.state() !== "faulty")) {
-      if (interruption.interrupted() || elapsedMs(startedAt, system.now()) >= BACKLOG_WAIT_MS_MAX) return;
+    while (endpoints.some((endpoint) => endpoint.inFlight > MAX_BACKLOG && endpoint.state() !== "faulty")) {
+      if (interruption.interrupted() || elapsedMs(startedAt, system.now()) >= MAX_BACKLOG_WAIT_MS) return;
       await sleep(system, BACKLOG_POLL_INTERVAL_MS, interruption);
     }
   }

@@ -53,17 +53,17 @@ export interface JobSnapshot {
 }
 
 /** SQL stores put a marker in front of the name, in a column of 512 bytes. */
-const NAME_BYTES_MAX = 500;
+const MAX_NAME_BYTES = 500;
 
 /** True if a valid key is short enough to name a job. */
 export function isJobName(key: string): boolean {
-  return Buffer.byteLength(key) <= NAME_BYTES_MAX;
+  return Buffer.byteLength(key) <= MAX_NAME_BYTES;
 }
 
 /** Returns the name, or throws `INVALID_KEY`. */
 export function checkJobName(name: string): string {
   if (isJobName(checkKey(name))) return name;
-  throw new InvalidKeyError(`at most ${NAME_BYTES_MAX} bytes in UTF-8 for a job`, name);
+  throw new InvalidKeyError(`at most ${MAX_NAME_BYTES} bytes in UTF-8 for a job`, name);
 }
 
 export function readJob(core: LockerCore, name: string, options: ReadOptions): Promise<JobSnapshot> {

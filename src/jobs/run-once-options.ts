@@ -60,7 +60,7 @@ export function resolveRun(core: LockerCore, options: RunOnceOptions): ResolvedR
 
   return {
     identity: identityOf(core, { scheduledAt, everyMs }),
-    retry: { attemptsMax: mayRerun ? Infinity : 1, isFailureFinal: false },
+    retry: { maxAttempts: mayRerun ? Infinity : 1, isFailureFinal: false },
     ifUnknown: oneOf("ifUnknown", ifUnknown, ["run", "skip"]),
     lock: resolveAcquire(lock, core.resolved, { keepAlive: true, isJob: true }),
   };
@@ -75,7 +75,7 @@ function identityOf(
     return { kind: "scheduled", atMs: checkScheduledAt(scheduledAt, nowMs, resolved.deployment.clockSkewMs) };
   }
   if (everyMs !== undefined && scheduledAt === undefined) {
-    checkInteger("everyMs", everyMs, { min: 1, max: LIMITS.lookbackMsMax }, " (40 days)");
+    checkInteger("everyMs", everyMs, { min: 1, max: LIMITS.maxLookbackMs }, " (40 days)");
     return { kind: "period", apartMs: apartMsOf(everyMs, nowMs) };
   }
   throw new InvalidOptionError("scheduledAt", "given, or everyMs, but not both", scheduledAt);
@@ -90,7 +90,7 @@ function checkScheduledAt(scheduledAt: Date, nowMs: number, clockSkewMs: number)
   if (Number.isNaN(ms)) refuse("a valid Date");
   // A claim in the future would block every run until then.
   if (ms > nowMs + clockSkewMs) refuse(`at most ${clockSkewMs} ms (clockSkewMs) ahead of now`);
-  if (ms < nowMs - LIMITS.lookbackMsMax) refuse("at most 40 days ago");
+  if (ms < nowMs - LIMITS.maxLookbackMs) refuse("at most 40 days ago");
   if (ms % 1000 !== 0)
     refuse("the scheduled time, in whole seconds and the same on every host; new Date() is not");
   return ms;

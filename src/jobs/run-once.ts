@@ -79,12 +79,12 @@ export interface Run extends JobContext, ResolvedRun {
 }
 
 /** While another host has the lock, the record is polled at growing intervals. */
-const POLL_INTERVAL_MS_MIN = 50;
-const POLL_INTERVAL_MS_MAX = 1_000;
+const MIN_POLL_INTERVAL_MS = 50;
+const MAX_POLL_INTERVAL_MS = 1_000;
 const READ_RETRY_DELAY_MS = 100;
 const CLOCK_RETRY_DELAY_MS = 1_000;
 /** A job that is still waiting for its lock after this time gives its slot in the job queue to the next one. */
-const SLOT_WAIT_MS_MAX = 1_000;
+const MAX_SLOT_WAIT_MS = 1_000;
 
 /** See `Locker.runOnce`. @internal */
 export async function runOnce<T>(
@@ -104,7 +104,7 @@ export async function runOnce<T>(
     return started;
   }
 
-  const successTimeoutMs = run.retry.attemptsMax > 1 ? run.lock.ttlMs : 0;
+  const successTimeoutMs = run.retry.maxAttempts > 1 ? run.lock.ttlMs : 0;
   const result = await runUnder(started.lease, (lease) => started.track(() => job(lease), successTimeoutMs));
   return { ran: true, result };
 }
@@ -185,10 +185,10 @@ async function lockUnlessDone(run: Run, slot: Slot): Promise<HeldLease | NotRun>
 async function pollUntilDone(run: Run, slot: Slot, isWaitOver: Interruption): Promise<NotRun | undefined> {
   const { system } = run.core;
   const startedAt = system.now();
-  for (let delayMs = POLL_INTERVAL_MS_MIN; ; delayMs = Math.min(2 * delayMs, POLL_INTERVAL_MS_MAX)) {
+  for (let delayMs = MIN_POLL_INTERVAL_MS; ; delayMs = Math.min(2 * delayMs, MAX_POLL_INTERVAL_MS)) {
     await sleep(system, delayMs, isWaitOver);
     if (isWaitOver.interrupted()) return undefined;
-    if (elapsedMs(startedAt, system.now()) >= SLOT_WAIT_MS_MAX) slot.leave();
+    if (elapsedMs(startedAt, system.now()) >= MAX_SLOT_WAIT_MS) slot.leave();
 
     const found = await findDone(run);
     if (found !== undefined) return found;

@@ -80,8 +80,8 @@ export interface ResolvedSchedule {
 /** @internal */
 export const CATCH_UP_MS_DEFAULT = 3_600_000;
 /** Hosts are not all equally fast. */
-const CATCH_UP_MS_MIN = 10_000;
-const RETRIES_MAX = 100;
+const MIN_CATCH_UP_MS = 10_000;
+const MAX_RETRIES = 100;
 
 const OPTIONS: ReadonlySet<string> = new Set<keyof ScheduleOptions>([
   "cron",
@@ -110,13 +110,13 @@ export async function resolveSchedule(
   } = options;
   if (typeof job !== "function") throw new InvalidOptionError("job", "a function", job);
 
-  checkInteger("catchUpMs", catchUpMs, { min: CATCH_UP_MS_MIN, max: LIMITS.lookbackMsMax });
-  checkInteger("retries", retries, { min: 0, max: RETRIES_MAX });
-  if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.timeoutMsMax });
+  checkInteger("catchUpMs", catchUpMs, { min: MIN_CATCH_UP_MS, max: LIMITS.maxLookbackMs });
+  checkInteger("retries", retries, { min: 0, max: MAX_RETRIES });
+  if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
 
   return {
     catchUpMs,
-    retry: { attemptsMax: retries + 1, isFailureFinal: true },
+    retry: { maxAttempts: retries + 1, isFailureFinal: true },
     timeoutMs,
     lock: resolveAcquire(lock, core.resolved, { keepAlive: true, isJob: true }),
     job,

@@ -50,16 +50,16 @@ type Step =
 const SETTLED: Step = { kind: "settled" };
 
 /** The wall clock may be set while a host sleeps. */
-const SLEEP_MS_MAX = 30_000;
-const JITTER_MS_MAX = 1_000;
-const START_RETRY_DELAY_MS_MIN = 1_000;
-const START_RETRY_DELAY_MS_MAX = 30_000;
+const MAX_SLEEP_MS = 30_000;
+const MAX_JITTER_MS = 1_000;
+const MIN_START_RETRY_DELAY_MS = 1_000;
+const MAX_START_RETRY_DELAY_MS = 30_000;
 /** The longest time between two reads of the record. */
-const SYNC_INTERVAL_MS_MAX = 3_600_000;
+const MAX_SYNC_INTERVAL_MS = 3_600_000;
 /** A job that runs at least this often starts on new servers without a warning. */
 const FREQUENT_MS = 60_000;
 /** How long after the start of a host new servers may still be bootstrapping. */
-const BOOTSTRAP_MS_MAX = 10_000;
+const MAX_BOOTSTRAP_MS = 10_000;
 
 const REASONS = {
   "still-running": "an earlier run had not ended, or another client held its lock",
@@ -127,11 +127,11 @@ export class Schedule implements ScheduledJob {
     return this.#view.report();
   }
 
-  /** Reads the record again if this host's view of it is older than `ageMsMax`, or is likely to have changed. @internal */
-  refresh(ageMsMax: number): void {
+  /** Reads the record again if this host's view of it is older than `maxAgeMs`, or is likely to have changed. @internal */
+  refresh(maxAgeMs: number): void {
     const { syncedAt } = this.#view;
     const ageMs = syncedAt === undefined ? Infinity : elapsedMs(syncedAt, this.#core.system.now());
-    if (this.#isRefreshing || ageMs < Math.min(ageMsMax, this.#syncIntervalMs())) return;
+    if (this.#isRefreshing || ageMs < Math.min(maxAgeMs, this.#syncIntervalMs())) return;
 
     this.#isRefreshing = true;
     this.#inBackground(this.#refreshNow().finally(() => (this.#isRefreshing = false)));
@@ -144,8 +144,8 @@ export class Schedule implements ScheduledJob {
     if (pausedAt !== undefined) return 0;
 
     const mayChange = state === "running" || state === "retrying" || problems.length > 0;
-    if (!mayChange) return SYNC_INTERVAL_MS_MAX;
-    return Math.min((this.#nowMs() - (startedAt?.getTime() ?? 0)) / 2, SYNC_INTERVAL_MS_MAX);
+    if (!mayChange) return MAX_SYNC_INTERVAL_MS;
+    return Math.min((this.#nowMs() - (startedAt?.getTime() ?? 0)) / 2, MAX_SYNC_INTERVAL_MS);
   }
 
   async #refreshNow(): Promise<void> {
@@ -179,7 +179,7 @@ export class Schedule implements ScheduledJob {
       }
 
       const sleepMs = probe.prepareFor(nextMs - this.#nowMs());
-      await sleep(calendarOf(this.#core.system), Math.min(sleepMs, SLEEP_MS_MAX), this.#stopped);
+      await sleep(calendarOf(this.#core.system), Math.min(sleepMs, MAX_SLEEP_MS), this.#stopped);
     }
   }
 
@@ -211,7 +211,7 @@ export class Schedule implements ScheduledJob {
     await sleep(this.#core.system, this.#jitterMs(windowMs), interruption);
 
     let step: Step = { kind: "blocked", reason: REASONS.queued };
-    let delayMs = Math.min(START_RETRY_DELAY_MS_MIN, windowMs / 4);
+    let delayMs = Math.min(MIN_START_RETRY_DELAY_MS, windowMs / 4);
     for (let isFirstTry = true; ; isFirstTry = false) {
       // Decided before the queue, whose delay must not cost a run.
       const isLate = leftMs() <= 0 && !this.#hasStarted(scheduledMs);
@@ -224,7 +224,7 @@ export class Schedule implements ScheduledJob {
 
       const windowLeftMs = this.#hasStarted(scheduledMs) ? Infinity : Math.max(0, leftMs());
       await sleep(calendarOf(this.#core.system), Math.min(delayMs, windowLeftMs), interruption);
-      delayMs = Math.min(1.5 * delayMs, START_RETRY_DELAY_MS_MAX);
+      delayMs = Math.min(1.5 * delayMs, MAX_START_RETRY_DELAY_MS);
     }
   }
 
@@ -234,7 +234,7 @@ export class Schedule implements ScheduledJob {
     // A test that fakes the clock expects the run at once.
     if (Math.abs(calendarOf(system).wallMs() - system.wallMs()) > 1_000) return 0;
     const fraction = Number.parseInt(shortHash(`${resolved.ownerSuffix} ${this.name}`), 16) / 2 ** 32;
-    return fraction * Math.min(JITTER_MS_MAX, windowMs / 10);
+    return fraction * Math.min(MAX_JITTER_MS, windowMs / 10);
   }
 
   /** Resolves when the run has ended, if it starts here. */
@@ -346,7 +346,7 @@ export class Schedule implements ScheduledJob {
   /** True for the first seconds of a frequent job whose servers were bootstrapped by this very host's start. */
   #isOnNewServers(scheduledMs: number): boolean {
     const { record, startedMs } = this.#view;
-    const isAtStart = scheduledMs - startedMs <= BOOTSTRAP_MS_MAX;
+    const isAtStart = scheduledMs - startedMs <= MAX_BOOTSTRAP_MS;
     return record.claim === undefined && isAtStart && this.#isFrequent(scheduledMs);
   }
 
@@ -362,7 +362,7 @@ export class Schedule implements ScheduledJob {
   #retryAbandonedRun(): void {
     const { times, retry } = this.#options;
     const { record } = this.#view;
-    if (retry.attemptsMax === 1 || record.claim === undefined || isPaused(record)) return;
+    if (retry.maxAttempts === 1 || record.claim === undefined || isPaused(record)) return;
 
     const { scheduledMs } = record.claim;
     const nowMs = this.#nowMs();
@@ -396,7 +396,7 @@ export class Schedule implements ScheduledJob {
       identity: { kind: "scheduled", atMs: scheduledMs },
       retry,
       // A job with retries has declared that it can safely start again.
-      ifUnknown: retry.attemptsMax > 1 ? "run" : "skip",
+      ifUnknown: retry.maxAttempts > 1 ? "run" : "skip",
       lock: { ...lock, waitMs: 0, signal: this.#stopping.signal },
       hooks: this.#hooks((record) => this.#reportGaps(record, scheduledMs)),
     };

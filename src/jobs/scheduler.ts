@@ -93,7 +93,7 @@ export class Scheduler {
     return probe;
   }
 
-  #refreshAll(ageMsMax: number): void {
-    for (const schedule of this.#all()) schedule.refresh(ageMsMax);
+  #refreshAll(maxAgeMs: number): void {
+    for (const schedule of this.#all()) schedule.refresh(maxAgeMs);
   }
 }

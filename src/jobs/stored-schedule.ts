@@ -5,7 +5,7 @@ import { storedLabel } from "../protocol/job-limits.js";
 import type { CronSchedule, CronText } from "./cron.js";
 
 /** Counting further would take seconds for a frequent job that has been stopped for months. */
-const MISSED_MAX = 1_000;
+const MAX_MISSED = 1_000;
 
 export function hasSchedule({ schedule }: JobRecord, times: CronSchedule, nowMs: number): boolean {
   return schedule !== undefined && times.isEquivalent(schedule, nowMs);
@@ -48,7 +48,7 @@ export function withNextRun(record: JobRecord, times: CronSchedule, nowMs: numbe
 /** The number of scheduled times before `scheduledMs` that no host has claimed. */
 export function countMissed(record: JobRecord, times: CronSchedule, scheduledMs: number): number {
   if (!hasSchedule(record, times, scheduledMs)) return 0;
-  return times.countBetween(accountedUntilMs(record), scheduledMs, MISSED_MAX);
+  return times.countBetween(accountedUntilMs(record), scheduledMs, MAX_MISSED);
 }
 
 /** True for a scheduled time that must not start, or be caught up, because of a pause. */

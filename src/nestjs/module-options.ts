@@ -5,7 +5,7 @@ import { InvalidOptionError, checkInteger } from "../errors.js";
 import { LIMITS } from "../options/limits.js";
 
 /** Options of `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
-export interface LockModuleOptions extends Omit<OpenLockerOptions, "embedded"> {
+export interface LockModuleOptions extends Omit<OpenLockerOptions, "allowLocalFallback"> {
   /** The IANA time zone of every `@Cron` job that has none of its own. Default: "UTC", whatever the host's zone is. */
   readonly timeZone?: string | undefined;
   /** If false, this instance schedules no `@Cron` jobs, which suits tests and scripts. Default: true. */
@@ -42,11 +42,11 @@ export function resolveModuleOptions(options: LockModuleOptions): ResolvedModule
   const { timeZone, cronJobs = true, drainMs = DRAIN_MS_DEFAULT, ...locker } = options;
 
   if (typeof cronJobs !== "boolean") throw new InvalidOptionError("cronJobs", "true or false", cronJobs);
-  checkInteger("drainMs", drainMs, { min: 0, max: LIMITS.waitMsMax });
-  if ("embedded" in locker) {
+  checkInteger("drainMs", drainMs, { min: 0, max: LIMITS.maxWaitMs });
+  if ("allowLocalFallback" in locker) {
     const rule =
       'omitted, because with host-local locks every host runs every job (for tests, use backends: ["memory:"])';
-    throw new InvalidOptionError("embedded", rule, locker.embedded);
+    throw new InvalidOptionError("allowLocalFallback", rule, locker.allowLocalFallback);
   }
 
   return { timeZone, cronJobs, drainMs, locker };

@@ -1,28 +1,28 @@
 /** Bounds the size of a job record. Lengths are those of its stored form, which is JSON in pure ASCII. */
 
 /** The limits below keep the longest record within this. MySQL's column holds 8,192 bytes. */
-export const JOB_TEXT_LENGTH_MAX = 8_000;
-export const CRON_LENGTH_MAX = 300;
-export const LABEL_LENGTH_MAX = 80;
-const REASON_LENGTH_MAX = 240;
+export const MAX_JOB_TEXT_LENGTH = 8_000;
+export const MAX_CRON_LENGTH = 300;
+export const MAX_LABEL_LENGTH = 80;
+const MAX_REASON_LENGTH = 240;
 
 const ELLIPSIS = "...";
 
 /** A label as it is stored. A long one keeps its end, which has the pod's suffix and the process id. */
 export function storedLabel(label: string): string {
-  if (encodedLength(label) <= LABEL_LENGTH_MAX) return label;
-  return ELLIPSIS + fitting(Array.from(label).toReversed(), LABEL_LENGTH_MAX).toReversed().join("");
+  if (encodedLength(label) <= MAX_LABEL_LENGTH) return label;
+  return ELLIPSIS + fitting(Array.from(label).toReversed(), MAX_LABEL_LENGTH).toReversed().join("");
 }
 
 /** An error message as it is stored. */
 export function storedReason(reason: string): string {
-  if (encodedLength(reason) <= REASON_LENGTH_MAX) return reason;
-  return fitting(Array.from(reason.slice(0, REASON_LENGTH_MAX)), REASON_LENGTH_MAX).join("") + ELLIPSIS;
+  if (encodedLength(reason) <= MAX_REASON_LENGTH) return reason;
+  return fitting(Array.from(reason.slice(0, MAX_REASON_LENGTH)), MAX_REASON_LENGTH).join("") + ELLIPSIS;
 }
 
 /** As many of the first characters as fit next to an ellipsis. */
-function fitting(characters: readonly string[], lengthMax: number): string[] {
-  let room = lengthMax - ELLIPSIS.length;
+function fitting(characters: readonly string[], maxLength: number): string[] {
+  let room = maxLength - ELLIPSIS.length;
   const end = characters.findIndex((character) => (room -= encodedLength(character)) < 0);
   return end < 0 ? [...characters] : characters.slice(0, end);
 }

@@ -98,7 +98,7 @@ export interface VoidedClaims {
   readonly revision: number;
 }
 
-export const RUNS_MAX = 10;
+export const MAX_RUNS = 10;
 
 export const NO_JOB: JobRecord = {
   claim: undefined,
@@ -260,7 +260,7 @@ function mergeRuns(all: readonly RunEntry[]): readonly RunEntry[] {
 
   // A hung run causes one skip after another. They must not push the hung run itself out of the history.
   const latest = latestStarted(sorted);
-  const recent = sorted.slice(0, RUNS_MAX);
+  const recent = sorted.slice(0, MAX_RUNS);
   return latest === undefined || recent.includes(latest) ? recent : [...recent.slice(0, -1), latest];
 }
 

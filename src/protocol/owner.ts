@@ -5,7 +5,7 @@
  */
 
 /** MySQL keeps owners of 255 bytes, and a byte of UTF-8 may need three of them. */
-export const LABEL_BYTES_MAX = 64;
+export const MAX_LABEL_BYTES = 64;
 
 const SEPARATOR = ":";
 /** Control characters, invisible ones, and line breaks. They could change what a terminal or a log shows. */

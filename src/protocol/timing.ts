@@ -2,8 +2,8 @@
 
 /** Bounds of the pause between two attempts. */
 export interface RetryBounds {
-  readonly delayMsMin: number;
-  readonly delayMsMax: number;
+  readonly minDelayMs: number;
+  readonly maxDelayMs: number;
 }
 
 /**
@@ -12,31 +12,31 @@ export interface RetryBounds {
  */
 export function retryDelayMs(attempts: number, bounds: RetryBounds, random: number): number {
   const doublings = Math.min(attempts, 30);
-  const ceiling = Math.min(bounds.delayMsMax, bounds.delayMsMin * 2 ** doublings);
-  return bounds.delayMsMin + random * Math.max(0, ceiling - bounds.delayMsMin);
+  const ceiling = Math.min(bounds.maxDelayMs, bounds.minDelayMs * 2 ** doublings);
+  return bounds.minDelayMs + random * Math.max(0, ceiling - bounds.minDelayMs);
 }
 
 /** The longest wait for one answer, however long the TTL, unless the backends are known to be slower. */
-export const REQUEST_DEADLINE_MS_MAX = 2_000;
+export const MAX_REQUEST_DEADLINE_MS = 2_000;
 /** The largest part of a TTL that waiting for answers may take. The holder needs the rest. */
-const ANSWERS_PART_MAX = 3 / 4;
+const MAX_ANSWERS_PART = 3 / 4;
 
 /**
  * The time for one backend to answer before it counts as a fault: a fifth of the TTL, at most {@link
- * REQUEST_DEADLINE_MS_MAX}. An attempt with a hung backend then still leaves most of the TTL to the holder.
+ * MAX_REQUEST_DEADLINE_MS}. An attempt with a hung backend then still leaves most of the TTL to the holder.
  */
 export function requestDeadlineMs(ttlMs: number): number {
-  return Math.min(ttlMs / 5, REQUEST_DEADLINE_MS_MAX);
+  return Math.min(ttlMs / 5, MAX_REQUEST_DEADLINE_MS);
 }
 
 /**
  * The deadline for backends that are far away: twice the peak latency of the slowest one in a quorum,
  * `slowMs`, as long as a quarter of the TTL is left to the holder. Pass Infinity where no latency is known;
- * this allows {@link REQUEST_DEADLINE_MS_MAX}.
+ * this allows {@link MAX_REQUEST_DEADLINE_MS}.
  */
 export function adaptiveDeadlineMs(ttlMs: number, slowMs: number): number {
-  const wantedMs = slowMs === Infinity ? REQUEST_DEADLINE_MS_MAX : 2 * slowMs;
-  return Math.max(requestDeadlineMs(ttlMs), Math.min(wantedMs, ttlMs * ANSWERS_PART_MAX));
+  const wantedMs = slowMs === Infinity ? MAX_REQUEST_DEADLINE_MS : 2 * slowMs;
+  return Math.max(requestDeadlineMs(ttlMs), Math.min(wantedMs, ttlMs * MAX_ANSWERS_PART));
 }
 
 /**
@@ -44,8 +44,8 @@ export function adaptiveDeadlineMs(ttlMs: number, slowMs: number): number {
  * of `maxTtlMs`, the longest TTL of the deployment. So a grant that a backend forgot wins nothing after that
  * time, and the backend may take back the lock of another lease.
  */
-export function attemptMsMax(maxTtlMs: number): number {
-  return Math.min(REQUEST_DEADLINE_MS_MAX, maxTtlMs / 2);
+export function maxAttemptMs(maxTtlMs: number): number {
+  return Math.min(MAX_REQUEST_DEADLINE_MS, maxTtlMs / 2);
 }
 
 /** The interval at which a process with a lease looks at every backend, in milliseconds. */
@@ -64,7 +64,7 @@ export function bootstrapPauseMs(
   driftPpm: number,
 ): number {
   const rho = driftPpm / 1e6;
-  const longest = Math.max(5 * heartbeatIntervalMs(maxTtlMs), attemptMsMax(maxTtlMs), clockSkewMs);
+  const longest = Math.max(5 * heartbeatIntervalMs(maxTtlMs), maxAttemptMs(maxTtlMs), clockSkewMs);
   return Math.ceil((longest * (1 + rho)) / (1 - rho)) + 1;
 }
 
@@ -82,10 +82,10 @@ export interface RenewalState {
 /** The part of the validity after which a lease is extended. */
 const EXTEND_AFTER = 1 / 3;
 /** The same part where a failover calls for earlier extensions, at the least. */
-const EXTEND_AFTER_MIN = 1 / 10;
+const MIN_EXTEND_AFTER = 1 / 10;
 const JITTER = 1 / 20;
 /** The most extensions in one validity, also when all of them fail. */
-const EXTENSIONS_MAX = 20;
+const MAX_EXTENSIONS = 20;
 /** A lease that barely outlasts a failover is retried this many times as often. */
 const FAILOVER_URGENCY = 4;
 
@@ -99,7 +99,7 @@ const FAILOVER_URGENCY = 4;
  */
 export function renewalDelayMs(state: RenewalState, random: number): number {
   const { remainingMs, validityMs, failures, failoverMs = 0 } = state;
-  const shortestMs = validityMs / EXTENSIONS_MAX;
+  const shortestMs = validityMs / MAX_EXTENSIONS;
   const spreadMs = random * JITTER * validityMs;
   const usualReserveMs = (1 - EXTEND_AFTER) * validityMs;
   const isTight = failoverMs > usualReserveMs && canOutlastFailover(validityMs, failoverMs);
@@ -114,5 +114,5 @@ export function renewalDelayMs(state: RenewalState, random: number): number {
 
 /** Whether a lease that is extended as often as is reasonable survives a failover, whenever that begins. */
 export function canOutlastFailover(validityMs: number, failoverMs: number): boolean {
-  return failoverMs <= (1 - EXTEND_AFTER_MIN) * validityMs;
+  return failoverMs <= (1 - MIN_EXTEND_AFTER) * validityMs;
 }

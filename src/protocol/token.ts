@@ -41,7 +41,7 @@ export function higherFence(a: bigint, b: bigint): bigint {
 }
 
 /** A token that is further ahead of the clock does not tell the time. */
-const AHEAD_MS_MAX = 60_000;
+const MAX_AHEAD_MS = 60_000;
 
 /**
  * About when a token was granted, in milliseconds since 1970, as far as the clocks of holder and backends
@@ -49,5 +49,5 @@ const AHEAD_MS_MAX = 60_000;
  */
 export function grantedAtMs(token: bigint, wallMs: number): number | undefined {
   const atMs = Number(token / 1000n);
-  return atMs <= wallMs + AHEAD_MS_MAX ? Math.min(atMs, wallMs) : undefined;
+  return atMs <= wallMs + MAX_AHEAD_MS ? Math.min(atMs, wallMs) : undefined;
 }

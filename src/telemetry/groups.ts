@@ -3,7 +3,7 @@ import type { LossReason } from "../errors.js";
 import { LABEL, type CounterName, type Labels } from "./instruments.js";
 
 /** Later groups count as {@link OTHER}. Each group has up to 40 series. */
-export const GROUPS_MAX = 100;
+export const MAX_GROUPS = 100;
 /** The group of keys that have none. */
 export const OTHER = "other";
 
@@ -52,7 +52,7 @@ export function createGroups(
   const named = (name: string | undefined): Group => {
     const known = groups.get(name);
     if (known !== undefined) return known;
-    if (groups.size >= GROUPS_MAX && name !== OTHER) return named(OTHER);
+    if (groups.size >= MAX_GROUPS && name !== OTHER) return named(OTHER);
     const group = createGroup(name, counters);
     groups.set(name, group);
     return group;

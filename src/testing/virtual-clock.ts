@@ -29,7 +29,7 @@ export interface World {
 const START_MICROS = 1_800_000_000_000_000n;
 
 /** Clocks start at random below this, so that no test compares instants of two processes. */
-const ZERO_MS_MAX = 1_000_000;
+const MAX_ZERO_MS = 1_000_000;
 
 /** The two clocks of one machine. Each reading counts as activity. */
 interface Clocks {
@@ -45,7 +45,7 @@ interface Clocks {
 export function createClocks(world: World, options: VirtualClockOptions): Clocks {
   const ratio = 1 + (options.ratePpm ?? 0) / 1e6;
   if (!(ratio > 0)) throw new VirtualTimeError(`ratePpm must be above -1,000,000; got ${options.ratePpm}`);
-  const zero = Math.floor(world.random() * ZERO_MS_MAX);
+  const zero = Math.floor(world.random() * MAX_ZERO_MS);
   const startedAt = world.trueMs();
   let offsetMs = options.wallOffsetMs ?? 0;
   return {

@@ -25,7 +25,7 @@ export interface VirtualProcess extends System {
 }
 
 /** As in Node. It also keeps a loop of empty timers from stopping the time. */
-const TIMER_MS_MIN = 1;
+const MIN_TIMER_MS = 1;
 
 export function createProcess(world: World, options: VirtualClockOptions): VirtualProcess {
   const { ratio, localMs, wallMicros, jumpWall } = createClocks(world, options);
@@ -60,7 +60,7 @@ export function createProcess(world: World, options: VirtualClockOptions): Virtu
     startTimer(_purpose: TimerPurpose, delayMs: number, run: () => void): Timer {
       world.touch();
       // Not Math.max: NaN counts as the shortest delay, as in Node.
-      const delay = delayMs > TIMER_MS_MIN ? delayMs : TIMER_MS_MIN;
+      const delay = delayMs > MIN_TIMER_MS ? delayMs : MIN_TIMER_MS;
       return pauses.plan({ awakeDueMs: pauses.awakeMs() + delay / ratio, run, next: undefined });
     },
     cancelTimer(timer: Timer): void {

@@ -52,7 +52,7 @@ const SETTLED = Promise.resolve();
 /** The same, before `until` gives up because no event is left. */
 const QUIET_TURNS_AT_THE_END = 10_000;
 /** An endless loop of microtasks fails after this many turns, instead of hanging the test. */
-const TURNS_MAX = 10_000_000;
+const MAX_TURNS = 10_000_000;
 
 /**
  * A new world at true time 0.
@@ -173,7 +173,7 @@ class TimeLine {
   async #quiet(turns: number): Promise<void> {
     let untouched = 0;
     for (let turn = 0; untouched < turns; turn++) {
-      if (turn === TURNS_MAX) {
+      if (turn === MAX_TURNS) {
         throw new VirtualTimeError("promises settle one another in an endless loop, so time cannot advance");
       }
       const before = this.#touches;

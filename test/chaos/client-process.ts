@@ -25,9 +25,9 @@ export interface ClientProcess {
   file(): ClientFile;
 }
 
-const START_MS_MAX = 60_000;
-const DEPLOY_MS_MAX = 30_000;
-const END_MS_MAX = 12_000;
+const MAX_START_MS = 60_000;
+const MAX_DEPLOY_MS = 30_000;
+const MAX_END_MS = 12_000;
 const PROGRAM = fileURLToPath(new URL("client.js", import.meta.url));
 
 /** Resolves when it is connected and about to work. */
@@ -55,7 +55,7 @@ export async function startClient(task: Omit<ClientTask, "control">): Promise<Cl
   };
   try {
     const what = `client ${task.name} ready`;
-    await waitUntil({ what, timeoutMs: START_MS_MAX }, async () => {
+    await waitUntil({ what, timeoutMs: MAX_START_MS }, async () => {
       if (!child.running()) throw new Error(`it has ended: ${await readFile(log, "utf8")}`);
       return control.heard().includes("ready\n");
     });
@@ -75,13 +75,13 @@ export async function startClient(task: Omit<ClientTask, "control">): Promise<Cl
       const before = times();
       control.send({ named });
       const what = `client ${task.name} deployed`;
-      await waitUntil({ what, timeoutMs: DEPLOY_MS_MAX }, async () => times() > before);
+      await waitUntil({ what, timeoutMs: MAX_DEPLOY_MS }, async () => times() > before);
     },
     async end() {
       signal(child.pid, "SIGCONT");
       control.send({ stop: true });
       const what = `client ${task.name} done`;
-      await waitUntil({ what, timeoutMs: END_MS_MAX }, async () => !child.running()).catch(() => undefined);
+      await waitUntil({ what, timeoutMs: MAX_END_MS }, async () => !child.running()).catch(() => undefined);
       await kill();
     },
     file: () => ({ client: task.name, path: task.history, endedMs }),

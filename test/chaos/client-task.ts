@@ -27,7 +27,7 @@ export interface ClientTask {
     readonly quorum?: number;
     readonly maxTtlMs: number;
     readonly clockSkewMs?: number;
-    readonly retryDelayMsMax?: number;
+    readonly maxRetryDelayMs?: number;
   };
   readonly keys: readonly string[];
   readonly ttlMs: { readonly min: number; readonly max: number };

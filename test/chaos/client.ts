@@ -22,9 +22,9 @@ import { RECIPES, recipesOf, type Recipe } from "./recipes.ts";
 
 const WORKERS = 3;
 const HEARTBEAT_MS = 10;
-const STALL_MS_MIN = 10;
-const LOOK_MS_MAX = 0.5;
-const LOOKS_MAX = 20;
+const MIN_STALL_MS = 10;
+const MAX_LOOK_MS = 0.5;
+const MAX_LOOKS = 20;
 
 const task = JSON.parse(process.argv[2] ?? "{}") as ClientTask;
 const trueWall = Date.now;
@@ -130,14 +130,14 @@ function validityOf(lease: Lease): { readonly atMs: number; readonly validUntilM
   for (let tries = 1; ; tries++) {
     const atMs = nowMs();
     const validUntilMs = atMs + lease.remainingMs;
-    if (nowMs() - atMs < LOOK_MS_MAX || tries === LOOKS_MAX) return { atMs, validUntilMs };
+    if (nowMs() - atMs < MAX_LOOK_MS || tries === MAX_LOOKS) return { atMs, validUntilMs };
   }
 }
 
 let beat = nowMs();
 setInterval(() => {
   const atMs = nowMs();
-  if (atMs - beat > HEARTBEAT_MS + STALL_MS_MIN) record({ kind: "stall", fromMs: beat, atMs });
+  if (atMs - beat > HEARTBEAT_MS + MIN_STALL_MS) record({ kind: "stall", fromMs: beat, atMs });
   beat = atMs;
 }, HEARTBEAT_MS).unref();
 

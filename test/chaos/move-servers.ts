@@ -24,10 +24,10 @@ interface How {
 
 /** A server that restarts delays the next step by two quarantines, so losses are further apart. */
 const APART_MS = { min: 2_000, max: 25_000 };
-const DOWN_MS_MAX = 800;
-const COMMAND_MS_MAX = 180_000;
+const MAX_DOWN_MS = 800;
+const MAX_COMMAND_MS = 180_000;
 /** A command is ended after up to this time, and another one goes on. */
-const CUT_OFF_MS_MAX = 12_000;
+const MAX_CUT_OFF_MS = 12_000;
 
 export async function moveServers(
   stage: Stage,
@@ -48,9 +48,9 @@ export async function moveServers(
     const args = commandOf(stage, n, without);
     if (random() < 0.3) {
       count("command cut off");
-      await run(args, between(0, CUT_OFF_MS_MAX));
+      await run(args, between(0, MAX_CUT_OFF_MS));
     }
-    await run(args, COMMAND_MS_MAX).catch(async (error: unknown) => {
+    await run(args, MAX_COMMAND_MS).catch(async (error: unknown) => {
       const records = await Promise.all(stage.seats.map(({ server }) => metadataOf(server.port)));
       throw new Error(`${messageOf(error)}\nThe servers have stored:\n${records.join("\n")}`);
     });
@@ -126,7 +126,7 @@ async function run(args: readonly string[], forMs: number): Promise<void> {
   const timer = setTimeout(() => child.kill("SIGKILL"), forMs);
   const [code] = (await once(child, "close")) as [number | null];
   clearTimeout(timer);
-  const isLate = code === null && forMs === COMMAND_MS_MAX;
+  const isLate = code === null && forMs === MAX_COMMAND_MS;
   if (isLate || (code ?? 0) !== 0)
     throw new Error(`quorum-lock ${args.join(" ")}: ended with ${code}:\n${said}`);
 }
@@ -138,7 +138,7 @@ async function loseOne({ seats }: Stage, between: Between): Promise<number | und
   const lost = voting[Math.floor(between(0, voting.length))];
   if (voting.length < 3 || lost === undefined) return undefined;
   await lost.server.kill();
-  await sleep(between(0, DOWN_MS_MAX));
+  await sleep(between(0, MAX_DOWN_MS));
   await lost.server.restart({ empty: true });
   return lost.index;
 }

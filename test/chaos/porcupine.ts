@@ -4,8 +4,8 @@ import { isCi } from "../../scripts/servers.mjs";
 import { runBounded } from "../../scripts/servers/run-bounded.mjs";
 import type { History, Violation } from "./history.js";
 
-const BUILD_MS_MAX = 300_000;
-const JUDGE_MS_MAX = 600_000;
+const MAX_BUILD_MS = 300_000;
+const MAX_JUDGE_MS = 600_000;
 
 /** Judges the histories in a folder. */
 export type Porcupine = (folder: string) => Promise<readonly Violation[]>;
@@ -16,14 +16,14 @@ export async function bringPorcupine(): Promise<Porcupine | { readonly missing: 
   mkdirSync(`${process.cwd()}/.cache/porcupine`, { recursive: true });
   try {
     const cwd = `${process.cwd()}/test/chaos/porcupine`;
-    await runBounded("go", ["build", "-buildvcs=false", "-o", program], { cwd, timeoutMs: BUILD_MS_MAX });
+    await runBounded("go", ["build", "-buildvcs=false", "-o", program], { cwd, timeoutMs: MAX_BUILD_MS });
   } catch (error) {
     const missing = `Porcupine does not judge this run: ${(error as Error).message}`;
     if (isCi()) throw new Error(`in CI a missing tool is a failure: ${missing}`, { cause: error });
     return { missing };
   }
   return async (folder) => {
-    const said = await runBounded(program, [folder], { timeoutMs: JUDGE_MS_MAX });
+    const said = await runBounded(program, [folder], { timeoutMs: MAX_JUDGE_MS });
     const found = said.split("\n").filter((line) => line !== "");
     return found.map((what) => ({ checker: "porcupine", what }));
   };

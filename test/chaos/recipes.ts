@@ -71,7 +71,7 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
       const key = named("read-write");
       return tools
         .locker()
-        .readWrite(key)
+        .readWriteLock(key)
         .withRead({ waitMs }, async ({ signal, remainingMs }) => {
           const fromMs = nowMs();
           let untilMs = fromMs + remainingMs;
@@ -82,13 +82,13 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
     },
     write: () => {
       const of = { recipe: "write", attemptMs: nowMs() } as const;
-      const lock = tools.locker().readWrite(named("read-write"));
+      const lock = tools.locker().readWriteLock(named("read-write"));
       return lock.withWrite({ waitMs }, (lease) => workUnder(lease, of));
     },
     leader: () => {
       const of = { recipe: "leader", attemptMs: nowMs() } as const;
       const signal = AbortSignal.timeout(waitMs);
-      return tools.locker().lead(named("leader"), { signal }, (lease) => workUnder(lease, of));
+      return tools.locker().runAsLeader(named("leader"), { signal }, (lease) => workUnder(lease, of));
     },
     "scheduled run": () => {
       const planned = Date.now() - (Date.now() % SCHEDULED_EVERY_MS);

@@ -60,7 +60,7 @@ export interface Stage {
 /** Short, so that many losses of memory fit into a run: a quarantine lasts a little longer. */
 export const MAX_TTL_MS = 2_000;
 export const CLOCK_SKEW_MS = 100;
-const STATUS_MS_MAX = 500;
+const MAX_STATUS_MS = 500;
 const USUAL = { ttlMs: { min: 400, max: MAX_TTL_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_TTL_MS, max: MAX_TTL_MS }, holdMs: 1_500 };
 const IDLE_MS = 30;
@@ -165,7 +165,7 @@ async function seatsOf(
       session ??= openSession((connected[index] as Connected).backend, deployment);
       return Promise.race([
         session.peek().catch(() => undefined),
-        new Promise<undefined>((resolve) => setTimeout(resolve, STATUS_MS_MAX, undefined)),
+        new Promise<undefined>((resolve) => setTimeout(resolve, MAX_STATUS_MS, undefined)),
       ]);
     };
     return {
@@ -205,7 +205,7 @@ async function linksOf(
 
 function lockerOf({ quorum, named }: StagePlan): ClientTask["locker"] {
   return named === undefined
-    ? { quorum, maxTtlMs: MAX_TTL_MS, clockSkewMs: CLOCK_SKEW_MS, retryDelayMsMax: 60 }
+    ? { quorum, maxTtlMs: MAX_TTL_MS, clockSkewMs: CLOCK_SKEW_MS, maxRetryDelayMs: 60 }
     : { maxTtlMs: MOVING.ttlMs.max };
 }
 
@@ -243,11 +243,11 @@ function taskOf(
   };
 }
 
-const IN_SERVICE_MS_MAX = 20_000;
+const MAX_IN_SERVICE_MS = 20_000;
 
 /** Resolves when every backend is in service: the clients have started the deployment. */
 export async function untilInService(seats: readonly Seat[]): Promise<void> {
-  await waitUntil({ what: "every backend in service", timeoutMs: IN_SERVICE_MS_MAX }, async () =>
+  await waitUntil({ what: "every backend in service", timeoutMs: MAX_IN_SERVICE_MS }, async () =>
     (await Promise.all(seats.map((seat) => seat.remembers()))).every(Boolean),
   );
 }

@@ -187,7 +187,7 @@ export class Turn {
     if (text === undefined) return false;
 
     const server = this.#serverAt(position);
-    const { membership: membership, isReclaimed } = afterInstall(server.membership, text);
+    const { membership, isReclaimed } = afterInstall(server.membership, text);
     this.#change(position, {
       membership,
       isPausing: false,

@@ -25,10 +25,10 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: LAST_RUN, find: "unknown > dispensable ?", put: "true ?" },
   ],
   "a run without retries is skipped if it may have started": [
-    { file: SCHEDULE, find: 'retry.attemptsMax > 1 ? "run" : "skip"', put: '"run"' },
+    { file: SCHEDULE, find: 'retry.maxAttempts > 1 ? "run" : "skip"', put: '"run"' },
   ],
   "a run with retries starts even if it may have started": [
-    { file: SCHEDULE, find: 'retry.attemptsMax > 1 ? "run" : "skip"', put: '"skip"' },
+    { file: SCHEDULE, find: 'retry.maxAttempts > 1 ? "run" : "skip"', put: '"skip"' },
   ],
   "the lock is checked after the claim": [
     { file: RUN_ONCE, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
@@ -39,10 +39,10 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   "a started run is retried after the catch-up window": [
     { file: SCHEDULE, find: "if (isRetry) return undefined;", put: "" },
-    { file: SCHEDULE, find: "retry.attemptsMax === 1 ||", put: "true ||" },
+    { file: SCHEDULE, find: "retry.maxAttempts === 1 ||", put: "true ||" },
   ],
   "retries are limited across hosts": [
-    { file: LAST_RUN, find: "attemptsStarted(run) < retry.attemptsMax", put: "true" },
+    { file: LAST_RUN, find: "attemptsStarted(run) < retry.maxAttempts", put: "true" },
   ],
   "a rollout starts no job": [
     { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },

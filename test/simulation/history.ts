@@ -203,7 +203,7 @@ export interface LineBounds {
   /** How many backends call those who wait. */
   readonly backends: number;
   /** The longest that a key may be nobody's while somebody waits for it; undefined where that is not judged. */
-  readonly idleMsMax: number | undefined;
+  readonly maxIdleMs: number | undefined;
   /** When what was wrong in the world ended, and with it what is judged of lines. */
   readonly endedAtMs: number;
 }
@@ -230,7 +230,7 @@ export interface History {
   readonly holds: readonly HoldRecord[];
   readonly waits: readonly WaitRecord[];
   /** How long somebody may wait while there is room, in milliseconds; undefined where that is not judged. */
-  readonly roomMsMax: number | undefined;
+  readonly maxRoomMs: number | undefined;
   /** When a backend last granted an acquire, late ones and duplicates included, by its owner. */
   readonly grants: ReadonlyMap<string, number>;
   readonly lastAcquires: readonly LastAcquireRecord[];

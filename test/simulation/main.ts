@@ -18,7 +18,7 @@ const HOUR_MS = 3_600_000;
 /** What a timeline shows; the rest is in the trace. */
 const SHOWN: ReadonlySet<TraceLine["kind"]> = new Set(["fault", "lease", "write", "phase"]);
 /** Of a failure, so many lines ahead of its end. */
-const LINES_MAX = 120;
+const MAX_LINES = 120;
 
 /** Where `--record` keeps the finds, from the root of the project. */
 const FINDINGS = "test/simulation/mutant-findings.json";
@@ -126,7 +126,7 @@ async function explain({ plan, broken }: Failure): Promise<void> {
 }
 
 function tail(lines: readonly TraceLine[]): readonly TraceLine[] {
-  return lines.filter(({ kind }) => SHOWN.has(kind)).slice(-LINES_MAX);
+  return lines.filter(({ kind }) => SHOWN.has(kind)).slice(-MAX_LINES);
 }
 
 async function single(args: Arguments): Promise<number> {

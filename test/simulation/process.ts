@@ -70,16 +70,16 @@ interface SimTimer {
 
 /** Wall time at true time 0: a day in 2027. */
 export const START_MS = 1_800_000_000_000;
-const TIMER_MS_MIN = 1;
-const ZERO_MS_MAX = 1_000_000;
+const MIN_TIMER_MS = 1;
+const MAX_ZERO_MS = 1_000_000;
 /** Code that looks at its clocks so often in one instant asks again and again for ever, and time would never go on. */
-const LOOKS_AT_ONCE_MAX = 100_000;
+const MAX_LOOKS_AT_ONCE = 100_000;
 
 /** A process that starts now. */
 export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): SimProcess {
   const dice = kernel.dice();
   const ratio = 1 + clocks.ratePpm / 1e6;
-  const zero = Math.floor(dice.random() * ZERO_MS_MAX);
+  const zero = Math.floor(dice.random() * MAX_ZERO_MS);
   const startedAtMs = kernel.nowMs;
   /** Times in which no clock of it ran. */
   const frozen: { readonly fromMs: number; readonly ms: number }[] = [];
@@ -118,9 +118,9 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
       lookedAtMs = kernel.nowMs;
       looksAtOnce = 0;
     }
-    if (++looksAtOnce > LOOKS_AT_ONCE_MAX) {
+    if (++looksAtOnce > MAX_LOOKS_AT_ONCE) {
       throw new Error(
-        `${name} goes round in circles at ${lookedAtMs} ms: it looked at its clocks ${LOOKS_AT_ONCE_MAX} times`,
+        `${name} goes round in circles at ${lookedAtMs} ms: it looked at its clocks ${MAX_LOOKS_AT_ONCE} times`,
       );
     }
     if (looksLeft > 0 && --looksLeft === 0) {
@@ -193,7 +193,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     },
     startTimer(_purpose: TimerPurpose, delayMs: number, run: () => void): Timer {
       // Not Math.max: what is no number counts as the shortest delay, as in Node.
-      const delay = delayMs > TIMER_MS_MIN ? delayMs : TIMER_MS_MIN;
+      const delay = delayMs > MIN_TIMER_MS ? delayMs : MIN_TIMER_MS;
       const timer: SimTimer = { awakeDueMs: awakeMs() + delay / ratio, run, next: undefined };
       timers++;
       planTimer(timer);

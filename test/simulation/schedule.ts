@@ -19,7 +19,7 @@ export interface Job {
 const LATE = 0.2;
 /** Part of the calls after which the host asks for the same time once more. */
 const AGAIN = 0.2;
-const JOB_MS_MAX = 15;
+const MAX_JOB_MS = 15;
 const BREAKS = 0.1;
 const BROKEN = new Error("the job broke");
 
@@ -49,7 +49,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
     const which = run.scheduledMs === undefined ? "" : ` of ${run.scheduledMs - START_MS} ms`;
     kernel.trace?.({ atMs: process.atMs(), lane: process.name, kind: "write", text: `runs ${key}${which}` });
     const record = recorder.given(process, lease);
-    await sleep(dice.between(0, JOB_MS_MAX));
+    await sleep(dice.between(0, MAX_JOB_MS));
     if (record !== undefined) recorder.over(record, process.atMs());
     if (!isCalm && dice.chance(BREAKS)) throw BROKEN;
   }

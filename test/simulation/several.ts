@@ -6,7 +6,7 @@ import type { CallRecord, LeaseRecord } from "./history.js";
 import type { Dice } from "./kernel.js";
 import type { SimProcess } from "./process.js";
 
-const KEYS_MAX = 3;
+const MAX_KEYS = 3;
 /** Part of the jobs with calls inside; part of these whose calls nobody awaits; and with a timer that makes one more. */
 const NESTS = 0.4;
 const UNAWAITED = 0.15;
@@ -94,7 +94,7 @@ export function createSeveralWorker(surroundings: Surroundings, place: Place): (
   /** Some of the keys, in any order. */
   function some(keys: readonly string[]): readonly string[] {
     const left = [...keys];
-    const length = dice.whole(1, Math.min(KEYS_MAX, keys.length));
+    const length = dice.whole(1, Math.min(MAX_KEYS, keys.length));
     return Array.from({ length }, () => left.splice(dice.whole(0, left.length - 1), 1)[0] as string);
   }
 

@@ -82,10 +82,10 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
     const options = { waitMs, signal: stop.signal };
     const job = (lease: Held): Promise<void> => hold(wait, lease);
     try {
-      if (sharing.kind === "leader") await locker.lead(NAME, { signal: stop.signal }, job);
+      if (sharing.kind === "leader") await locker.runAsLeader(NAME, { signal: stop.signal }, job);
       else if (sharing.kind === "semaphore") await permit(locker, wait, options);
-      else if (wait.writes) await locker.readWrite(NAME).withWrite(options, job);
-      else await locker.readWrite(NAME).withRead(options, job);
+      else if (wait.writes) await locker.readWriteLock(NAME).withWrite(options, job);
+      else await locker.readWriteLock(NAME).withRead(options, job);
     } catch (error) {
       // An error without a code is a fault of the code under test; a wrong option is one of the simulation.
       if (!(error instanceof QuorumLockError) || error.code === "INVALID_OPTION") kernel.fail(error);

@@ -4,7 +4,7 @@ import { judge } from "./judge.js";
 import type { Plan } from "./plan.js";
 
 /** More worlds than this are not tried. */
-const TRIES_MAX = 2_000;
+const MAX_TRIES = 2_000;
 
 /** The plan with some of its faults only. */
 export function withFaults(plan: Plan, indexes: readonly number[]): Plan {
@@ -27,9 +27,9 @@ export async function shrink(plan: Plan, checker: string): Promise<readonly numb
     return broken.some((violation) => violation.checker === checker);
   };
   let chunk = Math.ceil(needed.length / 2);
-  while (chunk >= 1 && tries < TRIES_MAX) {
+  while (chunk >= 1 && tries < MAX_TRIES) {
     let shorter = false;
-    for (let from = 0; from < needed.length && tries < TRIES_MAX;) {
+    for (let from = 0; from < needed.length && tries < MAX_TRIES;) {
       const without = [...needed.slice(0, from), ...needed.slice(from + chunk)];
       if (await fails(without)) {
         needed = without;

@@ -49,8 +49,8 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
         // The first moments of a deployment are over before many leases are won.
         const isAboutTheStart = "fromTheStart" in PROFILES[name];
         // Where backends forget all the time, they are mostly in quarantine.
-        const leasesMin = name === "decided" || name === "witnessed" ? 0.1 : isAboutTheStart ? 0.05 : 1;
-        expect(leases / worlds).toBeGreaterThan(leasesMin);
+        const minLeases = name === "decided" || name === "witnessed" ? 0.1 : isAboutTheStart ? 0.05 : 1;
+        expect(leases / worlds).toBeGreaterThan(minLeases);
       },
       LIMIT_MS,
     );

@@ -2,7 +2,7 @@
 
 /** A timer of a process that has a processor is never as late. */
 const LATE_MS = 50;
-const TRIES_MAX = 10;
+const MAX_TRIES = 10;
 
 /** Repeats what failed while this process had no processor for a moment. What is wrong fails without that, too. */
 export async function whileAwake<T>(run: () => Promise<T>): Promise<T> {
@@ -16,7 +16,7 @@ export async function whileAwake<T>(run: () => Promise<T>): Promise<T> {
     try {
       return await run();
     } catch (error) {
-      if (lateMs < LATE_MS || tries === TRIES_MAX) throw error;
+      if (lateMs < LATE_MS || tries === MAX_TRIES) throw error;
     } finally {
       clearInterval(beating);
     }

@@ -54,7 +54,7 @@ const SEARCHES: readonly (readonly [Rule | undefined, string, string])[] = [
   ["counting", "Start the clock too late", "A worker trusts its lock for too long."],
   [undefined, "Keep all the rules", "Search for ten seconds. Nothing breaks."],
 ];
-const LINES_MAX = 60;
+const MAX_LINES = 60;
 
 export function createPage(kind: Kind, actions: Actions): Page {
   const tabs = createTabs(actions.play);
@@ -96,7 +96,7 @@ export function createPage(kind: Kind, actions: Actions): Page {
     play: (text) => say(playButton, text),
     log({ atMs, text, kind: what }): void {
       log.append(element("li", { class: what }, element("b", {}, `${Math.floor(atMs)} ms`), ` ${text}`));
-      while (log.childElementCount > LINES_MAX) log.firstElementChild?.remove();
+      while (log.childElementCount > MAX_LINES) log.firstElementChild?.remove();
       log.scrollTop = log.scrollHeight;
     },
     timeline(draw): void {

@@ -1,11 +1,11 @@
 /** Findings about a Consul cluster, for operators. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { fieldOf } from "../shared/field-of.js";
 import { good, problem, warning } from "../shared/findings.js";
 import { orDenied } from "../shared/backend-errors.js";
 import type { HttpAgent } from "./agent.js";
 
-export async function examine(agent: HttpAgent): Promise<Examination> {
+export async function checkHealth(agent: HttpAgent): Promise<HealthCheck> {
   const { body: leader, now } = await agent.read("/v1/status/leader");
   // A token without a permission still sees the rest.
   const self = await agent.read("/v1/agent/self").catch(orDenied(undefined));

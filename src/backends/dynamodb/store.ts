@@ -8,7 +8,7 @@
  * blocks its key until the TTL has passed, and is nobody's.
  */
 import { randomUUID } from "node:crypto";
-import type { Examination, Finding, ListPage, ListRequest, PageRequest } from "../../backend.js";
+import type { HealthCheck, Finding, ListPage, ListRequest, PageRequest } from "../../backend.js";
 import { BackendError } from "../../errors.js";
 import { withoutExpired, EMPTY_RECORD, type LockRecord } from "../../protocol/lock-record.js";
 import type { Store, Condition, MetadataLocation, Read, Stored, Swapped, Written } from "../shared/store.js";
@@ -138,7 +138,7 @@ export class DynamoStore implements Store<string> {
     return { keys: names, next: textIn(LastEvaluatedKey, "key") };
   }
 
-  async examine(): Promise<Examination> {
+  async checkHealth(): Promise<HealthCheck> {
     const { name, table } = this.#options;
     // A client without a permission still sees the rest.
     const found = await this.#fetch("describeTimeToLive", { TableName: table }).catch(orDenied(undefined));

@@ -1,13 +1,13 @@
 /** Findings about an etcd cluster, for operators. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { ALARM_OFF } from "../../errors.js";
 import { good, problem, versionFinding } from "../shared/findings.js";
 import type { EtcdAlarm, EtcdStatus } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
 
-const VERSION_MIN = "3.4";
+const MIN_VERSION = "3.4";
 
-export async function examine(connection: EtcdConnection): Promise<Examination> {
+export async function checkHealth(connection: EtcdConnection): Promise<HealthCheck> {
   const [status, { alarms = [] }] = await Promise.all([
     connection.call(({ maintenance }, rpc) => maintenance.status(rpc)),
     connection.call(({ maintenance }, rpc) => maintenance.alarm({ action: "Get" }, rpc)),
@@ -15,7 +15,7 @@ export async function examine(connection: EtcdConnection): Promise<Examination> 
   return {
     server: `etcd ${status.version}`,
     wallMs: undefined,
-    findings: [versionFinding("etcd", status.version, VERSION_MIN), role(status), ...alarms.map(alarm)],
+    findings: [versionFinding("etcd", status.version, MIN_VERSION), role(status), ...alarms.map(alarm)],
   };
 }
 

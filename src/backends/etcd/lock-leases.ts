@@ -24,7 +24,7 @@ const SPARE_SECONDS = 1;
 /** Less than the spare second, so that the check rarely fails, which would cost a round trip. */
 const REUSE_MS = 750;
 /** etcd deletes all keys of a lease in one step. */
-const USES_MAX = 1_000;
+const MAX_USES = 1_000;
 
 export class LockLeases {
   readonly #leases;
@@ -44,7 +44,7 @@ export class LockLeases {
       this.#note(seconds, undefined);
       return this.#leases.grant(seconds * 1_000);
     }
-    if (recent.shared === undefined || recent.uses >= USES_MAX) return this.#grantShared(seconds);
+    if (recent.shared === undefined || recent.uses >= MAX_USES) return this.#grantShared(seconds);
 
     // Only etcd knows how much is left. If this host was suspended since the grant, its clock may have stood still
     // while the lease ran down, and the lock would end long before its holder expects.

@@ -43,7 +43,7 @@ export interface OneConnection {
 }
 
 /** memjs lets the sequence number become negative after 2^31 requests, and then throws. */
-const SEQ_MAX = 0x7fff_fff0;
+const MAX_SEQ = 0x7fff_fff0;
 
 /**
  * A new client for the same server and credentials, which sends nothing twice. It must not be used for a
@@ -77,7 +77,7 @@ export function dataOf({ servers: [server] }: MemcachedLike): object {
 }
 
 export function nextSeq(client: OneConnection): number {
-  if (client.seq < 0 || client.seq >= SEQ_MAX) client.seq = 0;
+  if (client.seq < 0 || client.seq >= MAX_SEQ) client.seq = 0;
   client.incrSeq();
   return client.seq;
 }

@@ -1,11 +1,11 @@
 /** Findings about a memcached server, for operators. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import type { StatName } from "./stats-filter.js";
 
 export type Stats = Readonly<Partial<Record<StatName, string>>>;
 
-const VERSION_MIN = "1.6";
+const MIN_VERSION = "1.6";
 const WALL_GRAIN_MS = 1_000;
 const EVICTIONS: readonly StatName[] = [
   "evictions",
@@ -26,14 +26,14 @@ function sumOf(stats: Stats, names: readonly StatName[]): number {
   return names.reduce((sum, name) => sum + Number(stats[name] ?? 0), 0);
 }
 
-export function examination(stats: Stats, settings: Stats): Examination {
+export function health(stats: Stats, settings: Stats): HealthCheck {
   const { version = "?" } = stats;
   return {
     server: `memcached ${version}`,
     // Whole seconds, which the server updates once a second.
     wallMs: Number(stats["time"]) * 1_000 + WALL_GRAIN_MS,
     wallGrainMs: WALL_GRAIN_MS,
-    findings: [versionFinding("memcached", version, VERSION_MIN), evictions(stats, settings), memory(stats)],
+    findings: [versionFinding("memcached", version, MIN_VERSION), evictions(stats, settings), memory(stats)],
   };
 }
 

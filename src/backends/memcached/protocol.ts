@@ -10,8 +10,8 @@ export const STATUS = {
 } as const;
 
 /** memcached takes a longer time for a date in 1970. */
-const RELATIVE_SECONDS_MAX = 30 * 24 * 3_600;
-const SECONDS_MAX = 0xffff_ffff;
+const MAX_RELATIVE_SECONDS = 30 * 24 * 3_600;
+const MAX_SECONDS = 0xffff_ffff;
 export const HEADER_BYTES = 24;
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
@@ -43,7 +43,7 @@ export function encode({ op, key, value, expiration = 0, cas }: MemcachedRequest
 
 /** The expiration for an item that lasts this long. `time`: the server's clock, in seconds since 1970. */
 export function expirationIn(seconds: number, time: number): number {
-  if (seconds <= RELATIVE_SECONDS_MAX) return seconds;
+  if (seconds <= MAX_RELATIVE_SECONDS) return seconds;
   const until = time + seconds;
-  return until > SECONDS_MAX ? 0 : until;
+  return until > MAX_SECONDS ? 0 : until;
 }

@@ -1,5 +1,5 @@
 /** Findings about a MongoDB, for operators. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { fieldOf } from "../shared/field-of.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { orDenied } from "../shared/backend-errors.js";
@@ -7,10 +7,10 @@ import { topologyOf } from "./client.js";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const VERSION_MIN = "6";
+const MIN_VERSION = "6";
 
 /** `ask`: runs a command on the database admin. */
-export async function examine(ask: (command: object) => Promise<Fields>): Promise<Examination> {
+export async function checkHealth(ask: (command: object) => Promise<Fields>): Promise<HealthCheck> {
   const hello = await ask({ hello: 1 });
   // A user without a permission still sees the rest.
   const deniedOnly = orDenied(undefined, "BACKEND_REFUSED");
@@ -26,7 +26,7 @@ export async function examine(ask: (command: object) => Promise<Fields>): Promis
     // A standalone server holds no elections.
     ...(topologyOf(hello) === "standalone" && { failoverMs: 0 }),
     findings: [
-      ...(typeof version === "string" ? [versionFinding("MongoDB", version, VERSION_MIN)] : []),
+      ...(typeof version === "string" ? [versionFinding("MongoDB", version, MIN_VERSION)] : []),
       roleOf(hello),
       ...arbitersOf(hello),
       ...durabilityOf(status),

@@ -1,13 +1,13 @@
 /** Checks whether the settings of a MySQL or MariaDB server suit a lock. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { grant, moveTable, quoted } from "./statements.js";
 
-/** `row` comes from the statement `examine`; `denied` is true if the user may not do what a lock does. */
-export function examination(
+/** `row` comes from the statement `checkHealth`; `denied` is true if the user may not do what a lock does. */
+export function health(
   row: readonly (string | undefined)[],
   { tableParts, denied }: { readonly tableParts: readonly string[]; readonly denied: boolean },
-): Examination {
+): HealthCheck {
   const [
     version = "?",
     nowMs,

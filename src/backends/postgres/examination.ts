@@ -1,16 +1,16 @@
 /** Checks whether the settings of a PostgreSQL server suit a lock. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { placesOf, type LockTable } from "./places.js";
 import type { Row } from "./connection.js";
 
-const VERSION_MIN = "12";
+const MIN_VERSION = "12";
 
 /** `row` comes from the statement `EXAMINE`. */
-export function examination(row: Row, table: LockTable): Examination {
+export function health(row: Row, table: LockTable): HealthCheck {
   const [version, nowMs, standby, readOnly, fsync, ...ofTable] = row;
   const findings = [
-    versionFinding("PostgreSQL", version ?? "?", VERSION_MIN),
+    versionFinding("PostgreSQL", version ?? "?", MIN_VERSION),
     roleFinding(standby === "1", readOnly === "on"),
     diskFinding(fsync === "on"),
     ...tableFindings(ofTable, table),

@@ -2,7 +2,7 @@
  * The wait queue of a key as the table stores it: an array of texts "since until address" with fixed
  * positions. An address is "channel|ticket": the channel to notify, and the ticket to name.
  */
-import { toWake, QUEUE_MAX, type StoredQueue, type StoredTicket } from "../../protocol/key-queue.js";
+import { toWake, MAX_QUEUE, type StoredQueue, type StoredTicket } from "../../protocol/key-queue.js";
 
 const TICKET = /^(\d{20}) (\d{16}) (.*)$/s;
 const ADDRESS = /^(ql_[0-9a-f]{16})\|(.*)$/s;
@@ -31,7 +31,7 @@ export function formatTickets(waiting: readonly StoredTicket[] = []): readonly s
 /** Skips malformed tickets: the order of waiters is advice, and must not make a lock fail. */
 export function parseTickets(json: string | null): readonly StoredTicket[] {
   const texts = JSON.parse(json ?? "[]") as readonly unknown[];
-  return texts.slice(0, QUEUE_MAX).flatMap((text) => {
+  return texts.slice(0, MAX_QUEUE).flatMap((text) => {
     const [, since, until, address] = TICKET.exec(typeof text === "string" ? text : "") ?? [];
     if (since === undefined || address === undefined || !ADDRESS.test(address)) return [];
     return [{ id: waiterAt(address), since: BigInt(since), until: Number(until) }];

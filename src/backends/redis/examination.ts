@@ -1,5 +1,5 @@
 /** Findings about a Redis or Valkey server, for an operator. */
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { DOCS } from "../../errors.js";
 import { good, problem, warning } from "../shared/findings.js";
 import { jobsKey, keyStart } from "./keys.js";
@@ -27,7 +27,7 @@ export interface Observed {
 }
 
 /** Judges the facts by what a lock needs. */
-export function examination(observed: Observed): Examination {
+export function health(observed: Observed): HealthCheck {
   const { info, serverMs } = observed;
   const field = (name: string): string | undefined => new RegExp(`^${name}:(.*?)\\r?$`, "m").exec(info)?.[1];
   const access = accessFinding(observed);

@@ -60,13 +60,13 @@ export function foreignMetadata(
 }
 
 /** For a counter that cannot count on. `found` is its text if it may be no number. */
-export function counterBroken(backend: string, key: string, found?: string): BackendError {
+export function counterCorrupt(backend: string, key: string, found?: string): BackendError {
   const state =
     found === undefined
       ? "has reached 2^53 - 2"
       : `is ${formatValue(found)}, which is no number or above 2^53 - 3`;
   const what = `the counter of key ${formatValue(key)} ${state}: it cannot count any further`;
-  return new BackendError("BACKEND_COUNTER_BROKEN", { backend, what });
+  return new BackendError("BACKEND_COUNTER_CORRUPT", { backend, what });
 }
 
 /** For a value in the place of a record that is none. */

@@ -22,8 +22,8 @@ export interface BatcherOptions<Op, Connection> {
   readonly fits?: (first: Op, other: Op) => boolean;
   /** A request has only one operation with a given text. Undefined for operations without this limit. */
   readonly once?: (op: Op) => string | undefined;
-  /** Rejects operations that waited longer than `msMax` for a connection. Default: none. */
-  readonly waits?: { readonly msMax: number; readonly refusal: () => Error };
+  /** Rejects operations that waited longer than `maxMs` for a connection. Default: none. */
+  readonly waits?: { readonly maxMs: number; readonly refusal: () => Error };
   /** Must settle all operations. If it rejects, the rest is rejected with its error. */
   readonly run: (connection: Connection, queued: readonly Queued<Op>[]) => Promise<void>;
 }
@@ -65,8 +65,8 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
 
   function refuseLate(): void {
     if (waits === undefined) return;
-    const { msMax, refusal } = waits;
-    const since = performance.now() - msMax;
+    const { maxMs, refusal } = waits;
+    const since = performance.now() - maxMs;
     const late = waiting.findIndex(({ at }) => at > since);
     if (late !== 0) rejectAll(waiting.splice(0, late < 0 ? waiting.length : late), refusal());
   }

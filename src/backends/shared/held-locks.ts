@@ -29,12 +29,12 @@ export interface LockWrite<Version> {
 }
 
 /** Fewer entries than this aren't worth a sweep. */
-const SWEEP_SIZE_MIN = 64;
+const MIN_SWEEP_SIZE = 64;
 
 export class HeldLocks<Version> {
   readonly #byKey = new Map<string, HeldLock<Version>>();
   readonly #monotonicMs: () => number;
-  #sweepAtSize = SWEEP_SIZE_MIN;
+  #sweepAtSize = MIN_SWEEP_SIZE;
 
   constructor(monotonicMs: () => number) {
     this.#monotonicMs = monotonicMs;
@@ -79,6 +79,6 @@ export class HeldLocks<Version> {
   #sweep(): void {
     const nowMs = this.#monotonicMs();
     for (const [key, { liveUntilMs }] of this.#byKey) if (liveUntilMs <= nowMs) this.#byKey.delete(key);
-    this.#sweepAtSize = Math.max(SWEEP_SIZE_MIN, 2 * this.#byKey.size);
+    this.#sweepAtSize = Math.max(MIN_SWEEP_SIZE, 2 * this.#byKey.size);
   }
 }

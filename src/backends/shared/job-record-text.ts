@@ -11,9 +11,9 @@ import {
 import type { ParsedJob, StoredJob } from "../../protocol/job-copy.js";
 import {
   asciiJson,
-  CRON_LENGTH_MAX,
+  MAX_CRON_LENGTH,
   encodedLength,
-  LABEL_LENGTH_MAX,
+  MAX_LABEL_LENGTH,
   storedLabel,
   storedReason,
 } from "../../protocol/job-limits.js";
@@ -122,8 +122,8 @@ function recordIn(fields: Fields): JobRecord {
 
 function scheduleIn(schedule: Fields): StoredSchedule {
   return {
-    cron: schedule.text("cron", CRON_LENGTH_MAX),
-    timeZone: schedule.text("timeZone", LABEL_LENGTH_MAX),
+    cron: schedule.text("cron", MAX_CRON_LENGTH),
+    timeZone: schedule.text("timeZone", MAX_LABEL_LENGTH),
     sinceMs: schedule.time("since"),
     nextMs: schedule.optionalTime("next") ?? Infinity,
     label: storedLabel(schedule.text("label")),
@@ -149,7 +149,7 @@ function runIn(run: Fields): RunEntry {
 class FieldError extends Error {}
 
 /** The year 10000. Later dates have a longer text, and overflow in some date arithmetic. */
-const TIME_MS_MAX = 253_402_300_800_000;
+const MAX_TIME_MS = 253_402_300_800_000;
 
 /** Typed access to a JSON object. Every method throws a `FieldError` that names the invalid field. */
 class Fields {
@@ -182,9 +182,9 @@ class Fields {
     return value.map((element, i) => new Fields(element, `${this.#path}${name}[${i}].`));
   }
 
-  text(name: string, lengthMax = Infinity): string {
+  text(name: string, maxLength = Infinity): string {
     const value = this.#values[name];
-    if (typeof value !== "string" || encodedLength(value) > lengthMax)
+    if (typeof value !== "string" || encodedLength(value) > maxLength)
       throw this.#invalid(name, "a valid text");
     return value;
   }
@@ -208,7 +208,7 @@ class Fields {
 
   time(name: string): number {
     const ms = Date.parse(this.text(name));
-    if (!(Math.abs(ms) < TIME_MS_MAX)) throw this.#invalid(name, "a time");
+    if (!(Math.abs(ms) < MAX_TIME_MS)) throw this.#invalid(name, "a time");
     return ms;
   }
 

@@ -13,7 +13,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     (prefix: unknown) => typeof prefix === "string" && /^[\w:-]{1,64}$/.test(prefix),
   ],
   requestTimeoutMs: ["a whole number from 1 to 60000", (ms: number) => isWhole(ms) && ms <= 60_000],
-  connectionsMax: ["a whole number from 1", isWhole],
+  maxConnections: ["a whole number from 1", isWhole],
 };
 const FLAG: Check = ["true or false", (value: unknown) => typeof value === "boolean"];
 

@@ -38,7 +38,7 @@ export interface Finding {
 }
 
 /** The state of a server, for people. */
-export interface Examination {
+export interface HealthCheck {
   /** Product and version, such as "Redis 7.0.15". */
   readonly server: string;
   /** The server's wall clock in milliseconds since 1970; undefined when the store shows none. */

@@ -13,14 +13,14 @@ export interface SweeperOptions {
 
 const PAGE_SIZE = 256;
 const PAGE_EVERY_MS = 1_000;
-const ROUND_EVERY_MS_MAX = 60_000;
+const MAX_ROUND_EVERY_MS = 60_000;
 
 /**
  * Returns a function to call after each statement for a key. It sweeps a page if one is due, and never waits or
  * throws. It begins at the key in use, so that short-lived processes do not all sweep the same page.
  */
-export function createSweeper({ retentionMs, read, purge: purge }: SweeperOptions): (key: string) => void {
-  const roundEveryMs = Math.min(ROUND_EVERY_MS_MAX, Math.max(PAGE_EVERY_MS, retentionMs / 10));
+export function createSweeper({ retentionMs, read, purge }: SweeperOptions): (key: string) => void {
+  const roundEveryMs = Math.min(MAX_ROUND_EVERY_MS, Math.max(PAGE_EVERY_MS, retentionMs / 10));
   /** The last key of the page before. */
   let last: Buffer | undefined;
   // Not after the first statement, since a process that lives for one lock needs no second connection.

@@ -1,6 +1,6 @@
 /** Checks whether a database file suits a lock. */
 import { dirname } from "node:path";
-import type { Examination, Finding } from "../../backend.js";
+import type { HealthCheck, Finding } from "../../backend.js";
 import { good, warning } from "../shared/findings.js";
 import type { LockFileOptions, Table } from "./file.js";
 
@@ -12,7 +12,7 @@ const PERHAPS_SHARED: ReadonlyMap<number, string> = new Map([
   [0x01_02_19_97, "9P"],
 ]);
 
-export function examination(on: Table, examined: Examined): Examination {
+export function health(on: Table, examined: Examined): HealthCheck {
   const [found] = on.prepare("SELECT sqlite_version() AS version WHERE ? = ?").all(1, 1) as {
     version?: string;
   }[];

@@ -1,7 +1,7 @@
 /** `quorum-lock quarantine`: excludes a backend from votes for a while, as after a restore. */
 import { nearest } from "../../config/nearest.js";
 import { formatValue } from "../../errors.js";
-import type { BackendExamination } from "../../admin/examine.js";
+import type { BackendHealth } from "../../admin/examine.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { formatMs } from "../../config/duration.js";
@@ -26,7 +26,7 @@ export async function quarantine(args: Arguments): Promise<number> {
       const problem = `BACKEND must be the name of one of the backends: ${names.join(", ")}; got ${formatValue(name)}${hint}`;
       throw new CommandLineError(EXIT.usage, problem);
     }
-    const examined = await locker.examine();
+    const examined = await locker.checkHealth();
     const isForeign = examined.some(
       ({ backend, status }) =>
         backend === name && status.kind === "fault" && status.error.code === "BACKEND_METADATA_MISMATCH",
@@ -44,7 +44,7 @@ export async function quarantine(args: Arguments): Promise<number> {
   });
 }
 
-function effectText(examined: readonly BackendExamination[], name: string, quorum: number): string {
+function effectText(examined: readonly BackendHealth[], name: string, quorum: number): string {
   const others = examined.filter(
     ({ backend, status }) =>
       backend !== name && status.kind === "reply" && status.reply.kind === "in-service",

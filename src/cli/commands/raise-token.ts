@@ -7,14 +7,14 @@ import type { Arguments } from "../command-spec.js";
 import { keyText, print, wrapped } from "../terminal.js";
 
 /** Tokens are about microseconds since 1970. One that is a day ahead is probably a typing error. */
-const AHEAD_MICROS_MAX = 86_400_000_000n;
+const MAX_AHEAD_MICROS = 86_400_000_000n;
 
 export async function raiseToken(args: Arguments): Promise<number> {
   const key = readKey(args);
   const token = BigInt(args.number("at-least") ?? 0);
   const nowMicros = BigInt(Date.now()) * 1000n;
   return withLocker(await readCommonOptions(args), async (locker) => {
-    if (token > nowMicros + AHEAD_MICROS_MAX) {
+    if (token > nowMicros + MAX_AHEAD_MICROS) {
       const what =
         `Tokens are about microseconds since 1970, now ${nowMicros}. ${token} is far above, and cannot be lowered again. ` +
         `Compare it with the "highest" of the StaleTokenError.`;

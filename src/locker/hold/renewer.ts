@@ -47,7 +47,7 @@ const PAUSE_MS = 1;
 export const UNANSWERED: { readonly min: number; readonly max: number } = { min: 1_000, max: 8_000 };
 const QUICK = 1 / 4;
 /** Extensions within this many milliseconds are sent together, at the beginning of that time. */
-const BUCKET_MS_MAX = 32;
+const MAX_BUCKET_MS = 32;
 /** A bucket is at most this part of the pause before it. */
 const BUCKETS_IN_PAUSE = 64;
 
@@ -65,7 +65,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
   /** Leases whose extension waits to be sent, the first one first. */
   #due: Renewal<Lease>[] = [];
   #unanswered = 0;
-  #unansweredMax = UNANSWERED.min;
+  #maxUnanswered = UNANSWERED.min;
   #pause: Timer | undefined;
   #pausedAt: Instant | undefined;
   readonly #onRun: (now: Instant, lateMs: number) => void;
@@ -233,7 +233,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     let passed = 0;
     let sent = 0;
     for (const renewal of this.#due) {
-      if (sent === most || this.#unanswered >= this.#unansweredMax) break;
+      if (sent === most || this.#unanswered >= this.#maxUnanswered) break;
       passed++;
       if (renewal.over) continue;
       sent++;
@@ -253,7 +253,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
   #sendMoreSoon(): void {
     if (this.#due.length === 0 || this.#pause !== undefined) return;
     // Waits until a whole portion fits, since one request is worth while for many extensions.
-    if (this.#unanswered + EXTENSIONS_AT_ONCE > this.#unansweredMax) return;
+    if (this.#unanswered + EXTENSIONS_AT_ONCE > this.#maxUnanswered) return;
     this.#pausedAt = this.#system.now();
     this.#pause = this.#system.startTimer("watch", PAUSE_MS, () => {
       this.#pause = undefined;
@@ -277,8 +277,8 @@ export class Renewer<Lease extends Extendable = Extendable> {
   }
 
   #adaptWindow(isQuick: boolean): void {
-    const wanted = this.#unansweredMax + (isQuick ? 1 : -1);
-    this.#unansweredMax = Math.min(Math.max(wanted, UNANSWERED.min), UNANSWERED.max);
+    const wanted = this.#maxUnanswered + (isQuick ? 1 : -1);
+    this.#maxUnanswered = Math.min(Math.max(wanted, UNANSWERED.min), UNANSWERED.max);
   }
 }
 
@@ -288,6 +288,6 @@ export function lossInstant(validUntil: Instant, wholeMs: number): Instant {
 }
 
 function bucketOf(at: Instant, delayMs: number): Instant {
-  const widthMs = Math.max(1, Math.min(BUCKET_MS_MAX, Math.floor(delayMs / BUCKETS_IN_PAUSE)));
+  const widthMs = Math.max(1, Math.min(MAX_BUCKET_MS, Math.floor(delayMs / BUCKETS_IN_PAUSE)));
   return instant(Math.floor(at / widthMs) * widthMs);
 }

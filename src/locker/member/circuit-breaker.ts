@@ -7,10 +7,10 @@ import { elapsedMs, type System, type Timer } from "../../protocol/time.js";
 import { READ_MS } from "../time/waiting.js";
 
 /** The most unanswered requests after a silence of one deadline. */
-const OPEN_PENDING_MAX = 32;
+const MAX_OPEN_PENDING = 32;
 /** The same after {@link CHECK_EVERY_MS}, since a busy locker sends thousands in a deadline. */
-const SLOW_PENDING_MAX = 512;
-const PENDING_MAX = 16_384;
+const MAX_SLOW_PENDING = 512;
+const MAX_PENDING = 16_384;
 const CHECK_EVERY_MS = 100;
 
 export interface CircuitBreaker {
@@ -56,10 +56,10 @@ export function createCircuitBreaker(system: System, silenceMs: number): Circuit
       silentMs = 0;
     },
     refuses(pending: number): boolean {
-      if (pending < OPEN_PENDING_MAX) return false;
-      if (pending >= PENDING_MAX) return true;
+      if (pending < MAX_OPEN_PENDING) return false;
+      if (pending >= MAX_PENDING) return true;
       if (silentMs <= silenceMs) check();
-      if (silentMs < (pending >= SLOW_PENDING_MAX ? CHECK_EVERY_MS : silenceMs)) return false;
+      if (silentMs < (pending >= MAX_SLOW_PENDING ? CHECK_EVERY_MS : silenceMs)) return false;
       // One request in every deadline passes as a probe, since lost requests are never answered.
       const now = system.now();
       if (elapsedMs(probedAt, now) <= silenceMs) return true;

@@ -21,14 +21,14 @@ export interface Delivery {
 }
 
 /** Beyond this the oldest delivery is dropped. The TTL of its lock makes that harmless. */
-const DELIVERIES_MAX = 1_024;
+const MAX_DELIVERIES = 1_024;
 const DELIVERIES_AT_ONCE = 16;
-const RETRY_DELAY_MS_MIN = 50;
-const RETRY_DELAY_MS_MAX = 1_000;
+const MIN_RETRY_DELAY_MS = 50;
+const MAX_RETRY_DELAY_MS = 1_000;
 /** Faults of one key, which say nothing about the backend. */
 export const OF_ONE_KEY: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_WRONG_TYPE",
-  "BACKEND_COUNTER_BROKEN",
+  "BACKEND_COUNTER_CORRUPT",
 ]);
 
 export class RetryQueue {
@@ -36,7 +36,7 @@ export class RetryQueue {
   readonly #endpoint: Caller;
   readonly #deliveries = new Map<string, Delivery>();
   #timer: Timer | undefined;
-  #delayMs = RETRY_DELAY_MS_MIN;
+  #delayMs = MIN_RETRY_DELAY_MS;
   #closed = false;
 
   constructor(system: System, endpoint: Caller) {
@@ -51,7 +51,7 @@ export class RetryQueue {
   /** Sends the delivery now, or later when the backend is known to fail (`isFaulty`). */
   add(delivery: Delivery, isFaulty: boolean): void {
     if (this.#closed) return;
-    if (!this.#deliveries.has(delivery.id) && this.#deliveries.size >= DELIVERIES_MAX) {
+    if (!this.#deliveries.has(delivery.id) && this.#deliveries.size >= MAX_DELIVERIES) {
       const [oldest = ""] = this.#deliveries.keys();
       this.#deliveries.delete(oldest);
     }
@@ -105,11 +105,11 @@ export class RetryQueue {
       delivery.request,
       () => {
         if (this.#deliveries.get(id) === delivery) this.#deliveries.delete(id);
-        this.#delayMs = RETRY_DELAY_MS_MIN;
-        if (!this.isEmpty) this.#retryIn(RETRY_DELAY_MS_MIN);
+        this.#delayMs = MIN_RETRY_DELAY_MS;
+        if (!this.isEmpty) this.#retryIn(MIN_RETRY_DELAY_MS);
       },
       (fault) => {
-        this.#delayMs = Math.min(this.#delayMs * 2, RETRY_DELAY_MS_MAX);
+        this.#delayMs = Math.min(this.#delayMs * 2, MAX_RETRY_DELAY_MS);
         if (this.#deliveries.get(id) === delivery) {
           this.#deliveries.delete(id);
           // A key that holds something else holds no lock of ours. Any other failed delivery goes to the end

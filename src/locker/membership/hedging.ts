@@ -34,11 +34,11 @@ const NEAR_MS = 5;
 const SLOWER_MS = 1;
 /** With this many requests in flight per member of the quorum, load may cause a higher latency. */
 const BUSY = 64;
-const BUSY_MS_MAX = 25;
+const MAX_BUSY_MS = 25;
 /** The deferred members are asked after one to two times this, in milliseconds. */
 const LATER_MS = 10;
 /** With a shorter deadline the deferred members could not answer in time. */
-const DEADLINE_MS_MIN = 4 * LATER_MS;
+const MIN_DEADLINE_MS = 4 * LATER_MS;
 /** An attempt asks all members at once at this interval, in milliseconds, to notice those that died. */
 const ALL_EVERY_MS = 1_000;
 
@@ -71,7 +71,7 @@ export function createHedging(
     const isSlow = (endpoint: Endpoint): boolean => endpoint.latencyMs > slowMs;
     const slowFirst = [...inTurn.filter(isSlow), ...inTurn.filter((endpoint) => !isSlow(endpoint))];
     const slowestMs = Math.max(...slowFirst.slice(deferrable).map((endpoint) => endpoint.latencyMs));
-    if (slowestMs > (isBusy() ? BUSY_MS_MAX : NEAR_MS)) return;
+    if (slowestMs > (isBusy() ? MAX_BUSY_MS : NEAR_MS)) return;
     for (const { index } of slowFirst.slice(0, deferrable)) deferred |= 1 << index;
   }
 
@@ -96,7 +96,7 @@ export function createHedging(
   }
 
   return (attempt, deadlineMs) => {
-    if (resolved.fanOut === "all" || deferrable === 0 || deadlineMs < DEADLINE_MS_MIN) return undefined;
+    if (resolved.fanOut === "all" || deferrable === 0 || deadlineMs < MIN_DEADLINE_MS) return undefined;
     if (deferred === 0) choose();
     if (deferred === 0) return undefined;
     const deferral: Deferral = { deferred, attempt };

@@ -1,9 +1,9 @@
 /** A lock that could not be had, as a value and not as an error. */
-import { LockHeldError, NoQuorumError, QuarantinedError, type RefusalData } from "../../errors.js";
-import type { RefusalReason } from "../../protocol/tally.js";
+import { LockHeldError, NoQuorumError, QuarantinedError, type AcquireFailureData } from "../../errors.js";
+import type { AcquireFailureReason } from "../../protocol/tally.js";
 
 /** The reason why `tryAcquire` gave no lease. `acquired` tells it from a lease. */
-export interface Refusal extends RefusalData {
+export interface AcquireFailure extends AcquireFailureData {
   readonly acquired: false;
   /**
    * - "held": another owner has the lock.
@@ -11,13 +11,13 @@ export interface Refusal extends RefusalData {
    * - "no-quorum": too few backends answered.
    * - "quarantined": too few backends may vote yet.
    */
-  readonly reason: RefusalReason;
+  readonly reason: AcquireFailureReason;
   /** The error that `acquire` would have thrown. */
   readonly error: LockHeldError | NoQuorumError | QuarantinedError;
 }
 
 /** Resolves to the refusal if `acquiring` rejects with one. Other errors stay errors. */
-export async function orRefusal<T>(acquiring: Promise<T>): Promise<T | Refusal> {
+export async function orAcquireFailure<T>(acquiring: Promise<T>): Promise<T | AcquireFailure> {
   try {
     return await acquiring;
   } catch (error) {
@@ -27,13 +27,13 @@ export async function orRefusal<T>(acquiring: Promise<T>): Promise<T | Refusal> 
   }
 }
 
-export function refusalOf(error: unknown): Refusal | undefined {
+export function refusalOf(error: unknown): AcquireFailure | undefined {
   if (error instanceof LockHeldError) return refusal(error.contended ? "contended" : "held", error);
   if (error instanceof NoQuorumError) return refusal("no-quorum", error);
   return error instanceof QuarantinedError ? refusal("quarantined", error) : undefined;
 }
 
-function refusal(reason: RefusalReason, error: Refusal["error"]): Refusal {
+function refusal(reason: AcquireFailureReason, error: AcquireFailure["error"]): AcquireFailure {
   const { key, votes, attempts, waitedMs, retryAfterMs } = error;
   return { acquired: false, reason, error, key, votes, attempts, waitedMs, retryAfterMs };
 }

@@ -1,8 +1,8 @@
 /** Tells somebody who has no log that a call waits, and for what. */
-import type { RefusalReason } from "../../protocol/tally.js";
+import type { AcquireFailureReason } from "../../protocol/tally.js";
 
 /** `build` makes the text, when it is needed. */
-export type WaitWarning = (reason: RefusalReason, build: () => string) => void;
+export type WaitWarning = (reason: AcquireFailureReason, build: () => string) => void;
 
 /**
  * Warns once, since the errors of later calls say the same. A service may wait for a busy lock all day, so

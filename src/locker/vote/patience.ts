@@ -1,6 +1,6 @@
 /** How long an attempt without a quorum waits for the answers that are missing. */
 import type { AcquireReply } from "../../backend.js";
-import { refusalReason, type Tally, type VoteState } from "../../protocol/tally.js";
+import { failureReason, type Tally, type VoteState } from "../../protocol/tally.js";
 import type { Instant, Timer } from "../../protocol/time.js";
 import { BackendError } from "../../errors.js";
 import type { LockerCore } from "../membership/core.js";
@@ -50,7 +50,7 @@ export class StragglerWait {
     // New servers start only when all of them were seen.
     if (this.#core.membership.mayBootstrap && states.every(mayBeNew)) return true;
     // The only attempt of a caller must know whether it had votes: that tells a split vote from a held lock.
-    if (!this.#doesNotWait || refusalReason(tally) !== "held") return false;
+    if (!this.#doesNotWait || failureReason(tally) !== "held") return false;
     return this.#waits(Math.max(...this.#lateInMs(states, now, false)));
   }
 

@@ -2,7 +2,7 @@
 import { freeInMs, type Tally } from "../../protocol/tally.js";
 import { retryDelayMs } from "../../protocol/timing.js";
 import type { VoteReport } from "../../errors.js";
-import { WAKEABLE_MS_MAX } from "../../options/limits.js";
+import { MAX_WAKEABLE_MS } from "../../options/limits.js";
 import type { LockerCore } from "../membership/core.js";
 
 /** The part by which the pause varies while a wake-up is expected, so that waiters do not ask together. */
@@ -10,7 +10,7 @@ const PAUSE_SPREAD = 0.4;
 /** The life of a ticket, in longest pauses. A waiter that does not ask again by then is dead. */
 const TICKET_PAUSES = 1.2;
 /** Repetitions after a split vote, without a wait. Each time fewer are left to split it. */
-const SPLIT_TRIES_MAX = 6;
+const MAX_SPLIT_TRIES = 6;
 /** A lock counts as the same one if it has aged by this part of the time between two attempts. The rest is jitter. */
 const STEADY_PART = 0.75;
 
@@ -22,11 +22,11 @@ export function nextPauseMs(
 ): number {
   const random = system.random();
   const planned = expectsWakeUp
-    ? retry.wakeableMsMax * (1 - PAUSE_SPREAD * random)
+    ? retry.maxWakeableMs * (1 - PAUSE_SPREAD * random)
     : retryDelayMs(attempts, retry, random);
   const free = freeInMs(tally);
   // When the other lock ends soon, there is no point in sleeping far past its end.
-  const wanted = free === undefined ? planned : Math.min(planned, free + random * retry.delayMsMin);
+  const wanted = free === undefined ? planned : Math.min(planned, free + random * retry.minDelayMs);
   return Math.max(wanted, 1);
 }
 
@@ -36,7 +36,7 @@ export function nextPauseMs(
  */
 export function splitPauseMs({ system }: LockerCore, votes: readonly VoteReport[], splits: number): number {
   const random = system.random();
-  if (splits > SPLIT_TRIES_MAX) return Infinity;
+  if (splits > MAX_SPLIT_TRIES) return Infinity;
   const answered = votes.filter(({ vote }) => vote === "held" || vote === "granted");
   return Math.max(1, ...answered.map(({ elapsedMs }) => elapsedMs)) * (0.5 + splits * random);
 }
@@ -60,5 +60,5 @@ export function isHeldSteadily(
 
 /** The time for which the servers keep the ticket of a waiter. */
 export function ticketMs({ resolved }: LockerCore): number {
-  return TICKET_PAUSES * Math.max(WAKEABLE_MS_MAX, resolved.retry.delayMsMax);
+  return TICKET_PAUSES * Math.max(MAX_WAKEABLE_MS, resolved.retry.maxDelayMs);
 }

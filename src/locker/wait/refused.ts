@@ -1,10 +1,10 @@
 /** The error of a call that got no lock: who has it, or what to do. */
-import { freeInMs, refusalReason, type RefusalReason } from "../../protocol/tally.js";
+import { freeInMs, failureReason, type AcquireFailureReason } from "../../protocol/tally.js";
 import {
   LockHeldError,
   NoQuorumError,
   QuarantinedError,
-  type HeldHere,
+  type LocalLease,
   type Holder,
   type QuorumLockError,
   type VoteReport,
@@ -19,7 +19,7 @@ interface Refused {
   readonly attempts: number;
   readonly waitedMs: number;
   /** The lease of this process that has the key. */
-  readonly here: HeldHere | undefined;
+  readonly here: LocalLease | undefined;
   readonly holder: Holder | undefined;
 }
 
@@ -43,8 +43,8 @@ export function refusalError(
 }
 
 /** Without an attempt, earlier waiters of this locker had the lock or waited for it. */
-export function reasonOf(lost: LostAttempt | undefined): RefusalReason {
-  return lost === undefined ? "held" : refusalReason(lost.tally);
+export function reasonOf(lost: LostAttempt | undefined): AcquireFailureReason {
+  return lost === undefined ? "held" : failureReason(lost.tally);
 }
 
 /** The last fault of a backend says more than an answer that a lost attempt did not wait for. */

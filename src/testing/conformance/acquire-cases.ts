@@ -6,7 +6,7 @@ import { ALICE, BOB, ownerOf, casesOnStage, stageWith } from "./stage.js";
 const CONTENDERS = 64;
 const SESSIONS = 4;
 const TURNS = 4;
-const TRIES_MAX = 200;
+const MAX_TRIES = 200;
 
 export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
   async "exactly one of 64 concurrent contenders is granted"(first, context) {
@@ -25,7 +25,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     const proposal = context.proposal();
     const fences: bigint[] = [];
     const contend = async (owner: string): Promise<void> => {
-      for (let [turns, tries] = [0, 0]; turns < TURNS && tries < TRIES_MAX; tries++) {
+      for (let [turns, tries] = [0, 0]; turns < TURNS && tries < MAX_TRIES; tries++) {
         const reply = await stage.acquire(owner, { proposal });
         if (reply.kind !== "granted") continue;
         turns++;

@@ -57,8 +57,8 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     const { lock, counterLeftMs } = await other.inspect(key);
     checkSame("the lock", lock?.fence, fence);
     // Nobody sets back the clock of a store that shows none.
-    const restMsMax = counterLeftMs === undefined ? longMs : quarantineMs;
-    check((lock?.remainingMs ?? 0) <= restMsMax + 2, `it lasts for another ${String(lock?.remainingMs)} ms`);
+    const maxRestMs = counterLeftMs === undefined ? longMs : quarantineMs;
+    check((lock?.remainingMs ?? 0) <= maxRestMs + 2, `it lasts for another ${String(lock?.remainingMs)} ms`);
   },
   async "an extended lock ends with the TTL of the extension"(stage, context) {
     const ttlMs = stage.shortMs;

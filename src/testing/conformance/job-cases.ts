@@ -1,14 +1,14 @@
 /** Conformance: job records. */
 import type { BackendSession, ListPage } from "../../backend.js";
 import { NO_JOB, type JobRecord } from "../../protocol/job-record.js";
-import { JOB_TEXT_LENGTH_MAX } from "../../protocol/job-limits.js";
+import { MAX_JOB_TEXT_LENGTH } from "../../protocol/job-limits.js";
 import type { ConformanceCase } from "./case.js";
 import { check, checkBetween, checkSame } from "./check.js";
 import { ALICE, answer, casesOnStage, putInService } from "./stage.js";
 import { casesOnStore, type Store } from "./store-cases.js";
 
 const WRITERS = 8;
-const PAGES_MAX = 10_000;
+const MAX_PAGES = 10_000;
 const INTENT = { mayLockForMs: undefined } as const;
 /** The coarsest clock of any store shows whole seconds, and may be one behind. */
 const CLOCK_GRAIN_MS = 2_000;
@@ -31,7 +31,7 @@ export const jobCases: readonly ConformanceCase[] = [
     },
     async "the longest job record is stored unchanged, and read together with the metadata record"(stage) {
       const { store, key } = stage;
-      const text = `{"\\'%_ ${key}`.padEnd(JOB_TEXT_LENGTH_MAX, "~");
+      const text = `{"\\'%_ ${key}`.padEnd(MAX_JOB_TEXT_LENGTH, "~");
       await swapUntilWritten(store, key, text);
 
       const { job, metadata } = await store.readJob(key, INTENT);
@@ -171,7 +171,7 @@ async function allPages(read: (cursor: string | undefined) => Promise<ListPage>)
   const found = new Set<string>();
   let cursor: string | undefined;
   for (let pages = 0; pages === 0 || cursor !== undefined; pages++) {
-    check(pages < PAGES_MAX, "the list does not end");
+    check(pages < MAX_PAGES, "the list does not end");
     const page = await read(cursor);
     for (const key of page.keys) found.add(key);
     cursor = page.next;

@@ -124,7 +124,7 @@ export async function putInService(context: ConformanceContext, session: Backend
   checkSame("the status of a backend that was put into service", (await session.status()).kind, "in-service");
 }
 
-const RECONNECT_MS_MAX = 10_000;
+const MAX_RECONNECT_MS = 10_000;
 const RECONNECT_STEP_MS = 20;
 const WHILE_RESTARTING: readonly unknown[] = [
   "BACKEND_NOT_CONNECTED",
@@ -136,7 +136,7 @@ const WHILE_RESTARTING: readonly unknown[] = [
 
 /** Repeats a request until the backend answers, since a session reconnects after a restart. */
 export async function answer<T>(context: ConformanceContext, ask: () => Promise<T>): Promise<T> {
-  const giveUpAt = context.nowMs() + RECONNECT_MS_MAX;
+  const giveUpAt = context.nowMs() + MAX_RECONNECT_MS;
   for (;;) {
     try {
       return await ask();

@@ -11,13 +11,13 @@ const FIRST: Place = { id: "1", since: 1n };
 const SECOND: Place = { id: "2", since: 2n };
 
 /** The longest time until a wake-up arrives, and the longest reservation. */
-const WAKE_MS_MAX = 5_000;
+const MAX_WAKE_MS = 5_000;
 const POLL_INTERVAL_MS = 5;
 const WAITS_MS = 60_000;
 const SHORT_WAIT_MS = 20;
 /** After a later request the reservation may be over, which proves nothing. */
 const LATE_MS = 60;
-const TRIES_MAX = 20;
+const MAX_TRIES = 20;
 
 const queueCases = casesWith<QueueStage>(withQueue);
 
@@ -37,7 +37,7 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       await on.waits(CAROL, SECOND);
       await on.release(ALICE);
       const inMs = await on.woken(SECOND);
-      check(inMs > 0 && inMs <= WAKE_MS_MAX, `it is told to try in ${inMs} ms`);
+      check(inMs > 0 && inMs <= MAX_WAKE_MS, `it is told to try in ${inMs} ms`);
       await on.stage.outlive(inMs);
       checkSame("the second waiter", await on.waits(CAROL, SECOND), "granted");
     },
@@ -79,7 +79,7 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       checkSame("the release", await on.release(ALICE, FIRST), "released");
       checkSame("the wake-up", await on.woken(FIRST), 0);
       const inMs = await on.woken(SECOND);
-      check(inMs > 0 && inMs <= WAKE_MS_MAX, `the later waiter is told to try in ${inMs} ms`);
+      check(inMs > 0 && inMs <= MAX_WAKE_MS, `the later waiter is told to try in ${inMs} ms`);
       checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "granted");
     },
@@ -153,7 +153,7 @@ async function withQueue(context: ConformanceContext, run: (on: QueueStage) => P
     try {
       return await run(on);
     } catch (error) {
-      if (tries >= TRIES_MAX || context.nowMs() - freedAtMs <= LATE_MS) throw error;
+      if (tries >= MAX_TRIES || context.nowMs() - freedAtMs <= LATE_MS) throw error;
     }
   }
 }
@@ -177,12 +177,12 @@ async function waitersOf(
       return (await session.acquire({ ...request, ticket: { ...ticket, waitsMs } })).kind;
     },
     async woken({ id }) {
-      for (const until = context.nowMs() + WAKE_MS_MAX; context.nowMs() < until;) {
+      for (const until = context.nowMs() + MAX_WAKE_MS; context.nowMs() < until;) {
         const inMs = wakeUps.get(id);
         if (inMs !== undefined) return inMs;
         await context.waitMs(POLL_INTERVAL_MS);
       }
-      check(false, `the waiter with ticket ${id} was not woken within ${WAKE_MS_MAX} ms`);
+      check(false, `the waiter with ticket ${id} was not woken within ${MAX_WAKE_MS} ms`);
     },
   };
 }
@@ -194,8 +194,8 @@ async function untilListening(
   wakeUps: ReadonlyMap<string, number>,
 ): Promise<void> {
   const ticket = { id: "999", since: 1n, waitsMs: WAITS_MS };
-  for (const until = context.nowMs() + WAKE_MS_MAX; !wakeUps.has(ticket.id);) {
-    check(context.nowMs() < until, `nobody is woken within ${WAKE_MS_MAX} ms`);
+  for (const until = context.nowMs() + MAX_WAKE_MS; !wakeUps.has(ticket.id);) {
+    check(context.nowMs() < until, `nobody is woken within ${MAX_WAKE_MS} ms`);
     const request = { key: context.freshKey(), ttlMs: context.deployment.maxTtlMs };
     await session.acquire({ ...request, owner: ALICE, proposal: context.proposal() });
     await session.acquire({ ...request, owner: BOB, proposal: context.proposal(), ticket });

@@ -4,9 +4,9 @@
  */
 import type { History, LeaseRecord, Violation } from "../history.js";
 
-const EARLY_MS_MAX = 50;
+const MAX_EARLY_MS = 50;
 /** Timers and records of a process on a busy machine, shorter than what is noted as a stall. */
-const LATE_MS_MAX = 40;
+const MAX_LATE_MS = 40;
 const ROUNDING_MS = 2;
 /** After this time a signal counts as missing. */
 const NEVER_MS = 1_500;
@@ -23,10 +23,10 @@ export function checkLossSignal(history: History): readonly Violation[] {
         what: `the signal of lease ${lease.lease} came ${Math.abs(lateMs).toFixed(3)} ms ${how} the end of its validity`,
       },
     ];
-    if (lateMs < -EARLY_MS_MAX - ROUNDING_MS) return say("before");
+    if (lateMs < -MAX_EARLY_MS - ROUNDING_MS) return say("before");
     const allowedMs =
-      LATE_MS_MAX +
-      stalledMs(history, lease.client, { fromMs: validUntilMs - EARLY_MS_MAX, toMs: signal.atMs });
+      MAX_LATE_MS +
+      stalledMs(history, lease.client, { fromMs: validUntilMs - MAX_EARLY_MS, toMs: signal.atMs });
     return lateMs > allowedMs ? say("after") : [];
   });
 }

@@ -12,7 +12,7 @@ export function checkWaits({ judged, refusals }: History): readonly Violation[] 
 /** `runOnce` lets a run start a little early, and a busy process starts the job late. */
 const PART_OF_PERIOD = 0.85;
 /** A host may die between the record of its run and the job, which is made up for in the next period. */
-const PERIODS_MAX = 2.5;
+const MAX_PERIODS = 2.5;
 
 export function checkPeriod({ judged: { everyMs }, runs }: History): readonly Violation[] {
   if (everyMs === undefined) return [];
@@ -20,7 +20,7 @@ export function checkPeriod({ judged: { everyMs }, runs }: History): readonly Vi
   return runs.slice(1).flatMap(({ client, atMs }, i) => {
     const before = runs[i] as (typeof runs)[0];
     const apartMs = atMs - before.atMs;
-    if (apartMs >= PART_OF_PERIOD * everyMs && apartMs <= PERIODS_MAX * everyMs) return [];
+    if (apartMs >= PART_OF_PERIOD * everyMs && apartMs <= MAX_PERIODS * everyMs) return [];
     const what = `the periodic job ran on ${client} ${apartMs.toFixed(0)} ms after the run on ${before.client}`;
     return [{ checker: "period", what }];
   });

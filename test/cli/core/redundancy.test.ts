@@ -29,7 +29,7 @@ interface Stage {
 
 /** Five backends, a to e, with a quorum of three. `absent` never answered. */
 function stage({ absent = "" } = {}): Stage {
-  let onFault: (event: LockerEvents["backendFault"]) => void = () => undefined;
+  let onFault: (event: LockerEvents["backendError"]) => void = () => undefined;
   const states = new Map<string, BackendStatus["state"]>(
     ["a", "b", "c", "d", "e"].map((name) => [name, "voting"]),
   );

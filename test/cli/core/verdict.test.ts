@@ -4,7 +4,7 @@ import type { Deployment, Finding, StatusReply } from "../../../src/backend.ts";
 import { BackendError } from "../../../src/errors.ts";
 import { checkReportText } from "../../../src/cli/verdict-text.ts";
 import { diagnose, findingsOf, type CheckFinding, type CheckReport } from "../../../src/cli/verdict.ts";
-import type { BackendExamination } from "../../../src/admin/examine.ts";
+import type { BackendHealth } from "../../../src/admin/examine.ts";
 
 const DEPLOYMENT: Deployment = {
   backends: 3,
@@ -23,21 +23,21 @@ interface How {
   readonly latencyMs?: number;
   readonly status?: StatusReply;
   readonly findings?: readonly Finding[];
-  readonly capabilities?: Partial<BackendExamination["capabilities"]>;
+  readonly capabilities?: Partial<BackendHealth["capabilities"]>;
   /** By the settings of the server. */
   readonly failoverMs?: number;
 }
 
-function seen(backend: string, how: How = {}): BackendExamination {
+function seen(backend: string, how: How = {}): BackendHealth {
   const { offsetMs = 0, uncertaintyMs = 1, latencyMs = 1, status = IN_SERVICE, findings = [] } = how;
   const pause = how.failoverMs === undefined ? {} : { failoverMs: how.failoverMs };
   return {
     backend,
     kind: "redis",
-    capabilities: (how.capabilities ?? {}) as BackendExamination["capabilities"],
+    capabilities: (how.capabilities ?? {}) as BackendHealth["capabilities"],
     status: { kind: "reply", reply: status },
     latencyMs,
-    examination: { kind: "reply", reply: { server: "Redis 7.0.15", wallMs: 0, findings, ...pause } },
+    health: { kind: "reply", reply: { server: "Redis 7.0.15", wallMs: 0, findings, ...pause } },
     clock: { offsetMs, uncertaintyMs },
     sameServerAs: [],
     isForeign: false,
@@ -45,7 +45,7 @@ function seen(backend: string, how: How = {}): BackendExamination {
   };
 }
 
-function judged(...examined: readonly BackendExamination[]): CheckReport {
+function judged(...examined: readonly BackendHealth[]): CheckReport {
   return diagnose(examined, DEPLOYMENT, new Map());
 }
 
@@ -166,7 +166,7 @@ test("a backend that elects a leader for longer than a lock lasts is warned of, 
   const slow = seen("consul", { capabilities: { failoverMs: 15_000 } });
   const fast = seen("consul", { capabilities: { failoverMs: 15_000 }, failoverMs: 3_000 });
   const alone = { ...DEPLOYMENT, backends: 1, quorum: 1 };
-  const advice = (examined: BackendExamination[], deployment: Deployment, ttlMs: number) =>
+  const advice = (examined: BackendHealth[], deployment: Deployment, ttlMs: number) =>
     findingsOf(diagnose(examined, { ...deployment, ttlMs }, new Map())).find(({ finding }) =>
       /election/.test(finding.text),
     )?.finding.remedy;

@@ -29,7 +29,7 @@ const USUAL_END: Readonly<Record<string, string>> = {
   zookeeper: "/quorum-lock",
 };
 /** People and health checks wait for it. */
-const CHECK_MS_MAX = 60_000;
+const MAX_CHECK_MS = 60_000;
 const SECRET = "s3cr3t-Zq/@:x";
 const ENCODED = encodeURIComponent(SECRET);
 const PRINT_TOKEN = ["sh", "-c", 'echo "$QUORUM_LOCK_TOKEN"'];
@@ -80,7 +80,7 @@ async function expectHealthy(cli: Cli, url: string): Promise<void> {
   const from = performance.now();
   const check = cli(["check", "--backend", url]);
   expect([await check.exited, check.stderr()], check.stdout()).toEqual([0, ""]);
-  expect(performance.now() - from).toBeLessThan(CHECK_MS_MAX);
+  expect(performance.now() - from).toBeLessThan(MAX_CHECK_MS);
 }
 
 /** Runs it where it must fail; the one line that it says, which never shows the secret. */

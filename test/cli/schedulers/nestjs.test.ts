@@ -151,7 +151,11 @@ describe("startup", () => {
     ["a request-scoped provider", "scope", scoped(Scope.REQUEST)],
     ["a transient provider", "scope", scoped(Scope.TRANSIENT)],
     ["a second LockModule", "imports", { imports: [lockModule(), moduleOf({ imports: [LockModule] })] }],
-    ["host-local locks", "embedded", { imports: [lockModule({ embedded: true } as LockModuleOptions)] }],
+    [
+      "host-local locks",
+      "allowLocalFallback",
+      { imports: [lockModule({ allowLocalFallback: true } as LockModuleOptions)] },
+    ],
     ["a negative drainMs", "drainMs", { imports: [lockModule({ drainMs: -1 })] }],
   ])("fails for %s", async (_, option, metadata) => {
     await expect(jobsOf(metadata)).rejects.toMatchObject({ code: "INVALID_OPTION", option });

@@ -12,7 +12,7 @@ import { parse } from "yaml";
 import { resolveServer } from "../../../scripts/servers.mjs";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { createMetricsPage, type MetricsPage } from "../../../src/prometheus.js";
+import { createMetricsExporter, type MetricsExporter } from "../../../src/prometheus.js";
 import { faulty } from "../../../src/testing/index.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startPrometheus, type RunningPrometheus } from "../../tools/servers/start-prometheus.ts";
@@ -49,7 +49,7 @@ function namesIn(text: string): readonly string[] {
 await describeWithServer("prometheus", "the dashboard and the alerts", (name) => {
   const backends = ["a", "b", "c"].map((each) => faulty(memory({ name: each })));
   let locker: Locker;
-  let page: MetricsPage;
+  let page: MetricsExporter;
   let server: Server;
   let prometheus: RunningPrometheus;
   let folder: string;
@@ -77,7 +77,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
   beforeAll(async () => {
     locker = createLocker({ backends, ttlMs: 1_000 });
     locker.on("warning", () => undefined);
-    page = createMetricsPage(locker, { groupKey: (key) => key.slice(0, key.indexOf(":")) });
+    page = createMetricsExporter(locker, { groupKey: (key) => key.slice(0, key.indexOf(":")) });
     await startJob();
     server = createServer((_request, response) => {
       response.setHeader("content-type", page.contentType);

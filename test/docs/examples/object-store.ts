@@ -71,7 +71,7 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     async listJobs() {
       throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it lists no jobs" });
     },
-    examine: async () => ({
+    checkHealth: async () => ({
       server: "object store",
       wallMs: (await readMetadata()).now.atLeastMs,
       findings: [],

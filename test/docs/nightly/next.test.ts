@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
-import { NPM_INSTALL_MS_MAX, npmInstall, root } from "../package/installed.ts";
+import { MAX_NPM_INSTALL_MS, npmInstall, root } from "../package/installed.ts";
 import { SAID, SERVICE } from "../package/service.ts";
 
 test.runIf(isCi())(
@@ -36,5 +36,5 @@ test.runIf(isCi())(
     expect(await readFile(join(site.dir, ".next/server/app/index.html"), "utf8")).toContain(`<p>${SAID}</p>`);
     await site.remove();
   },
-  2 * NPM_INSTALL_MS_MAX,
+  2 * MAX_NPM_INSTALL_MS,
 );

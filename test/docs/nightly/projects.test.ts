@@ -4,7 +4,7 @@
  * without which its entry point makes no sense.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { NPM_INSTALL_MS_MAX, npmInstall, type Installed } from "../package/installed.ts";
+import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
 import { REQUIRING, SAID, SERVICE, START } from "../package/service.ts";
 
 let project: Installed;
@@ -36,7 +36,7 @@ beforeAll(async () => {
   await project.write("service.ts", SERVICE);
   await project.write("start.ts", `import { main } from "./service.js";\n${START}`);
   await project.write("require.cjs", `${REQUIRING}${START}`);
-}, NPM_INSTALL_MS_MAX);
+}, MAX_NPM_INSTALL_MS);
 afterAll(() => project?.remove());
 
 const COMPILER_OPTIONS = {

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
-import { NPM_INSTALL_MS_MAX, npmInstall, type Installed } from "../package/installed.ts";
+import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
 
 const run = promisify(execFile);
 
@@ -46,7 +46,7 @@ await describeWithServer("redis-7", "under Yarn Plug'n'Play", () => {
     yarn = (args, env) =>
       run(process.execPath, [bin, ...args], { cwd, env: { ...process.env, ...settings, ...env } });
     await yarn(["install"]);
-  }, 2 * NPM_INSTALL_MS_MAX);
+  }, 2 * MAX_NPM_INSTALL_MS);
   afterAll(() => Promise.all([server?.stop(), project?.remove()]));
 
   // A variable with a dot in its name makes `run` start the command through the relay instead of a shell.

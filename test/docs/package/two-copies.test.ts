@@ -40,8 +40,8 @@ const MADE = [
   new theirErrors.LeaseLostError(LEASE, "expired"),
   new theirErrors.StaleTokenError("k", { token: 1n, highest: 2n }),
   new theirErrors.NoTransactionError("guardPostgres"),
-  new theirErrors.MarksMissingError("marks", "CREATE TABLE", CAUSE),
-  new theirErrors.MarkBrokenError("k", "marks"),
+  new theirErrors.FenceTableMissingError("marks", "CREATE TABLE", CAUSE),
+  new theirErrors.FenceCorruptError("k", "marks"),
   new theirErrors.GuardBlockedError("k", { todo: "wait" }, CAUSE),
 ];
 

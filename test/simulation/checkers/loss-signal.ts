@@ -4,14 +4,14 @@
  */
 import { leaseText, type History, type Violation } from "../history.js";
 
-const EARLY_MS_MAX = 50;
+const MAX_EARLY_MS = 50;
 const ROUNDING_MS = 1e-6;
 
 export function checkLossSignal(history: History): readonly Violation[] {
   const found = (what: string): Violation => ({ checker: "loss signal", promise: "loss signal", what });
   return [
     ...history.losses
-      .filter(({ remainingMs }) => remainingMs < -ROUNDING_MS || remainingMs > EARLY_MS_MAX + ROUNDING_MS)
+      .filter(({ remainingMs }) => remainingMs < -ROUNDING_MS || remainingMs > MAX_EARLY_MS + ROUNDING_MS)
       .map(({ lease, remainingMs }) =>
         found(`the signal of ${leaseText(lease)} came with ${remainingMs.toFixed(3)} ms of validity left`),
       ),

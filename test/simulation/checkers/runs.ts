@@ -64,11 +64,11 @@ function isOrMayBe(run: RunRecord, told: RunRecord, isCalm: boolean): boolean {
  * A period more than it is. A host may be paused before it starts the job, and a backend that had not heard of a run
  * takes it for as much younger as it was told late.
  */
-const PERIODS_MAX = 2;
+const MAX_PERIODS = 2;
 
 /** The clock of a host names the run of a period, so that only true time tells whether it was the same period. */
 function isOfPeriod({ start, calledAtMs, job }: RunRecord, told: RunRecord): boolean {
-  return told.calledAtMs - (start?.atMs ?? calledAtMs) < PERIODS_MAX * job.everyMs;
+  return told.calledAtMs - (start?.atMs ?? calledAtMs) < MAX_PERIODS * job.everyMs;
 }
 
 function text({ key, client, scheduledMs, calledAtMs }: RunRecord): string {

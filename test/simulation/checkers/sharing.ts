@@ -30,8 +30,8 @@ function tooMany(history: History): readonly Violation[] {
 
 /** Looks for a stretch of time in which somebody waited all the time, and there was room all the time. */
 function idle(history: History): readonly Violation[] {
-  const { holds, waits, roomMsMax, lineBounds } = history;
-  if (roomMsMax === undefined) return [];
+  const { holds, waits, maxRoomMs, lineBounds } = history;
+  if (maxRoomMs === undefined) return [];
   const violations: Violation[] = [];
   for (const { client } of holds.filter(({ ends }) => ends.length === 0)) {
     const what = `a job of ${client} began without a lock`;
@@ -47,7 +47,7 @@ function idle(history: History): readonly Violation[] {
       .sort((a, b) => a - b);
     let sinceMs: number | undefined;
     for (const atMs of [fromMs, ...changes, untilMs]) {
-      if (sinceMs !== undefined && atMs - sinceMs > roomMsMax) {
+      if (sinceMs !== undefined && atMs - sinceMs > maxRoomMs) {
         const what = `${client} waited from ${sinceMs.toFixed(3)} to ${atMs.toFixed(3)} ms, while there was room`;
         violations.push({ checker: "sharing", promise: "sharing", what });
         break;

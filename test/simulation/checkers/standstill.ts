@@ -5,8 +5,8 @@
 import type { History, Violation } from "../history.js";
 
 export function checkStandstill(history: History): readonly Violation[] {
-  const { idleMsMax, endedAtMs } = history.lineBounds;
-  if (idleMsMax === undefined) return [];
+  const { maxIdleMs, endedAtMs } = history.lineBounds;
+  if (maxIdleMs === undefined) return [];
   const violations: Violation[] = [];
   for (const waiter of history.waiters) {
     const goneAtMs = Math.min(waiter.goneAtMs, endedAtMs);
@@ -19,7 +19,7 @@ export function checkStandstill(history: History): readonly Violation[] {
     judge(idleFromMs, goneAtMs);
 
     function judge(fromMs: number, untilMs: number): void {
-      if (idleMsMax === undefined || untilMs - fromMs <= idleMsMax) return;
+      if (maxIdleMs === undefined || untilMs - fromMs <= maxIdleMs) return;
       violations.push({
         checker: "standstill",
         promise: "waiting in line",

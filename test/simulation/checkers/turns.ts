@@ -8,7 +8,7 @@ import type { History, LeaseRecord, Violation, WaiterRecord } from "../history.j
  * So often may a waiter be passed: by whoever asks in the moment in which a key is free, by a split vote, and by those
  * who waited behind others of their locker before they asked.
  */
-const PASSED_MAX = 6;
+const MAX_PASSED = 6;
 
 export function checkTurns(history: History): readonly Violation[] {
   if (!history.assumptions.calm) return [];
@@ -27,7 +27,7 @@ export function checkTurns(history: History): readonly Violation[] {
         lease.wonAtMs < waiter.goneAtMs &&
         !waiter.owners.includes(lease.owner),
     );
-    if (passed.length <= PASSED_MAX) continue;
+    if (passed.length <= MAX_PASSED) continue;
     violations.push({
       checker: "turns",
       promise: "waiting in line",

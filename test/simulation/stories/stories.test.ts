@@ -29,7 +29,7 @@ const VOTES: Readonly<Record<VoteReport["vote"], string>> = {
 };
 const NEWS: { readonly [Name in LockerEventName]?: (event: LockerEvents[Name]) => string } = {
   acquired: ({ key, token, validityMs }) => `holds ${key}, token ${token}, for ${seconds(validityMs)}`,
-  refused: ({ key, reason }) => `does not get ${key}: ${reason}`,
+  acquireFailed: ({ key, reason }) => `does not get ${key}: ${reason}`,
   extended: ({ key, remainingMs }) => `holds ${key} for another ${seconds(remainingMs)}`,
   atRisk: ({ key }) => `could not extend ${key}`,
   lost: ({ key, reason }) => `has lost ${key}: ${reason}`,

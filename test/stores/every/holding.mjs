@@ -16,8 +16,8 @@ function begun(call) {
 await Promise.all([
   locker.acquire([`${prefix}a`, `${prefix}b`], { keepAlive: true }),
   locker.semaphore(`${prefix}s`, { permits: 1 }).acquire({ keepAlive: true }),
-  begun((job) => locker.lead(`${prefix}l`, {}, job)),
-  begun((job) => locker.readWrite(`${prefix}rw`).withRead(job)),
+  begun((job) => locker.runAsLeader(`${prefix}l`, {}, job)),
+  begun((job) => locker.readWriteLock(`${prefix}rw`).withRead(job)),
 ]);
 console.log("held");
 setInterval(() => undefined, 60_000);

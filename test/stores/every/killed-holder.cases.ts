@@ -14,11 +14,11 @@ export const killedHolderCases: readonly RecipeCase[] = [
       const [locker, other] = [await hosts.locker(), await hosts.locker()];
       const keys = [`${hosts.prefix}a`, `${hosts.prefix}b`];
       const semaphore = locker.semaphore(`${hosts.prefix}s`, { permits: 1 });
-      const lock = locker.readWrite(`${hosts.prefix}rw`);
+      const lock = locker.readWriteLock(`${hosts.prefix}rw`);
       const tokens: bigint[] = [];
       const leaders = Promise.all(
         [locker, other].map((each) =>
-          each.lead(`${hosts.prefix}l`, {}, ({ token }) => void tokens.push(token)),
+          each.runAsLeader(`${hosts.prefix}l`, {}, ({ token }) => void tokens.push(token)),
         ),
       );
       // They end with their lockers if something fails before they are awaited.

@@ -21,9 +21,9 @@ import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 
 export const PLACE = "faults";
 /** More than any request needs. */
-export const ANSWERS_MAX = 12;
+export const MAX_ANSWERS = 12;
 /** One for each client that dies at its first use. */
-export const FIRST_PLACES: readonly string[] = Array.from({ length: ANSWERS_MAX }, (_, i) => `first${i}`);
+export const FIRST_PLACES: readonly string[] = Array.from({ length: MAX_ANSWERS }, (_, i) => `first${i}`);
 const TTL_MS = 60_000;
 
 export interface Kit extends PlainKit {

@@ -7,12 +7,12 @@ import type { BackendSession } from "../../../src/backend.js";
 import { acquire, ALICE, BOB, grant, proposal, putInService, timed } from "../../tools/kit.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { ANSWERS_MAX, FIRST_PLACES, freshKey, PLACE, ready, unavailable, type Kit } from "./kit.ts";
+import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, unavailable, type Kit } from "./kit.ts";
 import type { Store } from "./store.ts";
 
 /** The client gets an answer behind the cut, which may be the last one. */
 const LAST_ANSWER_MS = 50;
-const LATE_MAX = 5;
+const MAX_LATE = 5;
 
 const sleep = (ms: number): Promise<undefined> =>
   new Promise((resolve) => setTimeout(() => resolve(undefined), ms));
@@ -28,7 +28,7 @@ interface Scene<T> {
 /** Plays the scene with the interruption behind the first answer, the second one and so on, to the last. */
 async function atEveryMoment<T>({ proxy, before, ask, meanwhile, check }: Scene<T>): Promise<void> {
   let late = 0;
-  for (let answers = 0; answers < ANSWERS_MAX; answers++) {
+  for (let answers = 0; answers < MAX_ANSWERS; answers++) {
     const key = freshKey();
     await before?.(key);
     const cut = proxy.cutAfter(answers);
@@ -43,7 +43,7 @@ async function atEveryMoment<T>({ proxy, before, ask, meanwhile, check }: Scene<
     const { value, error } = await asked;
     if (value !== undefined) await check(value, key);
     // A busy machine may take longer than a request has.
-    else if (unavailable(error) && ++late <= LATE_MAX) answers--;
+    else if (unavailable(error) && ++late <= MAX_LATE) answers--;
     else throw error;
   }
 }

@@ -7,7 +7,7 @@ import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 
 const ROUND_TRIP_MS = 100;
 /** A busy machine only ever adds time, so one fast enough sample proves the count. */
-const SAMPLES_MAX = 20;
+const MAX_SAMPLES = 20;
 
 /** Fails unless the session, which is connected through `proxy`, takes no more round trips than these. */
 export async function expectRoundTrips(
@@ -23,7 +23,7 @@ export async function expectRoundTrips(
 
   proxy.delayMs = ROUND_TRIP_MS / 2;
   const fewest = { acquire: Infinity, release: Infinity };
-  for (let sample = 0; sample < SAMPLES_MAX; sample++) {
+  for (let sample = 0; sample < MAX_SAMPLES; sample++) {
     fewest.acquire = Math.min(fewest.acquire, await roundTripsOf(acquire));
     fewest.release = Math.min(fewest.release, await roundTripsOf(release));
     if (fewest.acquire <= expected.acquire && fewest.release <= expected.release) break;

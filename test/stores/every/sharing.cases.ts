@@ -43,7 +43,7 @@ export const sharingCases: readonly RecipeCase[] = [
       const inside = { readers: 0, writers: 0 };
       let last = 0n;
       await crowd(hosts, async (locker, host) => {
-        const lock = locker.readWrite(`${hosts.prefix}rw`);
+        const lock = locker.readWriteLock(`${hosts.prefix}rw`);
         if (host > 0) {
           await lock.withRead(async () => {
             inside.readers++;

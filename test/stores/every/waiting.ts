@@ -57,8 +57,8 @@ export function itHandsOver(store: StoreOfKind): void {
         locker({
           backends: [backend],
           ttlMs: TTL_MS,
-          retryDelayMsMin: retryDelayMs,
-          retryDelayMsMax: 2 * retryDelayMs,
+          minRetryDelayMs: retryDelayMs,
+          maxRetryDelayMs: 2 * retryDelayMs,
         }),
       );
     },

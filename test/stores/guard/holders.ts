@@ -38,7 +38,7 @@ export interface Verdict {
 }
 
 const HOLDERS = 8;
-const PAUSE_MS_MAX = 5;
+const MAX_PAUSE_MS = 5;
 const FIRST_TOKEN = 2n ** 53n;
 
 /** The full run uses QUORUM_LOCK_GUARD_WRITES=10000. */
@@ -69,7 +69,7 @@ export async function runHolders(resource: Resource, plan: Plan): Promise<Verdic
         if (pauses.get(i) !== place) return;
         pauses.delete(i);
         lock.expire(token);
-        await sleep(random() * PAUSE_MS_MAX);
+        await sleep(random() * MAX_PAUSE_MS);
       };
       try {
         await write(lease, pauseAt);

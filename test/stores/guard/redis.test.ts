@@ -191,7 +191,7 @@ for (const name of PRODUCTS) {
 
     test("a malformed mark is refused with its own error", async () => {
       await client.set(redisMarkKey("broken"), "34abc");
-      expect(await stale({ key: "broken", token: 35n })).toMatchObject({ code: "MARK_BROKEN" });
+      expect(await stale({ key: "broken", token: 35n })).toMatchObject({ code: "FENCE_CORRUPT" });
       await client.del(redisMarkKey("broken"));
       await client.lpush(redisMarkKey("broken"), "34");
       expect(String(await stale({ key: "broken", token: 35n }))).toContain("WRONGTYPE");

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { MarksMissingError, StaleTokenError } from "../../../src/errors.js";
-import { KEY_BYTES_MAX } from "../../../src/keys.js";
+import { FenceTableMissingError, StaleTokenError } from "../../../src/errors.js";
+import { MAX_KEY_BYTES } from "../../../src/keys.js";
 import type { GuardedLease, postgresMarks } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/options/limits.js";
 import { figure } from "../../tools/kit.ts";
@@ -268,7 +268,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     }
     for (const key of ["", "\ud800", "x".repeat(513)])
       await expect(inTransaction({ key, token: 1n })).rejects.toMatchObject({ code: "INVALID_KEY" });
-    expect(KEY_BYTES_MAX).toBe(LIMITS.keyBytesMax);
+    expect(MAX_KEY_BYTES).toBe(LIMITS.maxKeyBytes);
   });
 
   test("tokens up to 2^63 - 1 are exact, and other values are refused", async () => {
@@ -296,8 +296,8 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     const { table, create } = db.otherSchema;
     await client.query("START TRANSACTION");
     const error = await settled(db.guard(client, { key: "k", token: 1n }, { table }));
-    expect(error).toBeInstanceOf(MarksMissingError);
-    const { statement, message } = error as MarksMissingError;
+    expect(error).toBeInstanceOf(FenceTableMissingError);
+    const { statement, message } = error as FenceTableMissingError;
     expect(message).toContain(statement);
     await client.query("ROLLBACK");
     for (const sql of [create, statement, statement, "START TRANSACTION"]) await client.query(sql);

@@ -101,7 +101,7 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const status = await opened.status();
     await opened.endQuarantine(status.identity.incarnation);
     await grant(opened, "k");
-    expect((await opened.examine()).findings.filter(({ level }) => level !== "good")).toEqual([]);
+    expect((await opened.checkHealth()).findings.filter(({ level }) => level !== "good")).toEqual([]);
     await client.query("REVOKE EXECUTE ON FUNCTION pg_notify(text, text) FROM PUBLIC");
     expect(await opened.release("k", ALICE), "calls nobody, which it may not").toBe("released");
     await grant(opened, "k");

@@ -68,7 +68,7 @@ export function as(user: string, server: RunningServer): { readonly url: string 
 
 /** The statement with which `quorum-lock check` would mend the rights. */
 export async function remedyOf(session: BackendSession): Promise<string> {
-  const { findings } = await session.examine();
+  const { findings } = await session.checkHealth();
   return (
     findings.find(({ topic, level }) => topic === "access" && level !== "good")?.remedy ?? "nothing to mend"
   );

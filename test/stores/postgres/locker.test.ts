@@ -66,7 +66,7 @@ await describeWithServer("postgres", "a locker over one PostgreSQL", () => {
     expect(truncated.identity.incarnation).not.toBe(before.identity.incarnation);
     await putInService(session);
     await client.query("ALTER TABLE quorum_lock SET UNLOGGED");
-    expect((await session.examine()).findings).toContainEqual(
+    expect((await session.checkHealth()).findings).toContainEqual(
       expect.objectContaining({ level: "warning", topic: "storage" }),
     );
     await grant(session, "k", { ttlMs: 60_000 });

@@ -102,7 +102,7 @@ for (const name of SERVERS) {
       await Promise.all([
         expectFault(list, "BACKEND_WRONG_TYPE"),
         expectFault(text, "BACKEND_WRONG_TYPE"),
-        expectFault(count, "BACKEND_COUNTER_BROKEN", /many/),
+        expectFault(count, "BACKEND_COUNTER_CORRUPT", /many/),
       ]);
       expect((await first)?.kind).toBe("granted");
       expect((await last)?.kind).toBe("granted");

@@ -149,7 +149,7 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
     await putInService(opened);
     await grant(opened, "k");
     expect(await opened.inspect("k")).toMatchObject({ lock: { owner: ALICE } });
-    expect((await opened.examine()).findings).toContainEqual({
+    expect((await opened.checkHealth()).findings).toContainEqual({
       level: "good",
       topic: "durability",
       text: "durable: appendfsync always",

@@ -35,7 +35,7 @@ interface Options {
   readonly urls: readonly string[];
   /** The user's own client. Default: those of a configuration. */
   readonly client?: string;
-  readonly call?: "withLock" | "runOnce" | "lead";
+  readonly call?: "withLock" | "runOnce" | "runAsLeader";
   readonly maxBlockMs?: number;
   readonly blockMs?: number;
   /** The job is killed as soon as the other host has the lock. */
@@ -108,7 +108,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   });
 
   it("does not lead any longer than the TTL", async () => {
-    const { said } = await play({ urls: one(), call: "lead", blockMs: 50_000, isKilled: true });
+    const { said } = await play({ urls: one(), call: "runAsLeader", blockMs: 50_000, isKilled: true });
     expect(said, "the other host leads while the job still blocks").toHaveLength(1);
   });
 

@@ -208,7 +208,7 @@ test("a look creates neither the table nor the file", async ({ path, database, s
   expect(await opened.peek()).toEqual({ kind: "unused" });
   expect(await opened.inspect("k")).toEqual({ lock: undefined, counter: 0n });
   expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
-  await opened.examine();
+  await opened.checkHealth();
   expect(client.prepare("SELECT name FROM sqlite_master").all()).toEqual([{ name: "somebody_elses" }]);
   await rm(path);
   expect(await opened.peek()).toEqual({ kind: "unused" });

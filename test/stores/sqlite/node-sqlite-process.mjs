@@ -26,7 +26,7 @@ const session = openSession(backend, {
   restartGuard: "auto",
 });
 const listed = await session.list({ prefix: "report", cursor: undefined, pageSize: 10 });
-const { server } = await session.examine();
+const { server } = await session.checkHealth();
 // Another process in a long write.
 const writer = new DatabaseSync(path);
 writer.exec("BEGIN IMMEDIATE");

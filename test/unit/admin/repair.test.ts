@@ -175,12 +175,12 @@ describe("quarantine", () => {
   });
 });
 
-describe("examine", () => {
+describe("checkHealth", () => {
   it("tells of each backend who and how it is, how long it takes and how its clock differs", async () => {
     const { stage, locker, links, process } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [4, 4], backMs: [2, 2] });
     process.jumpWall(-3_000);
-    const found = await stage.wait(locker.examine());
+    const found = await stage.wait(locker.checkHealth());
     expect(found.map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);
     for (const one of found) {
       expect(one).toMatchObject({
@@ -190,7 +190,7 @@ describe("examine", () => {
         isForeign: false,
         isMember: true,
       });
-      expect(one.examination).toMatchObject({ kind: "reply", reply: { server: "memory" } });
+      expect(one.health).toMatchObject({ kind: "reply", reply: { server: "memory" } });
       expect(one.latencyMs).toBeCloseTo(6, 3);
       const { offsetMs, uncertaintyMs } = one.clock ?? { offsetMs: Number.NaN, uncertaintyMs: Number.NaN };
       expect(Math.abs(offsetMs - 3_000)).toBeLessThanOrEqual(uncertaintyMs);
@@ -202,21 +202,21 @@ describe("examine", () => {
     const { stage, locker, links } = await startedStage();
     links[0]?.hang();
     links[1]?.kill();
-    const asked = locker.examine();
+    const asked = locker.checkHealth();
     expect(await stage.lasting(asked)).toBeLessThanOrEqual(3 * 200 + 10);
     const [first, second, third] = await asked;
     expect(first).toMatchObject({
       status: { error: { code: "BACKEND_TIMEOUT" } },
-      examination: { kind: "fault" },
+      health: { kind: "fault" },
     });
     expect(first?.latencyMs).toBeUndefined();
     expect(second).toMatchObject({ status: { error: { code: "BACKEND_NOT_CONNECTED" } } });
     expect(third).toMatchObject({ status: { kind: "reply" } });
     const other = stage.client({ of: [2], maxTtlMs: 50_000 }).locker;
-    const [mismatch] = await stage.wait(other.examine());
+    const [mismatch] = await stage.wait(other.checkHealth());
     expect(mismatch).toMatchObject({
       status: { error: { code: "BACKEND_METADATA_MISMATCH" } },
-      examination: { kind: "reply" },
+      health: { kind: "reply" },
     });
     expect(await stage.session(2).status()).toMatchObject({ kind: "in-service" });
   });

@@ -43,11 +43,11 @@ describe("the memory of held locks", () => {
   it("stays within twice the live locks when none is ever released, and keeps the live ones", () => {
     const { clock, held, lock } = setUp();
     lock("long", { ttlMs: 1_000 * TTL_MS });
-    const liveMax = 101;
+    const maxLive = 101;
     for (let i = 0; i < 10_000; i++) {
       clock.nowMs += TTL_MS / 100;
       lock(`abandoned-${i}`);
-      expect(held.size).toBeLessThanOrEqual(2 * liveMax);
+      expect(held.size).toBeLessThanOrEqual(2 * maxLive);
     }
     expect(held.take("long", "alice")).toBeDefined();
   });

@@ -11,7 +11,7 @@ interface FakeLane extends PooledConnection {
 }
 
 /** A server that takes `capacity` connections. */
-function server(capacity: number, connectionsMax = 3, waitMsMax = 50) {
+function server(capacity: number, maxConnections = 3, maxWaitMs = 50) {
   const made: FakeLane[] = [];
   const state = { capacity, tries: 0, answer: Promise.resolve() };
   const client = {};
@@ -19,8 +19,8 @@ function server(capacity: number, connectionsMax = 3, waitMsMax = 50) {
     sharePool(client, {
       backend,
       server: "the server",
-      connectionsMax,
-      waitMsMax,
+      maxConnections,
+      maxWaitMs,
       async open(onLoss) {
         state.tries++;
         await state.answer;

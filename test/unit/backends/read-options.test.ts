@@ -2,17 +2,17 @@
 import { expect, it } from "vitest";
 import { readOptions } from "../../../src/backends/shared/read-options.js";
 
-const DEFAULTS = { name: "a", prefix: "ql", connectionsMax: 4, requestTimeoutMs: 1_000, durable: false };
+const DEFAULTS = { name: "a", prefix: "ql", maxConnections: 4, requestTimeoutMs: 1_000, durable: false };
 const read = (given: object): unknown => readOptions("redis", given, DEFAULTS as never);
 
 it("what is left out or undefined has its default", () => {
-  expect(read({ name: undefined, connectionsMax: 1 })).toEqual({ ...DEFAULTS, connectionsMax: 1 });
+  expect(read({ name: undefined, maxConnections: 1 })).toEqual({ ...DEFAULTS, maxConnections: 1 });
 });
 
 it.each([
   ...["", null, 5].flatMap((wrong) => [{ name: wrong }, { prefix: wrong }]),
   ...[0, -1, 1.5, Number.NaN, "5"].flatMap((wrong) => [
-    { connectionsMax: wrong },
+    { maxConnections: wrong },
     { requestTimeoutMs: wrong },
   ]),
   { requestTimeoutMs: 60_001 },

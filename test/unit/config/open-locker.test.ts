@@ -78,11 +78,11 @@ async function warningsOfTwoJobs(locker: Locker): Promise<readonly string[]> {
 }
 
 test("scheduled jobs warn once on the host-local fallback", async () => {
-  const locker = await open({ XDG_STATE_HOME: temporaryFolder() }, { embedded: true });
+  const locker = await open({ XDG_STATE_HOME: temporaryFolder() }, { allowLocalFallback: true });
   expect(await warningsOfTwoJobs(locker)).toEqual([expect.stringMatching(/"report" will run on every host/)]);
 });
 
 test("scheduled jobs do not warn on a SQLite file that the user chose", async () => {
   const env = { QUORUM_LOCK_BACKENDS: `sqlite:${join(temporaryFolder(), "locks.db")}` };
-  expect(await warningsOfTwoJobs(await open(env, { embedded: true }))).toEqual([]);
+  expect(await warningsOfTwoJobs(await open(env, { allowLocalFallback: true }))).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { describe, expect, it } from "vitest";
 import { createLocker } from "../../../src/api/create-locker.js";
 import type { JobReport, LockerEvents, ScheduledFunction } from "../../../src/index.js";
-import { createMetricsPage } from "../../../src/prometheus.js";
+import { createMetricsExporter } from "../../../src/prometheus.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { createStage, startedClient } from "../locker/stage.ts";
 import { HOUR, LIMIT, text, world } from "./world.ts";
@@ -365,7 +365,7 @@ describe("metrics", () => {
     await dying.schedule(DAILY, () => (dying.process.crash(), hang()));
     await time.advance(3 * HOUR);
     const fresh = host();
-    const page = createMetricsPage(fresh.locker);
+    const page = createMetricsExporter(fresh.locker);
     await fresh.schedule(DAILY);
     await time.advance(5_000);
     expect(page.text()).toMatch(/^dlock_job_last_failure_timestamp_seconds\{dlock_job="report"\} 1/m);
@@ -401,6 +401,6 @@ describe("many jobs that are due at once", () => {
     // The last ones have waited in the queue for much longer than their waitMs.
     expect(running).toBe(500);
     await stage.wait(Promise.all(runs));
-    expect(host.events("backendFault")).toEqual([]);
+    expect(host.events("backendError")).toEqual([]);
   });
 });

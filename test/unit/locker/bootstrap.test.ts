@@ -241,8 +241,8 @@ const done = (): string => "done";
 
 it.each<[string, (locker: Locker) => Promise<unknown>]>([
   ["the locks of a key", (locker) => locker.withLock("key", WAIT, done)],
-  ["reads", (locker) => locker.readWrite("data").withRead(WAIT, done)],
-  ["a write", (locker) => locker.readWrite("data").withWrite(WAIT, done)],
+  ["reads", (locker) => locker.readWriteLock("data").withRead(WAIT, done)],
+  ["a write", (locker) => locker.readWriteLock("data").withWrite(WAIT, done)],
   ["a large semaphore", (locker) => locker.semaphore("s", { permits: 20 }).withPermit(WAIT, done)],
 ])(
   "the start of new backends is no part of the wait for %s, of the first call and the second",

@@ -197,7 +197,7 @@ describe("an attempt on near backends", () => {
       await stage.time.advance(0.5);
       client.process.stall(120);
       await stage.wait(acquiring);
-      const blamed = client.events("backendFault").map(({ backend }) => backend);
+      const blamed = client.events("backendError").map(({ backend }) => backend);
       expect(blamed.filter((name) => name !== `b${hung + 1}`)).toEqual([]);
     }
   });

@@ -122,7 +122,7 @@ it("no failed renewal, release, abort or close leaves a rejection unhandled", as
   void forgotten.release();
   await stage.time.advance(1_000);
   expect(events("lost").map(({ key }) => key)).toContain("kept");
-  expect(events("backendFault")[0]?.error).toMatchObject({ code: "BACKEND_REFUSED" });
+  expect(events("backendError")[0]?.error).toMatchObject({ code: "BACKEND_REFUSED" });
   await stage.wait(locker.close());
 });
 

@@ -103,12 +103,12 @@ describe("a refusal", () => {
     const { locker } = await startedClient(stage);
     let end!: () => void;
     const written = writer.locker
-      .readWrite("key")
+      .readWriteLock("key")
       .withWrite(() => new Promise<void>((resolve) => (end = resolve)));
     await stage.time.advance(100);
     const reads = Array.from({ length: 2 }, () =>
       locker
-        .readWrite("key")
+        .readWriteLock("key")
         .withRead({ waitMs: 500 }, () => undefined)
         .catch((error: unknown) => error),
     );

@@ -103,7 +103,7 @@ describe("one backend with the figures of somebody else", () => {
       await stage.wait(lease.release());
       await stage.time.advance(50);
     }
-    const told = events("backendFault").filter(({ error }) => error.code === "BACKEND_METADATA_MISMATCH");
+    const told = events("backendError").filter(({ error }) => error.code === "BACKEND_METADATA_MISMATCH");
     expect(told).toHaveLength(1);
     expect(told[0]?.error.message).toMatch(/does not vote.*run quorum-lock quarantine b1/);
     expect(events("backendRecovered")).toEqual([]);
@@ -171,7 +171,9 @@ describe("a look", () => {
     const stranger = stage.client({ of: [0] }).locker;
     expect((await stage.wait(stranger.inspect("key"))).views).toMatchObject([{ kind: "free", unused: true }]);
     for await (const report of stranger.list()) expect(report).toBeUndefined();
-    expect(await stage.wait(stranger.examine())).toMatchObject([{ status: { reply: { kind: "unused" } } }]);
+    expect(await stage.wait(stranger.checkHealth())).toMatchObject([
+      { status: { reply: { kind: "unused" } } },
+    ]);
     expect(await stage.session(0).peek()).toEqual({ kind: "unused" });
     expect((await stage.wait(locker.acquire("key"))).acquired).toBe(true);
   });

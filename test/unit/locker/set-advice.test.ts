@@ -5,7 +5,7 @@ import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
 
-interface Refusal {
+interface AcquireFailure {
   readonly name: string;
   /** Resolves to the refused program. */
   readonly arrange: (stage: Stage) => Promise<Client>;
@@ -63,7 +63,7 @@ async function init(stage: Stage, client: Client): Promise<Client> {
   return client;
 }
 
-const REFUSALS: readonly Refusal[] = [
+const REFUSALS: readonly AcquireFailure[] = [
   {
     name: "an old list",
     arrange: async (stage) => {
@@ -252,7 +252,11 @@ it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follo
 it("check finds a problem where programs are refused, since the servers were started separately", async () => {
   const stage = createStage();
   for (const i of [0, 1]) await used(stage, [i]);
-  const report = diagnose(await stage.wait(stage.client(QUICK).locker.examine()), ANY_DEPLOYMENT, new Map());
+  const report = diagnose(
+    await stage.wait(stage.client(QUICK).locker.checkHealth()),
+    ANY_DEPLOYMENT,
+    new Map(),
+  );
   expect(findingsOf(report).map(({ finding }) => finding.level)).toContain("problem");
 });
 
@@ -270,7 +274,7 @@ it.each([
     const client = stage.client({ ...QUICK, of });
     for (const [i, link] of client.links.entries()) link.setDelay({ toMs: [i, i], backMs: [0, 0] });
     const check = async (): Promise<readonly (string | undefined)[]> => {
-      const { backends } = diagnose(await stage.wait(client.locker.examine()), ANY_DEPLOYMENT, new Map());
+      const { backends } = diagnose(await stage.wait(client.locker.checkHealth()), ANY_DEPLOYMENT, new Map());
       return backends.flatMap(({ findings: notes }) =>
         notes.flatMap(({ topic, remedy }) => (topic === "service" && remedy) || []),
       );

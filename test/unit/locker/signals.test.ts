@@ -53,9 +53,9 @@ type WithSignal = Pick<Lease, "signal">;
 
 it.each<[string, (from: Locker, to: Locker, job: (lease: WithSignal) => void) => Promise<unknown>]>([
   ["one key", (locker, _, job) => locker.withLock("a", job)],
-  ["a write", (locker, _, job) => locker.readWrite("data").withWrite(job)],
+  ["a write", (locker, _, job) => locker.readWriteLock("data").withWrite(job)],
   ["several keys", (locker, _, job) => locker.withLock(["a", "b"], job)],
-  ["a leader", (locker, _, job) => locker.lead("leader", {}, job)],
+  ["a leader", (locker, _, job) => locker.runAsLeader("leader", {}, job)],
 ])("a listener that a job leaves on the signal of its lease goes with the job: %s", async (_, run) => {
   const { stage, ...from } = await startedStage({ n: 6, of: [0, 1, 2] });
   const to = await startedClient(stage, { of: [3, 4, 5] });

@@ -25,8 +25,8 @@ test("every call and recipe takes undefined for an option that is not given", as
   const run = { ...wait, scheduledAt: nothing, everyMs: 1_000, ifInterrupted: nothing, ifUnknown: nothing };
   expect(await locker.runOnce("once", run, done)).toEqual({ ran: true, result: "done" });
   expect(await locker.semaphore("s", { permits: 2 }).withPermit(wait, done)).toBe("done");
-  expect(await locker.readWrite("r").withRead(wait, done)).toBe("done");
-  expect(await locker.readWrite("r").withWrite(wait, done)).toBe("done");
+  expect(await locker.readWriteLock("r").withRead(wait, done)).toBe("done");
+  expect(await locker.readWriteLock("r").withWrite(wait, done)).toBe("done");
   for await (const _ of locker.list({ prefix: nothing, limit: nothing })) expect.fail("a lock is left");
   await locker.close({ drainMs: nothing });
 });

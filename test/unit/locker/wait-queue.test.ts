@@ -53,7 +53,7 @@ describe("an attempt that is lost", () => {
     });
     const stores = [memory(), memory()];
     const holder = createLocker({ backends: stores });
-    const waiter = createLocker({ backends: stores.map(seen), retryDelayMsMin: 1, retryDelayMsMax: 2 });
+    const waiter = createLocker({ backends: stores.map(seen), minRetryDelayMs: 1, maxRetryDelayMs: 2 });
     await (await waiter.acquire("start")).release();
     const lease = await holder.acquire("k");
     // It is gone on one of two: the waiter is granted there, and held on the other one.

@@ -72,8 +72,8 @@ describe("noop()", () => {
     await locker.acquire("b");
     expect(heard).toEqual([expect.stringMatching(/^noop grants everything and excludes nobody/)]);
     expect(logged.filter((line) => line.includes("excludes nobody"))).toHaveLength(1);
-    expect((await locker.examine())[0]).toMatchObject({
-      examination: {
+    expect((await locker.checkHealth())[0]).toMatchObject({
+      health: {
         reply: {
           findings: [{ level: "problem", text: expect.stringMatching(/excludes nobody/) as unknown }],
         },

@@ -11,8 +11,8 @@ import {
   type RunEntry,
 } from "../../../src/protocol/job-record.js";
 import {
-  CRON_LENGTH_MAX,
-  JOB_TEXT_LENGTH_MAX,
+  MAX_CRON_LENGTH,
+  MAX_JOB_TEXT_LENGTH,
   storedLabel,
   storedReason,
 } from "../../../src/protocol/job-limits.js";
@@ -158,7 +158,7 @@ describe("the text of a job record", () => {
       reason: storedReason(character.repeat(1_000)),
       revision,
     });
-    const cron = "0".repeat(CRON_LENGTH_MAX);
+    const cron = "0".repeat(MAX_CRON_LENGTH);
     const longest: JobRecord = {
       claim: { scheduledMs: ms, revision },
       schedule: {
@@ -176,7 +176,7 @@ describe("the text of a job record", () => {
       tombstone: { revision, voided: { afterMs: ms, revision } },
     };
     const text = formatStoredJob({ record: longest, claimedMs: ms, rebuiltMs: ms });
-    expect(text.length).toBeLessThanOrEqual(JOB_TEXT_LENGTH_MAX);
+    expect(text.length).toBeLessThanOrEqual(MAX_JOB_TEXT_LENGTH);
   });
 
   it("never makes the parser throw, whatever replaces one of its values", () => {

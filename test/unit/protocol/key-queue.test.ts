@@ -3,7 +3,7 @@ import {
   reservedForNext,
   toWake,
   withTicket,
-  QUEUE_MAX,
+  MAX_QUEUE,
   RESERVATION_MS,
   reservedMs,
   reservedNow,
@@ -59,7 +59,7 @@ describe("a line", () => {
       lineOf(A, B),
     );
     const full = lineOf(
-      ...Array.from({ length: QUEUE_MAX }, (_, i) => ({ id: `w${i}`, since: 5n, until: 9_000 })),
+      ...Array.from({ length: MAX_QUEUE }, (_, i) => ({ id: `w${i}`, since: 5n, until: 9_000 })),
     );
     expect(withTicket(full, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)).toBe(full);
     const one = lineOf(...full.waiting.slice(1), GONE);
@@ -183,7 +183,7 @@ describe("a key with a line", () => {
   });
 
   it("goes from a release with a ticket to that one where it is first, however many others wait", () => {
-    const others = Array.from({ length: QUEUE_MAX }, (_, i) => ({
+    const others = Array.from({ length: MAX_QUEUE }, (_, i) => ({
       id: `w${i}`,
       since: BigInt(5 + i),
       until: 9_000,
@@ -193,7 +193,7 @@ describe("a key with a line", () => {
     const { next } = releaseKey(locked, { owner: "o", ticket }, NOW);
     expect(next?.queue).toEqual({ waiting: others, reserved: { id: "a", until: RESERVED_UNTIL } });
     const later = releaseKey(locked, { owner: "o", ticket: { ...ticket, since: 999n } }, NOW);
-    expect(later.next?.queue?.waiting).toHaveLength(QUEUE_MAX);
+    expect(later.next?.queue?.waiting).toHaveLength(MAX_QUEUE);
     expect(later.next?.queue?.waiting.at(-1)?.id).toBe("a");
   });
 

@@ -7,7 +7,7 @@ import {
   freeInMs,
   giveUp,
   raiseSent,
-  refusalReason,
+  failureReason,
   startTally,
   toRelease,
   verdict,
@@ -137,35 +137,35 @@ describe("what is released", () => {
 
 describe("the reason of a refusal", () => {
   it("is held only when enough backends voted", () => {
-    expect(refusalReason(roundOf(3, 2, held(), held()))).toBe("held");
-    expect(refusalReason(roundOf(3, 2, held(), fault, fault))).toBe("no-quorum");
-    expect(refusalReason(giveUp(roundOf(3, 2, held())))).toBe("no-quorum");
+    expect(failureReason(roundOf(3, 2, held(), held()))).toBe("held");
+    expect(failureReason(roundOf(3, 2, held(), fault, fault))).toBe("no-quorum");
+    expect(failureReason(giveUp(roundOf(3, 2, held())))).toBe("no-quorum");
   });
 
   it("is held when the round was lost before all had the time to vote", () => {
-    expect(refusalReason(roundOf(3, 2, held()))).toBe("held");
-    expect(refusalReason(roundOf(5, 3, fault, fault, held()))).toBe("held");
-    expect(refusalReason(roundOf(5, 3, fault, fault, fault, held()))).toBe("no-quorum");
+    expect(failureReason(roundOf(3, 2, held()))).toBe("held");
+    expect(failureReason(roundOf(5, 3, fault, fault, held()))).toBe("held");
+    expect(failureReason(roundOf(5, 3, fault, fault, fault, held()))).toBe("no-quorum");
   });
 
   it("is contended when the attempt had votes too, as long as those lasted", () => {
-    expect(refusalReason(roundOf(3, 2, held(), granted(7n)))).toBe("contended");
+    expect(failureReason(roundOf(3, 2, held(), granted(7n)))).toBe("contended");
     const behind = roundOf(3, 2, held(), granted(7n), granted(8n));
-    expect(refusalReason(countRaise(raiseSent(behind, 1), 1, "refused"))).toBe("contended");
+    expect(failureReason(countRaise(raiseSent(behind, 1), 1, "refused"))).toBe("contended");
     const alone = roundOf(2, 1, granted(7n), held());
-    expect(refusalReason(alone)).toBe("contended");
+    expect(failureReason(alone)).toBe("contended");
   });
 
   it("is quarantined when only the quarantine was missing to a quorum", () => {
-    expect(refusalReason(roundOf(3, 2, quarantined(9), granted(7n), fault))).toBe("quarantined");
-    expect(refusalReason(roundOf(3, 2, quarantined(9), fault, fault))).toBe("no-quorum");
-    expect(refusalReason(roundOf(3, 2, quarantined(9), held(), held()))).toBe("held");
-    expect(refusalReason(roundOf(3, 2, quarantined(9), held(), fault))).toBe("quarantined");
+    expect(failureReason(roundOf(3, 2, quarantined(9), granted(7n), fault))).toBe("quarantined");
+    expect(failureReason(roundOf(3, 2, quarantined(9), fault, fault))).toBe("no-quorum");
+    expect(failureReason(roundOf(3, 2, quarantined(9), held(), held()))).toBe("held");
+    expect(failureReason(roundOf(3, 2, quarantined(9), held(), fault))).toBe("quarantined");
   });
 
   it("is no-quorum when nobody answered in time", () => {
-    expect(refusalReason(giveUp(startTally(3, 2, END)))).toBe("no-quorum");
-    expect(refusalReason(roundOf(3, 2, granted(7n), granted(7n)))).toBe("no-quorum");
+    expect(failureReason(giveUp(startTally(3, 2, END)))).toBe("no-quorum");
+    expect(failureReason(roundOf(3, 2, granted(7n), granted(7n)))).toBe("no-quorum");
   });
 });
 

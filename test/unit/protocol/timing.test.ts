@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 import {
   adaptiveDeadlineMs,
-  REQUEST_DEADLINE_MS_MAX,
+  MAX_REQUEST_DEADLINE_MS,
   requestDeadlineMs,
   retryDelayMs,
 } from "../../../src/protocol/timing.js";
 
-const BOUNDS = { delayMsMin: 10, delayMsMax: 250 };
+const BOUNDS = { minDelayMs: 10, maxDelayMs: 250 };
 
 describe("the pause before a retry", () => {
   it("has an upper bound that doubles with every attempt, up to the longest pause", () => {
@@ -21,7 +21,7 @@ describe("the pause before a retry", () => {
   });
 
   it("is fixed when the bounds are equal", () => {
-    expect(retryDelayMs(7, { delayMsMin: 30, delayMsMax: 30 }, 0.9)).toBe(30);
+    expect(retryDelayMs(7, { minDelayMs: 30, maxDelayMs: 30 }, 0.9)).toBe(30);
   });
 });
 
@@ -29,7 +29,7 @@ describe("the deadline of a request", () => {
   it("is a fifth of the TTL, and never above the longest", () => {
     expect([50, 100, 5_000, 9_999].map(requestDeadlineMs)).toEqual([10, 20, 1_000, 1_999.8]);
     expect([10_000, 10_001, 86_400_000].map(requestDeadlineMs)).toEqual([2_000, 2_000, 2_000]);
-    expect(REQUEST_DEADLINE_MS_MAX).toBe(2_000);
+    expect(MAX_REQUEST_DEADLINE_MS).toBe(2_000);
   });
 });
 

@@ -15,7 +15,7 @@ async function candidate(stage: Stage, endsAfterMs = 0): Promise<Candidate> {
   for (const link of client.links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
   const terms: Candidate["terms"] = [];
   const stop = new AbortController();
-  const led = client.locker.lead("scheduler", { signal: stop.signal }, async (lease) => {
+  const led = client.locker.runAsLeader("scheduler", { signal: stop.signal }, async (lease) => {
     const term: Candidate["terms"][number] = { lease, fromMs: stage.time.trueMs() };
     terms.push(term);
     await aborted(lease.signal);
@@ -80,8 +80,8 @@ describe("a leader", () => {
 
   it("ends when its function does, and rejects with its error", async () => {
     const { stage, locker } = await startedStage();
-    await stage.wait(locker.lead("a", {}, () => "done"));
-    const broken = locker.lead("a", {}, () => Promise.reject(new RangeError("broken")));
+    await stage.wait(locker.runAsLeader("a", {}, () => "done"));
+    const broken = locker.runAsLeader("a", {}, () => Promise.reject(new RangeError("broken")));
     expect(await stage.error(broken)).toMatchObject({ message: "broken" });
     expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
   });
@@ -89,7 +89,7 @@ describe("a leader", () => {
   it("may end with the error of the signal that asked it to", async () => {
     const { stage, locker } = await startedStage();
     const stop = new AbortController();
-    const led = locker.lead("a", { signal: stop.signal }, async ({ signal }) => {
+    const led = locker.runAsLeader("a", { signal: stop.signal }, async ({ signal }) => {
       await aborted(signal);
       signal.throwIfAborted();
     });
@@ -126,7 +126,7 @@ describe("a leader", () => {
 
   it("does not hide an error after a loss", async () => {
     const { stage, ...client } = await startedStage();
-    const led = client.locker.lead("a", {}, async ({ signal }) => {
+    const led = client.locker.runAsLeader("a", {}, async ({ signal }) => {
       await aborted(signal);
       throw new RangeError("cannot clean up redis://user:secret@host");
     });
@@ -143,10 +143,10 @@ describe("a leader", () => {
 
   it("refuses wrong arguments by name", async () => {
     const { locker } = createStage().client();
-    await expect(locker.lead("a", { waitMs: 1 } as never, () => 1)).rejects.toThrow(
+    await expect(locker.runAsLeader("a", { waitMs: 1 } as never, () => 1)).rejects.toThrow(
       "option waitMs must be one of",
     );
-    await expect(locker.lead("a", {}, "f" as never)).rejects.toThrow("must be a function");
-    await expect(locker.lead("", {}, () => 1)).rejects.toThrow("a key must be");
+    await expect(locker.runAsLeader("a", {}, "f" as never)).rejects.toThrow("must be a function");
+    await expect(locker.runAsLeader("", {}, () => 1)).rejects.toThrow("a key must be");
   });
 });

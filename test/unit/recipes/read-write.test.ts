@@ -12,7 +12,7 @@ async function membership(stage: Stage, count: number): Promise<readonly Endpoin
   for (let i = 0; i < count; i++) {
     const client = await startedClient(stage);
     for (const link of client.links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
-    made.push({ ...client, lock: client.locker.readWrite("catalogue") });
+    made.push({ ...client, lock: client.locker.readWriteLock("catalogue") });
   }
   return made;
 }

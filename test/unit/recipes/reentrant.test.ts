@@ -89,7 +89,7 @@ it("an inner call that waits for its sibling ends after waitMs, or with its sign
     return locker.withLock("a", REENTRANT, () => "free again");
   });
   expect(await stage.wait(job)).toBe("free again");
-  expect(client.events("refused")).toMatchObject([{ key: "a", reason: "held" }]);
+  expect(client.events("acquireFailed")).toMatchObject([{ key: "a", reason: "held" }]);
 });
 
 it("a timer that outlives the job acquires the lock anew", async () => {

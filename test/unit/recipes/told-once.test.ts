@@ -33,8 +33,8 @@ async function two(stage: Stage): Promise<readonly [Client, Client]> {
 }
 
 test.each([
-  ["a write", /^catalogue$/, (locker: Locker) => locker.readWrite("catalogue").withWrite(() => 1)],
-  ["a read", /^catalogue#slot-\d+$/, (locker: Locker) => locker.readWrite("catalogue").withRead(() => 1)],
+  ["a write", /^catalogue$/, (locker: Locker) => locker.readWriteLock("catalogue").withWrite(() => 1)],
+  ["a read", /^catalogue#slot-\d+$/, (locker: Locker) => locker.readWriteLock("catalogue").withRead(() => 1)],
   [
     "a permit",
     /^jobs#permit-1$/,
@@ -65,16 +65,16 @@ test("a call that gets none of many permits is one refusal, under the name of th
   const seen = watch(client);
   await stage.error(client.locker.semaphore("jobs", permits).acquire({ waitMs: 700 }));
   await stage.time.advance(2_000);
-  expect(seen()).toEqual({ counted: ["failed jobs"], traced: ["jobs"], heard: ["refused jobs"] });
+  expect(seen()).toEqual({ counted: ["failed jobs"], traced: ["jobs"], heard: ["acquireFailed jobs"] });
 });
 
 test("a waiter that loses its gate in a stall raises no alarm", async () => {
   const stage = createStage();
   const [holder, client] = await two(stage);
-  void holder.locker.readWrite("catalogue").withWrite(() => stage.time.sleep(20_000));
+  void holder.locker.readWriteLock("catalogue").withWrite(() => stage.time.sleep(20_000));
   await stage.time.advance(100);
   const seen = watch(client);
-  const writing = client.locker.readWrite("catalogue").withWrite({ waitMs: 60_000 }, () => undefined);
+  const writing = client.locker.readWriteLock("catalogue").withWrite({ waitMs: 60_000 }, () => undefined);
   await stage.time.advance(500);
   for (const link of client.links) link.hang();
   await stage.time.advance(5_000);
@@ -90,7 +90,7 @@ test("a write is lost once, whichever of its slots is lost", async () => {
   const [client, operator] = await two(stage);
   for (const slot of [1, 16]) {
     const seen = watch(client);
-    const writing = client.locker.readWrite("catalogue").withWrite(async ({ signal }) => {
+    const writing = client.locker.readWriteLock("catalogue").withWrite(async ({ signal }) => {
       await new Promise((resolve) => signal.addEventListener("abort", resolve));
     });
     await stage.time.advance(100);

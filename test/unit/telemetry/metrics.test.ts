@@ -1,7 +1,7 @@
 import { describe, expect, it, test } from "vitest";
 import { instrumentLocker } from "../../../src/opentelemetry.js";
-import { createMetricsPage } from "../../../src/prometheus.js";
-import { GROUPS_MAX } from "../../../src/telemetry/groups.js";
+import { createMetricsExporter } from "../../../src/prometheus.js";
+import { MAX_GROUPS } from "../../../src/telemetry/groups.js";
 import { createStage, startedClient, startedStage, type Client } from "../locker/stage.js";
 import { createSdk, seriesOf, type Series } from "./collected.js";
 
@@ -16,7 +16,7 @@ const lost = (reason: string): string => `dlock_lock_lost_total{error_type="${re
 /** Both exporters on one locker. Their measurements must be equal at every look. */
 function measured({ locker }: Client, groupKey?: (key: string) => string): () => Promise<Series> {
   const options = groupKey === undefined ? {} : { groupKey };
-  const page = createMetricsPage(locker, options);
+  const page = createMetricsExporter(locker, options);
   const sdk = createSdk();
   instrumentLocker(locker, { ...options, meterProvider: sdk.provider });
   return async () => {
@@ -131,7 +131,7 @@ test("the gauges count a call once, however many locks it takes inside", async (
     return [waiters, leases];
   };
   const { locker } = client;
-  const writes = locker.readWrite("data").withWrite(() => stage.time.sleep(100));
+  const writes = locker.readWriteLock("data").withWrite(() => stage.time.sleep(100));
   await stage.time.advance(50);
   expect(await gauges()).toEqual([0, 1]);
   await stage.wait(writes);
@@ -176,16 +176,16 @@ describe("keys are counted in groups", () => {
 
   it("of which there are not too many", async () => {
     const { stage, ...client } = await startedStage();
-    const page = createMetricsPage(client.locker, { groupKey: (key) => key });
-    for (let i = 0; i < GROUPS_MAX + 5; i++) await stage.wait(client.locker.acquire(`key-${i}`));
+    const page = createMetricsExporter(client.locker, { groupKey: (key) => key });
+    for (let i = 0; i < MAX_GROUPS + 5; i++) await stage.wait(client.locker.acquire(`key-${i}`));
     const series = seriesOf(page.text());
-    expect(Object.keys(series).filter((name) => name.startsWith(ACQUIRED))).toHaveLength(GROUPS_MAX + 1);
+    expect(Object.keys(series).filter((name) => name.startsWith(ACQUIRED))).toHaveLength(MAX_GROUPS + 1);
     expect(series[grouped("other")]).toBe(5);
   });
 
   it("whose names are escaped", async () => {
     const { stage, ...client } = await startedStage();
-    const page = createMetricsPage(client.locker, { groupKey: () => 'a"b\\c\nd' });
+    const page = createMetricsExporter(client.locker, { groupKey: () => 'a"b\\c\nd' });
     await stage.wait(client.locker.acquire("a"));
     expect(page.text()).toContain(`${ACQUIRED}{dlock_group="a\\"b\\\\c\\nd"} 1\n`);
   });
@@ -194,7 +194,7 @@ describe("keys are counted in groups", () => {
 test("several lockers share one page, which stops when it is told", async () => {
   const stage = createStage();
   const clients = [await startedClient(stage), await startedClient(stage)];
-  const page = createMetricsPage(clients.map(({ locker }) => locker));
+  const page = createMetricsExporter(clients.map(({ locker }) => locker));
   const acquire = (key: string): Promise<unknown> =>
     stage.wait(Promise.all(clients.map(({ locker }, i) => locker.acquire(`${key}${i}`))));
   await acquire("a");
@@ -207,7 +207,7 @@ test("several lockers share one page, which stops when it is told", async () => 
 
 test("a new group begins with 0, so that an alert sees its first failure", async () => {
   const { stage, ...client } = await startedStage();
-  const page = createMetricsPage(client.locker, { groupKey: (key) => key });
+  const page = createMetricsExporter(client.locker, { groupKey: (key) => key });
   page.text();
   for (const link of client.links) link.kill();
   await stage.wait(client.locker.tryAcquire("a"));
@@ -218,7 +218,7 @@ test("a new group begins with 0, so that an alert sees its first failure", async
 test("of several lockers the one that sees trouble tells the state of a server, while that is new", async () => {
   const stage = createStage();
   const [busy, idle] = [await startedClient(stage), stage.client()];
-  const page = createMetricsPage([busy.locker, idle.locker]);
+  const page = createMetricsExporter([busy.locker, idle.locker]);
   busy.links[0]?.kill();
   await stage.wait(busy.locker.tryAcquire("a"));
   const states = (): readonly string[] =>
@@ -246,15 +246,15 @@ test("without an SDK nobody listens to the locker", async () => {
   const spied = { ...locker, status: () => locker.status(), observe: () => void heard.push("observe") };
   instrumentLocker(spied as never);
   expect(heard).toEqual([]);
-  createMetricsPage(spied as never);
+  createMetricsExporter(spied as never);
   expect(heard).toEqual(["observe"]);
 });
 
 test("wrong arguments are refused by name", () => {
   const { locker } = createStage().client();
-  expect(() => createMetricsPage([])).toThrow(/lockers must be a locker, or an array of lockers/);
-  expect(() => createMetricsPage({} as never)).toThrow(/lockers must be/);
-  expect(() => createMetricsPage(locker, { groupKey: "invoice" as never })).toThrow(
+  expect(() => createMetricsExporter([])).toThrow(/lockers must be a locker, or an array of lockers/);
+  expect(() => createMetricsExporter({} as never)).toThrow(/lockers must be/);
+  expect(() => createMetricsExporter(locker, { groupKey: "invoice" as never })).toThrow(
     /groupKey must be a function/,
   );
   expect(() => instrumentLocker(locker, { group: 1 } as never)).toThrow(/group must be one of/);

@@ -4,7 +4,7 @@ import { SCENES } from "../../../../docs/.vitepress/simulator/scenes.js";
 import { describeInBrowser } from "./browser.ts";
 
 /** What the simulator may weigh, compressed. */
-const FIRST_LOAD_KB_MAX = 300;
+const MAX_FIRST_LOAD_KB = 300;
 const LAPTOP = { width: 1280, height: 800 };
 const HURRY = 10;
 
@@ -61,7 +61,7 @@ await describeInBrowser("the simulator", (open) => {
     );
     const kilobytes = sizes.reduce((sum, size) => sum + size, 0) / 1_000;
     expect(kilobytes).toBeGreaterThan(50);
-    expect(kilobytes).toBeLessThan(FIRST_LOAD_KB_MAX);
+    expect(kilobytes).toBeLessThan(MAX_FIRST_LOAD_KB);
   });
 
   test("kills a server with a click, and starts it with the keyboard", async () => {

@@ -52,7 +52,7 @@ await describeWithServer("consul", "what Consul refuses", () => {
     expect(await narrow.list({ prefix: "", cursor: undefined, pageSize: 9 })).toMatchObject({ keys: ["k"] });
     const status = await narrow.status();
     expect(status.identity.serverId, "known by its metadata record only").toBe(status.identity.incarnation);
-    expect((await narrow.examine()).server).toBe("Consul");
+    expect((await narrow.checkHealth()).server).toBe("Consul");
 
     const withName = await tokenFor(
       server,
@@ -62,7 +62,7 @@ await describeWithServer("consul", "what Consul refuses", () => {
     await putInService(wide);
     const known = await wide.status();
     expect(known.identity.serverId).not.toBe(known.identity.incarnation);
-    const examined = await wide.examine();
+    const examined = await wide.checkHealth();
     expect(examined.server).toMatch(/^Consul 1\./);
     // Two heartbeats and an election of a second each, by the settings of this server.
     expect(examined.failoverMs).toBe(3_000);

@@ -180,7 +180,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
 
 await describeWithServer("dynamodb", "the examination", () => {
   const levels = async (session: BackendSession): Promise<readonly string[]> => {
-    const { findings } = await session.examine();
+    const { findings } = await session.checkHealth();
     return findings.map(({ topic, level, text }) => `${topic}: ${level}: ${text}`);
   };
   const answering =
@@ -193,7 +193,7 @@ await describeWithServer("dynamodb", "the examination", () => {
   test("reports the settings of the table, and changes nothing", async ({ place, client, session }) => {
     const theirs = client(place);
     const opened = session(backendOn(theirs, place, SLOW));
-    const { server, wallMs = 0 } = await opened.examine();
+    const { server, wallMs = 0 } = await opened.checkHealth();
     expect(server).toBe("Amazon DynamoDB");
     expect(Math.abs(wallMs - Date.now())).toBeLessThan(5_000);
     expect(await levels(opened)).toEqual(["storage: warning: old records are never deleted"]);
@@ -217,6 +217,6 @@ await describeWithServer("dynamodb", "the examination", () => {
     const opened = session(backendOn(await meddled(place, denied), place, SLOW));
     await putInService(opened);
     await grant(opened, "k");
-    expect((await opened.examine()).findings).toEqual([]);
+    expect((await opened.checkHealth()).findings).toEqual([]);
   });
 });

@@ -38,7 +38,7 @@ for (const name of ETCDS) {
       const operator = openSession(etcd(client(running)));
       expect((await operator.inspect("kept")).lock?.owner).toBe(ALICE);
       expect(await operator.forceRelease("kept")).toBe(true);
-      const { findings } = await session.examine();
+      const { findings } = await session.checkHealth();
       expect(findings).toContainEqual(
         expect.objectContaining({
           level: "problem",

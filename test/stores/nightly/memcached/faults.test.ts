@@ -175,7 +175,7 @@ await describeWithServer("memcached-1.6.38", "a memcached that cannot be reached
 
   test("examine finds nothing wrong with the recommended options", async ({ server, inService }) => {
     const good = await inService(await server("memcached-1.6.38", { args: ["-M", "-F"] }));
-    const { server: version, findings, wallMs } = await good.examine();
+    const { server: version, findings, wallMs } = await good.checkHealth();
     expect(version).toBe("memcached 1.6.38");
     expect(findings.map(({ level }) => level)).toEqual(findings.map(() => "good"));
     expect(Math.abs((wallMs ?? 0) - Date.now())).toBeLessThan(5_000);

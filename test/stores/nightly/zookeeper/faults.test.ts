@@ -42,7 +42,7 @@ await describeWithServer("zookeeper", "what ZooKeeper refuses", () => {
     const opened = session(zookeeper(withCredentials, { acl: ACL.CREATOR_ALL_ACL }));
     await putInService(opened);
     await grant(opened, "k");
-    const { server: product, findings, wallMs } = await opened.examine();
+    const { server: product, findings, wallMs } = await opened.checkHealth();
     expect(product).toBe("ZooKeeper 3.8.0");
     expect(findings).toEqual([{ level: "good", topic: "role", text: "standalone" }]);
     expect(Math.abs((wallMs ?? 0) - Date.now())).toBeLessThan(5_000);

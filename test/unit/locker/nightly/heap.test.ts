@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 const PROGRAM = fileURLToPath(new URL("heap-of-attempts.mjs", import.meta.url));
 
 /** Some 1,500, of which a scavenge happened to meet the attempt at work. One that is kept takes several times as much. */
-const OVER_BYTES_MAX = 3_000;
+const MAX_OVER_BYTES = 3_000;
 
 it.each([0, 1_000])(
   "the heap of attempts that are over goes with the young, where they may wait for %i ms",
@@ -15,6 +15,6 @@ it.each([0, 1_000])(
       encoding: "utf8",
       timeout: 600_000,
     });
-    expect(Number(bytes)).toBeLessThan(OVER_BYTES_MAX);
+    expect(Number(bytes)).toBeLessThan(MAX_OVER_BYTES);
   },
 );
