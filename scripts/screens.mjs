@@ -3,9 +3,9 @@
  * servers, so they stay up to date.
  */
 import { reportText } from "../dist/cli/commands/inspect.js";
-import { judge } from "../dist/cli/verdict.js";
-import { verdictText } from "../dist/cli/verdict-text.js";
-import { accessQuestions, health } from "../dist/backends/redis/examination.js";
+import { judge } from "../dist/cli/check/diagnose.js";
+import { verdictText } from "../dist/cli/check/report.js";
+import { accessQuestions, health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
 

@@ -1,5 +1,5 @@
 /** Checks of keys. */
-import { InvalidKeyError, InvalidOptionError } from "./errors.js";
+import { InvalidKeyError, InvalidOptionError } from "./errors/errors.js";
 
 /** The length of a key in UTF-8. */
 export const MAX_KEY_BYTES = 512;

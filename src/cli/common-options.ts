@@ -5,7 +5,7 @@ import { readFile } from "../config/file.js";
 import { readConfig, type Config } from "../config/read-config.js";
 import { flagOf, SETTING_NAMES } from "../config/schema.js";
 import { splitList } from "../config/url.js";
-import { InvalidKeyError, formatValue } from "../errors.js";
+import { InvalidKeyError, formatValue } from "../errors/errors.js";
 import { checkKey } from "../keys.js";
 import { LIMITS } from "../options/limits.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";

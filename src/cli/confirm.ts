@@ -3,7 +3,7 @@ import { createInterface } from "node:readline";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import type { Arguments } from "./command-spec.js";
 import { usage } from "./parse-arguments.js";
-import { canAsk, writeStderr } from "./terminal.js";
+import { canAsk, writeStderr } from "./output/terminal.js";
 
 const ANSWER_WITHIN_MS = 300_000;
 

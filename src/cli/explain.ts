@@ -9,10 +9,10 @@ import {
   MissingPackageError,
   QuorumLockError,
   formatValue,
-} from "../errors.js";
-import { remedyFor } from "../remedies.js";
+} from "../errors/errors.js";
+import { remedyFor } from "../errors/remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
-import { keyText, pastText } from "./terminal.js";
+import { keyText, pastText } from "./output/terminal.js";
 
 export function explain(error: unknown): { readonly exitCode: number; readonly line: string } {
   const line = (text: string): string => text.replace(/\s*\n\s*/g, " ");

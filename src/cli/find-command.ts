@@ -1,6 +1,6 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { formatValue } from "../errors.js";
+import { formatValue } from "../errors/errors.js";
 import { CommandLineError, EXIT, type ExitCode } from "./exit-codes.js";
 
 /** Throws a {@link CommandLineError} if a command cannot be executed, before a lock is taken for it. */

@@ -2,7 +2,7 @@
 /** The program `quorum-lock`. */
 import { dispatch } from "./dispatch.js";
 import { explain } from "./explain.js";
-import { printError } from "./terminal.js";
+import { printError } from "./output/terminal.js";
 
 function fail(error: unknown): never {
   const { exitCode, line } = explain(error);

@@ -2,7 +2,7 @@
 import { parseArgs, type ParseArgsConfig } from "node:util";
 import { nearest } from "../config/nearest.js";
 import { readValue } from "../config/entry.js";
-import { formatValue } from "../errors.js";
+import { formatValue } from "../errors/errors.js";
 import type { Arguments, CommandSpec } from "./command-spec.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 

@@ -1,5 +1,5 @@
 /** Describes the configuration in effect: every value with its source, without secrets. */
-import type { ConfigPlace } from "../errors.js";
+import type { ConfigPlace } from "../errors/errors.js";
 import { majority } from "../protocol/quorum.js";
 import { DEFAULTS, defaultWaitMs } from "../options/limits.js";
 import { exactMs } from "./duration.js";

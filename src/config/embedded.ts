@@ -2,7 +2,7 @@
 import { accessSync, constants, existsSync, mkdirSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
-import { ConfigError, formatValue } from "../errors.js";
+import { ConfigError, formatValue } from "../errors/errors.js";
 import type { Environment } from "./environment.js";
 import type { BackendSettings } from "./kind.js";
 

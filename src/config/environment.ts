@@ -1,5 +1,5 @@
 /** The variables `QUORUM_LOCK_…`. */
-import { ConfigError, formatValue } from "../errors.js";
+import { ConfigError, formatValue } from "../errors/errors.js";
 import { type Entry, type RawConfig, refuse, urlList } from "./entry.js";
 import { nearest } from "./nearest.js";
 import {

@@ -1,5 +1,5 @@
 /** Suggestions for misspelt words. */
-import { ConfigError, formatValue, type ConfigPlace } from "../errors.js";
+import { ConfigError, formatValue, type ConfigPlace } from "../errors/errors.js";
 import { FIELD_NAMES, type FieldName } from "./schema.js";
 
 export function unknownName(place: ConfigPlace, name: string, known: readonly string[]): ConfigError {

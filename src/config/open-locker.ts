@@ -1,7 +1,7 @@
 /** `openLocker`: a locker from the environment, which owns its clients. */
 import { createLockerOwning } from "../api/create-locker.js";
 import type { Locker } from "../api/locker.js";
-import { rejectUnknownOptions } from "../errors.js";
+import { rejectUnknownOptions } from "../errors/validate.js";
 import type { Logger } from "../options/locker.js";
 import { loadConfig, LOAD_CONFIG_OPTIONS, type LoadConfigOptions } from "./load-config.js";
 

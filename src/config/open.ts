@@ -1,6 +1,6 @@
 /** Opens the backends of a configuration, with clients of their own. */
-import type { Backend, BackendData } from "../backend.js";
-import { ConfigError, InvalidOptionError, QuorumLockError, formatValue } from "../errors.js";
+import type { Backend, BackendData } from "../store/backend.js";
+import { ConfigError, InvalidOptionError, QuorumLockError, formatValue } from "../errors/errors.js";
 import { NOT_SHOWN } from "./entry.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, Kind, OpenedBackend } from "./kind.js";

@@ -1,5 +1,5 @@
 /** Opens backends in another thread, from their data (`Backend.asData`). */
-import type { Backend, BackendData } from "../backend.js";
+import type { Backend, BackendData } from "../store/backend.js";
 import { databaseClass } from "./kinds/sqlite.js";
 import type { BackendSettings, OpenedBackend } from "./kind.js";
 import { openBackends } from "./open.js";

@@ -1,7 +1,7 @@
 /** The configuration file decides where passwords are sent, so nobody else may own, write or replace it. */
 import { fstatSync, lstatSync, realpathSync, statSync, type Stats } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { ConfigError, type ConfigPlace } from "../errors.js";
+import { ConfigError, type ConfigPlace } from "../errors/errors.js";
 
 const GROUP_WRITES = 0o020;
 const ALL_WRITE = 0o002;

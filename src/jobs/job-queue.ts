@@ -5,8 +5,8 @@
  * against their request timeouts, so they give up, retry, and report a healthy server as unreachable. Timeouts start
  * only once a job has left this queue.
  */
-import { ClosedError } from "../errors.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import { ClosedError } from "../errors/errors.js";
+import type { LockerCore } from "../locker/core.js";
 import { sleep, type Interruption } from "../locker/time/waiting.js";
 import { elapsedMs } from "../protocol/time.js";
 

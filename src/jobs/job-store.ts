@@ -1,12 +1,12 @@
 /** Reads and writes the record of a job on a quorum of servers. Every function rejects only with `CLOSED`. */
 import { isDeepStrictEqual } from "node:util";
-import type { BackendSession } from "../backend.js";
-import { InvalidKeyError, formatValue } from "../errors.js";
+import type { BackendSession } from "../store/backend.js";
+import { InvalidKeyError, formatValue } from "../errors/errors.js";
 import { checkKey } from "../keys.js";
-import { mayBeHeld } from "../locker/ask/holders.js";
-import { gather } from "../locker/ask/query.js";
-import { jobRequest } from "../locker/member/member.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import { mayBeHeld } from "../locker/query/holders.js";
+import { gather } from "../locker/query/query.js";
+import { jobRequest } from "../locker/endpoint/endpoint.js";
+import type { LockerCore } from "../locker/core.js";
 import type { JobObservation } from "../locker/report/job.js";
 import type { JobCopy, JobUpdate } from "../protocol/job-copy.js";
 import { isJob, latestStarted, mergeJobs, NO_JOB, type JobRecord } from "../protocol/job-record.js";

@@ -2,7 +2,7 @@
  * What one host knows about the record of a job that it schedules. It feeds the metrics, and it restores the record
  * after the servers have lost it.
  */
-import type { LockerCore } from "../locker/membership/core.js";
+import type { LockerCore } from "../locker/core.js";
 import { jobReport, type JobObservation, type JobReport } from "../locker/report/job.js";
 import {
   isPaused,

@@ -1,6 +1,7 @@
 /** The options of `runOnce`, and their validation. */
-import { InvalidOptionError, rejectUnknownOptions, checkInteger } from "../errors.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import { InvalidOptionError } from "../errors/errors.js";
+import { rejectUnknownOptions, checkInteger } from "../errors/validate.js";
+import type { LockerCore } from "../locker/core.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
 import { oneOf } from "../options/checks.js";
 import { LIMITS } from "../options/limits.js";

@@ -17,11 +17,11 @@ import {
   NoQuorumError,
   QuarantinedError,
   type LeaseLostError,
-} from "../errors.js";
+} from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf, runUnder } from "../locker/hold/run-under.js";
 import type { SkipReason } from "../locker/report/events.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import type { LockerCore } from "../locker/core.js";
 import { onCalendar } from "../locker/time/system.js";
 import { createInterruption, either, sleep, type Interruption } from "../locker/time/waiting.js";
 import type { ResolvedAcquire } from "../options/calls.js";

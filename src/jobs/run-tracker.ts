@@ -1,5 +1,5 @@
 /** Records the progress of one run in the job's record, for the host that holds the job's lock. */
-import { describeError, formatValue } from "../errors.js";
+import { describeError, formatValue } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import { either, sleep } from "../locker/time/waiting.js";

@@ -1,6 +1,7 @@
 /** The public types of `schedule`, and the validation of its options. */
-import { InvalidOptionError, rejectUnknownOptions, checkInteger } from "../errors.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import { InvalidOptionError } from "../errors/errors.js";
+import { rejectUnknownOptions, checkInteger } from "../errors/validate.js";
+import type { LockerCore } from "../locker/core.js";
 import type { Lease } from "../locker/report/lease.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";

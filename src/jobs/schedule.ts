@@ -5,9 +5,9 @@
  * One rule covers restarts, overlaps and outages: the latest scheduled time may start until the next one is due or the
  * catch-up window closes. A run that has started may be retried, by any host, until the next one is due.
  */
-import { ClosedError, describeError, InvalidOptionError, LeaseLostError } from "../errors.js";
+import { ClosedError, describeError, InvalidOptionError, LeaseLostError } from "../errors/errors.js";
 import { runUnder } from "../locker/hold/run-under.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import type { LockerCore } from "../locker/core.js";
 import { shortHash } from "../locker/report/events.js";
 import type { JobReport } from "../locker/report/job.js";
 import { calendarOf } from "../locker/time/system.js";

@@ -1,5 +1,5 @@
 /** All scheduled jobs of one locker, and the background work that they share. */
-import { ClosedError, InvalidOptionError } from "../errors.js";
+import { ClosedError, InvalidOptionError } from "../errors/errors.js";
 import { withoutTokens, type JobReport } from "../locker/report/job.js";
 import type { Timer } from "../protocol/time.js";
 import { checkJobName } from "./job-store.js";

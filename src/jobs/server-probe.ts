@@ -5,8 +5,8 @@
  * the first request at 03:00 would date the loss to 03:00, and the 03:00 run would be skipped as unknown. So the servers
  * are probed before each scheduled time: once early enough for a quarantine to end, and once at the last moment.
  */
-import { probe } from "../locker/ask/query.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import { probe } from "../locker/query/query.js";
+import type { LockerCore } from "../locker/core.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
 
 /** Covers a round trip, and a store with a coarse clock. */

@@ -1,5 +1,5 @@
 /** Keeps the schedule in a job record current, so that `jobs` and the alerts know when the next run is expected. */
-import { formatValue } from "../errors.js";
+import { formatValue } from "../errors/errors.js";
 import { isPaused, mergeJobs, nextRevision, type JobRecord } from "../protocol/job-record.js";
 import { storedLabel } from "../protocol/job-limits.js";
 import type { CronSchedule, CronText } from "./cron.js";

@@ -1,6 +1,6 @@
 /** Warnings about scheduled jobs. No caller waits for such a job, so these must reach an operator some other way. */
-import { describeError, describeStack, formatValue } from "../errors.js";
-import type { LockerCore } from "../locker/membership/core.js";
+import { describeError, describeStack, formatValue } from "../errors/errors.js";
+import type { LockerCore } from "../locker/core.js";
 
 /** Emits a `warning`, or a warning of the process if there is neither a listener nor a logger. */
 export function warnAboutJob({ reporter }: LockerCore, name: string, what: string, error?: unknown): void {

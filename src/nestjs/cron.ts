@@ -1,5 +1,6 @@
 /** The `@Cron` decorator. It only records what to schedule; `LockModule` starts the jobs. */
-import { InvalidOptionError, rejectUnknownOptions } from "../errors.js";
+import { InvalidOptionError } from "../errors/errors.js";
+import { rejectUnknownOptions } from "../errors/validate.js";
 import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule-options.js";
 
 /** Options of {@link Cron}. */

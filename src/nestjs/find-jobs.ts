@@ -1,6 +1,6 @@
 /** Finds the methods of an application that are decorated with `@Cron`. */
 import type { ModulesContainer } from "@nestjs/core";
-import { InvalidOptionError } from "../errors.js";
+import { InvalidOptionError } from "../errors/errors.js";
 import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule-options.js";
 import { declarationsOf, type CronDeclaration } from "./cron.js";
 

@@ -7,7 +7,7 @@ import type {
 } from "@nestjs/common";
 import type { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../api/locker.js";
-import { formatValue } from "../errors.js";
+import { formatValue } from "../errors/errors.js";
 import { findJobs, type FoundJob } from "./find-jobs.js";
 import type { ResolvedModuleOptions } from "./module-options.js";
 import type { RunningJobs } from "./running-jobs.js";

@@ -1,7 +1,8 @@
 /** The options of `LockModule`, and their validation. */
 import type { FactoryProvider, ModuleMetadata } from "@nestjs/common";
 import type { OpenLockerOptions } from "../config/index.js";
-import { InvalidOptionError, checkInteger } from "../errors.js";
+import { InvalidOptionError } from "../errors/errors.js";
+import { checkInteger } from "../errors/validate.js";
 import { LIMITS } from "../options/limits.js";
 
 /** Options of `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */

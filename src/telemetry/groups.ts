@@ -1,5 +1,5 @@
 /** Groups of keys. A key is never a label by itself, since each new key would be a new series for ever. */
-import type { LossReason } from "../errors.js";
+import type { LossReason } from "../errors/errors.js";
 import { LABEL, type CounterName, type Labels } from "./instruments.js";
 
 /** Later groups count as {@link OTHER}. Each group has up to 40 series. */

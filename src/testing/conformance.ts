@@ -8,7 +8,7 @@ import { expiryCases } from "./conformance/expiry-cases.js";
 import { jobCases } from "./conformance/job-cases.js";
 import { keyCases } from "./conformance/key-cases.js";
 import { waitQueueCases } from "./conformance/wait-queue-cases.js";
-import { metadataCases } from "./conformance/epoch-cases.js";
+import { metadataCases } from "./conformance/metadata-cases.js";
 import { operatorCases } from "./conformance/operator-cases.js";
 import { quarantineCases } from "./conformance/quarantine-cases.js";
 import { ownerCases } from "./conformance/owner-cases.js";

@@ -1,7 +1,7 @@
-/** The program of the renewal worker (`locker/hold/second-thread.ts`). It gets the leases in shared memory. */
+/** The program of the renewal worker (`locker/hold/renewal-worker.ts`). It gets the leases in shared memory. */
 import { parentPort, workerData } from "node:worker_threads";
 import { reopen } from "../config/reopen.js";
-import { describeError } from "../errors.js";
+import { describeError } from "../errors/errors.js";
 import {
   Extender,
   leaseClock,
@@ -10,7 +10,7 @@ import {
   type OpenedLocker,
 } from "../locker/hold/extender.js";
 import { LeaseTable } from "../locker/hold/lease-table.js";
-import type { LockerData } from "../locker/hold/second-thread.js";
+import type { LockerData } from "../locker/hold/renewal-worker.js";
 import { processSystem } from "../locker/time/system.js";
 
 const table = new LeaseTable(workerData as SharedArrayBuffer);

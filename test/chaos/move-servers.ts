@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import { seededRandom } from "../../src/testing/random.js";
 import { respCall } from "../tools/servers/redis-server.ts";
 import type { Phase } from "./phases.ts";
-import { messageOf } from "../../src/errors.js";
+import { messageOf } from "../../src/errors/errors.js";
 import { MOVING, type Stage, type StagePlan } from "./stage.ts";
 
 type Counts = Record<string, number>;

@@ -1,7 +1,7 @@
 /** The set-up of one phase: backends, client processes, and a proxy between each two of them. */
-import { openSession } from "../../src/backends/shared/session.js";
-import type { BackendSession, PeekReply } from "../../src/backend.js";
-import { parseMembership } from "../../src/protocol/server-set.js";
+import { openSession } from "../../src/store/session.js";
+import type { BackendSession, PeekReply } from "../../src/store/backend.js";
+import { parseMembership } from "../../src/protocol/membership.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 import type * as Options from "../../src/options/locker.js";
 import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.ts";

@@ -3,9 +3,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import type * as Gate from "../../src/cli/gate.js";
+import type * as Gate from "../../src/cli/run/gate.js";
 
-const built: string = new URL("../../dist/cli/gate.js", import.meta.url).href;
+const built: string = new URL("../../dist/cli/run/gate.js", import.meta.url).href;
 const { startGated } = (await import(built)) as typeof Gate;
 
 const SECRET = "CORRECT-HORSE";

@@ -26,7 +26,7 @@ import { findPhp } from "../../scripts/runtimes.mjs";
 import { createLocker } from "../../src/api/create-locker.ts";
 import type { Locker } from "../../src/api/locker.ts";
 import { memory } from "../../src/backends/memory.ts";
-import { createLockServer } from "../../src/cli/lock-server.ts";
+import { createLockServer } from "../../src/cli/serve/lock-server.ts";
 import { faulty } from "../../src/testing/index.ts";
 import { hasPrograms } from "../tools/servers/has-programs.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";

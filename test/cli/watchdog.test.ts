@@ -1,7 +1,7 @@
 import type * as ChildProcess from "node:child_process";
 import { spawn } from "node:child_process";
 import { expect, test, vi } from "vitest";
-import { Watchdog } from "../../src/cli/watchdog.ts";
+import { Watchdog } from "../../src/cli/run/watchdog.ts";
 
 vi.mock("node:child_process", async (original) => {
   const real = await original<typeof ChildProcess>();

@@ -1,9 +1,9 @@
 /** Planted bugs in the release that skips the read. Each must fail the conformance case that is about it. */
 import { expect, it } from "vitest";
-import type { Backend } from "../../src/backend.js";
+import type { Backend } from "../../src/store/backend.js";
 import { memory } from "../../src/backends/memory.js";
-import { openSession } from "../../src/backends/shared/session.js";
-import type { Store } from "../../src/backends/shared/store.js";
+import { openSession } from "../../src/store/session.js";
+import type { Store } from "../../src/store/store.js";
 import type { LockRecord } from "../../src/protocol/lock-record.js";
 import { conformanceCases } from "../../src/testing/conformance.js";
 import { sessionsOf, virtualSetup, type MakeBackend } from "./virtual-context.js";

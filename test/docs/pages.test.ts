@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { DOCS } from "../../src/errors.ts";
+import { DOCS } from "../../src/errors/errors.ts";
 import { docsPages } from "./package/installed.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -20,7 +20,7 @@ test("every page that a message names is there", () => {
 });
 
 test("every error has a heading with its code, its class and something to do", () => {
-  const source = readFileSync(join(ROOT, "src/errors.ts"), "utf8");
+  const source = readFileSync(join(ROOT, "src/errors/errors.ts"), "utf8");
   const page = readFileSync(join(ROOT, "docs/errors.md"), "utf8");
   const entries = new Map(page.split(/^### /m).map((entry) => [entry.split("\n", 1)[0], entry]));
   const codes = [...source.matchAll(/^ {2}\| "([A-Z_]+)"/gm)].map(([, code = ""]) => code);

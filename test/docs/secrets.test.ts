@@ -12,9 +12,9 @@ import { postgres } from "../../src/backends/postgres.js";
 import { redis } from "../../src/backends/redis.js";
 import { sqlite } from "../../src/backends/sqlite.js";
 import { zookeeper } from "../../src/backends/zookeeper.js";
-import { BackendError, InvalidKeyError, InvalidOptionError, LockHeldError } from "../../src/errors.js";
+import { BackendError, InvalidKeyError, InvalidOptionError, LockHeldError } from "../../src/errors/errors.js";
 import { createLocker } from "../../src/api/create-locker.js";
-import { sentenceWithoutPasswords, withoutPasswords } from "../../src/secrets.js";
+import { sentenceWithoutPasswords, withoutPasswords } from "../../src/errors/secrets.js";
 
 const PASSWORD = "CORRECT-HORSE";
 const ADDRESSES = [

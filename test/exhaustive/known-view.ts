@@ -4,7 +4,7 @@
  */
 import { broken } from "../../src/protocol/assert.js";
 import * as rules from "../../src/protocol/membership-view.js";
-import { formatMembership, parseMembership } from "../../src/protocol/server-set.js";
+import { formatMembership, parseMembership } from "../../src/protocol/membership.js";
 import { instant, type Instant } from "../../src/protocol/time.js";
 
 /** Earlier replies keep only their order, as 0, -1 and so on. */

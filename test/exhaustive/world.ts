@@ -14,7 +14,7 @@ import {
   parseMembership,
   afterInstall,
   type Membership,
-} from "../../src/protocol/server-set.js";
+} from "../../src/protocol/membership.js";
 import { KnownView, type Status } from "./known-view.ts";
 
 /** Servers are named A, B, C. A list such as "AB" names them by these addresses, and "ab" by aliases. */

@@ -12,14 +12,14 @@ interface BugWithHistory extends Bug {
   readonly history: string;
 }
 
-const MEMBERSHIP_RULES = "src/protocol/server-set";
+const MEMBERSHIP_RULES = "src/protocol/membership";
 const VIEW = "src/protocol/membership-view";
-const SPLIT_BRAIN_CHECK = "src/locker/vote/old-list";
+const SPLIT_BRAIN_CHECK = "src/locker/vote/split-brain-check";
 const CHANGE_SERVERS = "src/admin/change-servers";
 
 const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
 
-/** `unit/locker/nightly/set-rules.test.ts` runs the history of each bug. */
+/** `unit/locker/nightly/membership-rules.test.ts` runs the history of each bug. */
 export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "all servers note a step before one of them stores it",
@@ -34,7 +34,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     without: "the quorums of a set meet those of the next one",
     edits: [
       edit(
-        "src/protocol/set-change",
+        "src/protocol/reconfiguration",
         "if (minVotes + goal.quorum > union.length) return step(goal);",
         "if (union.length > 0) return step(goal);",
       ),

@@ -15,7 +15,7 @@ export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
   },
   { file: "src/protocol/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   {
-    file: "src/protocol/set-change",
+    file: "src/protocol/reconfiguration",
     find: "if (minVotes + goal.quorum > union.length)",
     put: "",
     seenIn: "nextStep",

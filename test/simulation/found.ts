@@ -1,6 +1,6 @@
 /** The start of a deployment that is in service before the world begins. */
-import type { Deployment } from "../../src/backend.js";
-import { forcedMembership, formatMembership } from "../../src/protocol/server-set.js";
+import type { Deployment } from "../../src/store/backend.js";
+import { forcedMembership, formatMembership } from "../../src/protocol/membership.js";
 import { shortHash } from "../../src/locker/report/events.js";
 import type { Running } from "./drain.js";
 import type { Kernel } from "./kernel.js";

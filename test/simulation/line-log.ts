@@ -2,8 +2,8 @@
  * Writes what happens to the lines of waiters: what each backend executed, in the order in which it did, whom it
  * called, and what the waiters made of it. Sees messages only, never the inside of a backend or a locker.
  */
-import type { Condition } from "../../src/backends/shared/store.js";
-import type { AcquireRequest } from "../../src/backend.js";
+import type { Condition } from "../../src/store/store.js";
+import type { AcquireRequest } from "../../src/store/backend.js";
 import type { Ticket } from "../../src/protocol/key-queue.js";
 import { withoutExpired, type AcquireAnswer, type LockRecord } from "../../src/protocol/lock-record.js";
 import type { LineRecord, WaiterRecord, WakeRecord } from "./history.js";

@@ -6,8 +6,8 @@
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import { memory, type MemoryBackend } from "../../src/backends/memory.js";
-import { openSession } from "../../src/backends/shared/session.js";
-import type { Store } from "../../src/backends/shared/store.js";
+import { openSession } from "../../src/store/session.js";
+import type { Store } from "../../src/store/store.js";
 import type { ScheduledRun } from "../../src/index.js";
 import { NO_JOB } from "../../src/protocol/job-record.js";
 import {

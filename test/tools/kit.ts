@@ -1,13 +1,13 @@
 /** Shared by tests of real servers: servers, clients and lockers that are closed after the test, and short forms. */
-import { openSession } from "../../src/backends/shared/session.js";
+import { openSession } from "../../src/store/session.js";
 import { inspect } from "node:util";
 import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
 import { afterAll, expect, test as plainTest } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
 import { redis, type RedisBackendOptions } from "../../src/backends/redis.js";
-import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/backend.js";
+import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/store/backend.js";
 import { quarantineMs } from "../../src/protocol/validity.js";
-import { BackendError, type BackendErrorCode } from "../../src/errors.js";
+import { BackendError, type BackendErrorCode } from "../../src/errors/errors.js";
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import type { LockerOptions } from "../../src/options/locker.js";

@@ -1,5 +1,5 @@
 /** The protected resource: a bank account that checks the fencing token of every write with the shipped guard. */
-import { StaleTokenError } from "../../../src/errors.js";
+import { StaleTokenError } from "../../../src/errors/errors.js";
 import { createHighWaterMarks, guardInProcess } from "../../../src/guard/in-process.js";
 
 /** The lock of the account. */

@@ -20,7 +20,7 @@ const ALLOWS_MINORITY: Edit = {
 
 /** Otherwise the membership invariant would throw before the reader sees a minority grant the lock twice. */
 const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
-  file: "src/protocol/server-set",
+  file: "src/protocol/membership",
   find: "2 * quorum <= ids.length",
   put: "quorum < 1",
 };

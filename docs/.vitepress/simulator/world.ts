@@ -1,5 +1,5 @@
 /** One world that runs: servers, clients and the account, with the kernel, network and servers of `npm run sim`. */
-import type { Deployment, KeyRecord, PeekReply } from "../../../src/backend.js";
+import type { Deployment, KeyRecord, PeekReply } from "../../../src/store/backend.js";
 import { DEFAULTS } from "../../../src/options/limits.js";
 import { majority } from "../../../src/protocol/quorum.js";
 import { quarantineMs } from "../../../src/protocol/validity.js";

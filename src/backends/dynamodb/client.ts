@@ -1,5 +1,10 @@
 /** The part of the AWS SDK 3 that the adapter uses: the client and its errors. */
-import { BackendError, messageOf, messageWithoutBackend, type BackendErrorCode } from "../../errors.js";
+import {
+  BackendError,
+  messageOf,
+  messageWithoutBackend,
+  type BackendErrorCode,
+} from "../../errors/errors.js";
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 

@@ -8,15 +8,23 @@
  * blocks its key until the TTL has passed, and is nobody's.
  */
 import { randomUUID } from "node:crypto";
-import type { HealthCheck, Finding, ListPage, ListRequest, PageRequest } from "../../backend.js";
-import { BackendError } from "../../errors.js";
+import type { HealthCheck, Finding, ListPage, ListRequest, PageRequest } from "../../store/backend.js";
+import { BackendError } from "../../errors/errors.js";
 import { withoutExpired, EMPTY_RECORD, type LockRecord } from "../../protocol/lock-record.js";
-import type { Store, Condition, MetadataLocation, Read, Stored, Swapped, Written } from "../shared/store.js";
+import type {
+  Store,
+  Condition,
+  MetadataLocation,
+  Read,
+  Stored,
+  Swapped,
+  Written,
+} from "../../store/store.js";
 import { good, warning } from "../shared/findings.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
-import { closedFault, noRecord, orDenied } from "../shared/backend-errors.js";
-import { withTimeout } from "../shared/within.js";
+import { closedFault, noRecord, orDenied } from "../../store/backend-errors.js";
+import { withTimeout } from "../shared/with-timeout.js";
 import { faultOf, isConflict, otherRegion, ownView, unconfirmed, type DynamoLike } from "./client.js";
 
 export interface DynamoStoreOptions {

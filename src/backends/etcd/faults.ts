@@ -1,6 +1,6 @@
 /** Errors of etcd3 and etcd, as `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
-import { lostConnectionFault, notConnectedFault } from "../shared/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 import { isNotSent } from "./policies.js";
 
 /** etcd refuses a JSON Web Token as soon as any user or role has changed. */

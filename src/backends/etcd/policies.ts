@@ -2,7 +2,7 @@
  * Failure handling of an etcd3 client for a lock: it never repeats a call that may have been sent, it
  * has no circuit breaker that stays open for seconds, and it asks other members where one is down.
  */
-import { BackendError, messageOf } from "../../errors.js";
+import { BackendError, messageOf } from "../../errors/errors.js";
 
 /** A failed member is not asked for this long while others work. */
 const PASSED_OVER_MS = 5_000;

@@ -1,6 +1,6 @@
 /** Errors of the MongoDB driver and server, as `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
-import { lostConnectionFault } from "../shared/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { lostConnectionFault } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];

@@ -2,9 +2,9 @@
  * Notices that several servers take writes behind one address: a Galera cluster or an InnoDB Cluster behind a
  * router. Each would look like a failover to the clients of the others, so that quarantines never end.
  */
-import { BackendError } from "../../errors.js";
-import { parseMetadata } from "../../protocol/epoch.js";
-import type { Read } from "../shared/store.js";
+import { BackendError } from "../../errors/errors.js";
+import { parseMetadata } from "../../protocol/metadata.js";
+import type { Read } from "../../store/store.js";
 import type { MysqlPooledConnection } from "./connection.js";
 
 /** Afterwards the address may have been corrected. */

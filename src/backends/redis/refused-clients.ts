@@ -2,7 +2,7 @@
  * Names what people pass in place of a supported client. Objects are told by their members, since bundlers
  * rename classes.
  */
-import { InvalidOptionError } from "../../errors.js";
+import { InvalidOptionError } from "../../errors/errors.js";
 
 const UPGRADE = "update the package redis to version 5 or 6, or use ioredis";
 const GROUPS =

@@ -3,7 +3,7 @@
  * more. Never by SAVE, which blocks the server, and only where the server makes snapshots by itself: elsewhere a file
  * would come to be that brings old data back.
  */
-import { BackendError } from "../../errors.js";
+import { BackendError } from "../../errors/errors.js";
 import { texts, type ScriptRunner } from "./connection.js";
 
 export class Snapshot {

@@ -1,5 +1,5 @@
 /** The findings of an examination. */
-import type { Finding } from "../../backend.js";
+import type { Finding } from "../../store/backend.js";
 
 export function good(topic: Finding["topic"], text: string): Finding {
   return { level: "good", topic, text };

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { isExpired, withoutExpired } from "../../protocol/lock-record.js";
 import type { ClockReading } from "../../protocol/time.js";
 import { recordIn } from "./record-text.js";
-import type { ListPage, ListRequest } from "./replies.js";
+import type { ListPage, ListRequest } from "../../store/replies.js";
 
 const FOLDERS_AT_ONCE = 8;
 

@@ -1,7 +1,7 @@
 /** What stores behind HTTP have in common: their clock, and requests without an answer. */
-import { BackendError } from "../../errors.js";
+import { BackendError } from "../../errors/errors.js";
 import type { ClockReading } from "../../protocol/time.js";
-import { lostConnectionFault, notConnectedFault } from "./backend-errors.js";
+import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 
 /** Codes of errors after which it is certain that nothing was sent. */
 const NOT_SENT =

@@ -1,5 +1,6 @@
 /** The options of an adapter. Wrong ones throw `INVALID_OPTION`, which names the option. */
-import { InvalidOptionError, rejectUnknownOptions } from "../../errors.js";
+import { InvalidOptionError } from "../../errors/errors.js";
+import { rejectUnknownOptions } from "../../errors/validate.js";
 
 type Check = readonly [rule: string, fits: (value: never) => boolean];
 

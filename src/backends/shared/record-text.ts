@@ -1,6 +1,6 @@
 /** The record of a key as JSON, which a person who looks into the store can read. */
 import type { LockRecord } from "../../protocol/lock-record.js";
-import { noRecord } from "./backend-errors.js";
+import { noRecord } from "../../store/backend-errors.js";
 
 /** Writes a record. It includes the key, since a store may know only its hash. */
 export function formatRecord(key: string, { lock, counter, retainUntil }: LockRecord): string {

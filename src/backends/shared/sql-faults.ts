@@ -1,6 +1,6 @@
 /** Errors of PostgreSQL, MySQL and MariaDB as errors of a backend. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
-import { lostConnectionFault, notConnectedFault } from "./backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 
 /**
  * By SQLSTATE of PostgreSQL, and by error number of MySQL and MariaDB. The server has undone the statement,

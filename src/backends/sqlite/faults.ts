@@ -1,5 +1,5 @@
 /** Errors of SQLite as errors of a backend. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 
 type Meaning = readonly [code: BackendErrorCode, what: string];
 

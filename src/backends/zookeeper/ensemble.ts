@@ -1,8 +1,8 @@
 /** The servers of a caller's client: one connection at a time, shared by all lockers of the process. */
-import { BackendError } from "../../errors.js";
-import { closedFault, renamed } from "../shared/backend-errors.js";
+import { BackendError } from "../../errors/errors.js";
+import { closedFault, renamed } from "../../store/backend-errors.js";
 import { SharedByClient } from "../shared/shared-by-client.js";
-import { withTimeout } from "../shared/within.js";
+import { withTimeout } from "../shared/with-timeout.js";
 import { Calls } from "./calls.js";
 import type { ZooKeeperAcl, ZooKeeperLike } from "./client.js";
 import { Connection } from "./connection.js";

@@ -1,6 +1,6 @@
 /** Errors of node-zookeeper-client, as `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors.js";
-import { lostConnectionFault, renamed } from "../shared/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { lostConnectionFault, renamed } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 export const CODE = {

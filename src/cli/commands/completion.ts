@@ -1,7 +1,7 @@
 /** `quorum-lock completion`: completion scripts for bash and zsh, made from the table of commands. */
 import type { Arguments, CommandSpec } from "../command-spec.js";
 import { EXIT } from "../exit-codes.js";
-import { print } from "../terminal.js";
+import { print } from "../output/terminal.js";
 
 const PROGRAM = "quorum-lock";
 

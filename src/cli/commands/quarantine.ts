@@ -1,7 +1,7 @@
 /** `quorum-lock quarantine`: excludes a backend from votes for a while, as after a restore. */
 import { nearest } from "../../config/nearest.js";
-import { formatValue } from "../../errors.js";
-import type { BackendHealth } from "../../admin/examine.js";
+import { formatValue } from "../../errors/errors.js";
+import type { BackendHealth } from "../../admin/check-health.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { formatMs } from "../../config/duration.js";
@@ -9,7 +9,7 @@ import { CommandLineError, EXIT } from "../exit-codes.js";
 import { withLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { usage } from "../parse-arguments.js";
-import { print, wrapped } from "../terminal.js";
+import { print, wrapped } from "../output/terminal.js";
 
 export async function quarantine(args: Arguments): Promise<number> {
   const name = args.positional("BACKEND");

@@ -4,7 +4,7 @@ import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
 import { withLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
-import { keyText, print, wrapped } from "../terminal.js";
+import { keyText, print, wrapped } from "../output/terminal.js";
 
 /** Tokens are about microseconds since 1970. One that is a day ahead is probably a typing error. */
 const MAX_AHEAD_MICROS = 86_400_000_000n;

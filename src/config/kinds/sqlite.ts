@@ -2,7 +2,7 @@
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { SqliteLike } from "../../backends/sqlite.js";
-import { ConfigError, MissingPackageError, formatValue } from "../../errors.js";
+import { ConfigError, MissingPackageError, formatValue } from "../../errors/errors.js";
 import { given, type Kind } from "../kind.js";
 
 /** All three packages have such a class. */

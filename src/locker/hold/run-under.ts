@@ -1,5 +1,5 @@
 /** A job that runs while a lease is held. */
-import { LeaseLostError } from "../../errors.js";
+import { LeaseLostError } from "../../errors/errors.js";
 import type { Lease } from "../report/lease.js";
 import { holding } from "../report/reporter.js";
 

@@ -8,9 +8,9 @@
  * The Tail at Scale, 2013).
  */
 import { after, instant, type Instant, type Timer } from "../../protocol/time.js";
-import type { MembershipTracker } from "./membership.js";
+import type { MembershipTracker } from "./tracker.js";
 import type { LockerParts } from "./parts.js";
-import type { Endpoint } from "../member/member.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
 
 export interface Hedged {
   /** Asks the other members too, unless the lock is not wanted any more. */

@@ -1,6 +1,6 @@
 /** Keeps a backend that fails and recovers again and again from filling the log. */
 import type { System, Timer } from "../../protocol/time.js";
-import { LASTING_FAULTS, type BackendError, type BackendErrorCode } from "../../errors.js";
+import { LASTING_FAULTS, type BackendError, type BackendErrorCode } from "../../errors/errors.js";
 
 /** A backend must answer for this long before the log says that it is back, in milliseconds. */
 export const STEADY_MS = 30_000;

@@ -1,10 +1,10 @@
 /** The answers of the members to one round of requests. */
-import type { AcquireReply, ExtendReply } from "../../backend.js";
+import type { AcquireReply, ExtendReply } from "../../store/backend.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
-import type { BackendError, VoteReport } from "../../errors.js";
-import type { Endpoint } from "../member/member.js";
-import { voteReport } from "../member/vote-report.js";
-import type { LockerCore } from "../membership/core.js";
+import type { BackendError, VoteReport } from "../../errors/errors.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import { voteReport } from "../endpoint/vote-report.js";
+import type { LockerCore } from "../core.js";
 
 export class Answers<Reply extends AcquireReply | ExtendReply> {
   /** By the index of the member. */

@@ -1,9 +1,9 @@
 /** The pauses between the attempts of one call, in milliseconds. */
 import { freeInMs, type Tally } from "../../protocol/tally.js";
 import { retryDelayMs } from "../../protocol/timing.js";
-import type { VoteReport } from "../../errors.js";
+import type { VoteReport } from "../../errors/errors.js";
 import { MAX_WAKEABLE_MS } from "../../options/limits.js";
-import type { LockerCore } from "../membership/core.js";
+import type { LockerCore } from "../core.js";
 
 /** The part by which the pause varies while a wake-up is expected, so that waiters do not ask together. */
 const PAUSE_SPREAD = 0.4;

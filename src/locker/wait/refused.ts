@@ -8,9 +8,9 @@ import {
   type Holder,
   type QuorumLockError,
   type VoteReport,
-} from "../../errors.js";
-import type { Endpoint } from "../member/member.js";
-import type { LockerCore } from "../membership/core.js";
+} from "../../errors/errors.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import type { LockerCore } from "../core.js";
 import { mismatchAmong } from "../membership/problems.js";
 import type { LostAttempt } from "../vote/outcome.js";
 

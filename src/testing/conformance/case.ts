@@ -1,5 +1,5 @@
 /** A conformance case, and the place in which it runs. */
-import type { Backend, BackendSession, Capabilities, Deployment } from "../../backend.js";
+import type { Backend, BackendSession, Capabilities, Deployment } from "../../store/backend.js";
 
 /** A condition that not every backend or test environment meets. */
 export type Need =

@@ -1,5 +1,5 @@
 /** Conformance: job records. */
-import type { BackendSession, ListPage } from "../../backend.js";
+import type { BackendSession, ListPage } from "../../store/backend.js";
 import { NO_JOB, type JobRecord } from "../../protocol/job-record.js";
 import { MAX_JOB_TEXT_LENGTH } from "../../protocol/job-limits.js";
 import type { ConformanceCase } from "./case.js";

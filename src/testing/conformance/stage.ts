@@ -9,7 +9,7 @@ import type {
   KeyRecord,
   Quarantined,
   ReleaseReply,
-} from "../../backend.js";
+} from "../../store/backend.js";
 import { check, checkSame, codeOf } from "./check.js";
 import { casesWith, type Cases, type ConformanceContext } from "./case.js";
 

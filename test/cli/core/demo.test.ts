@@ -1,6 +1,6 @@
 // `quorum-lock demo`.
 import { expect } from "vitest";
-import { DOCS } from "../../../src/errors.ts";
+import { DOCS } from "../../../src/errors/errors.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { test } from "../running-cli.ts";
 

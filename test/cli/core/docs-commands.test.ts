@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { COMMANDS } from "../../../src/cli/command-table.ts";
 import { readCommonOptions } from "../../../src/cli/common-options.ts";
 import { parseArguments } from "../../../src/cli/parse-arguments.ts";
-import { readRunSettings } from "../../../src/cli/run-settings.ts";
+import { readRunSettings } from "../../../src/cli/run/settings.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 

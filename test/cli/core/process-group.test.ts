@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { expect, test } from "vitest";
-import { groupOf, livingGroups, signalAll, signalGroup } from "../../../src/cli/process-group.ts";
+import { groupOf, livingGroups, signalAll, signalGroup } from "../../../src/cli/run/process-group.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 
 /** Without /proc, as on macOS, only the command's own group can be found, and a reused pid goes unnoticed. */

@@ -1,14 +1,14 @@
 // The reports of `run` about failed and recovered backends.
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/errors.ts";
+import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/errors/errors.ts";
 import type { Locker } from "../../../src/api/locker.ts";
 import type { LockerEvents } from "../../../src/locker/report/events.ts";
 import type { BackendStatus } from "../../../src/locker/report/status.ts";
 import type { ResolvedOptions } from "../../../src/options/locker.ts";
-import { Redundancy } from "../../../src/cli/redundancy.ts";
+import { Redundancy } from "../../../src/cli/run/redundancy.ts";
 
 const told = vi.hoisted(() => [] as string[]);
-vi.mock("../../../src/cli/terminal.ts", () => ({ printError: (line: string) => told.push(line) }));
+vi.mock("../../../src/cli/output/terminal.ts", () => ({ printError: (line: string) => told.push(line) }));
 
 /** Two looks. */
 const SETTLED_MS = 600;

@@ -1,6 +1,6 @@
 /** The example of docs/internals/writing-an-adapter.md: the conformance list, and a quorum of it. */
 import { describe, expect, it } from "vitest";
-import { openSession } from "../../../src/backends/shared/session.js";
+import { openSession } from "../../../src/store/session.js";
 import { createLocker } from "../../../src/api/create-locker.js";
 import { objectStore } from "../examples/object-store.ts";
 import { itConforms } from "../../stores/every/conformance.ts";

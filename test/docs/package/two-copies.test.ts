@@ -6,7 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { expect, it } from "vitest";
 import * as memoryAdapter from "../../../src/backends/memory.js";
-import type * as errors from "../../../src/errors.js";
+import type * as errors from "../../../src/errors/errors.js";
 import * as guard from "../../../src/guard/http.js";
 import * as ours from "../../../src/index.js";
 

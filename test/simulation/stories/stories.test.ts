@@ -5,11 +5,11 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { openSession } from "../../../src/backends/shared/session.js";
+import { openSession } from "../../../src/store/session.js";
 import { createHighWaterMarks, createLocker, guardInProcess, type Lease } from "../../../src/index.js";
 import type { LockerEventName, LockerEvents, QuorumLockError, VoteReport } from "../../../src/index.js";
 import { labelOf } from "../../../src/protocol/owner.js";
-import { parseMembership } from "../../../src/protocol/server-set.js";
+import { parseMembership } from "../../../src/protocol/membership.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/locker/stage.js";
 

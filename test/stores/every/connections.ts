@@ -1,6 +1,6 @@
 /** Connections that break, as behind load balancers and firewalls. */
 import { expect, type TestAPI } from "vitest";
-import type { BackendSession } from "../../../src/backend.js";
+import type { BackendSession } from "../../../src/store/backend.js";
 import { acquire, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
 import { signsOfLife } from "../../tools/servers/signs-of-life.ts";
 import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.ts";

@@ -1,7 +1,7 @@
 /** Fixtures for the lists of this folder, and the look of every fault. */
 import { afterAll, beforeAll, expect, type TestAPI } from "vitest";
-import type { Backend, BackendSession } from "../../../src/backend.js";
-import { BackendError } from "../../../src/errors.js";
+import type { Backend, BackendSession } from "../../../src/store/backend.js";
+import { BackendError } from "../../../src/errors/errors.js";
 import {
   acquire,
   ALICE,

@@ -3,7 +3,7 @@
  * case runs once for every answer of the server behind which it can happen.
  */
 import { expect, type TestAPI } from "vitest";
-import type { BackendSession } from "../../../src/backend.js";
+import type { BackendSession } from "../../../src/store/backend.js";
 import { acquire, ALICE, BOB, grant, proposal, putInService, timed } from "../../tools/kit.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";

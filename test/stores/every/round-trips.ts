@@ -1,7 +1,7 @@
 /** How many round trips a lock and its release take, measured behind a delay that dwarfs the work on both ends. */
 import { performance } from "node:perf_hooks";
 import { expect } from "vitest";
-import type { BackendSession } from "../../../src/backend.js";
+import type { BackendSession } from "../../../src/store/backend.js";
 import { ALICE, grant, putInService } from "../../tools/kit.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 

@@ -4,7 +4,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { inspect } from "node:util";
 import { expect, type TestAPI } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { BackendError } from "../../../src/errors.js";
+import { BackendError } from "../../../src/errors/errors.js";
 import { acquire, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.ts";

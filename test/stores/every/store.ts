@@ -4,7 +4,7 @@
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import type { Backend } from "../../../src/backend.js";
+import type { Backend } from "../../../src/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
 import type { Kit } from "../../tools/kit.ts";
 import { describeWithServer, isNightly } from "../../tools/servers/needs.ts";

@@ -1,6 +1,6 @@
 /** Stores that send wake-ups: how soon the next waiter has a released lock, and how a wait ends when none arrive. */
 import { afterAll, beforeAll, expect } from "vitest";
-import type { Backend, BackendSession } from "../../../src/backend.js";
+import type { Backend, BackendSession } from "../../../src/store/backend.js";
 import type { Locker } from "../../../src/api/locker.js";
 import {
   ALICE,

@@ -1,6 +1,6 @@
 import pg from "pg";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { NoTransactionError, StaleTokenError } from "../../../src/errors.js";
+import { NoTransactionError, StaleTokenError } from "../../../src/errors/errors.js";
 import {
   guardPostgres,
   postgresMarks,

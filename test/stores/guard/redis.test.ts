@@ -1,6 +1,6 @@
 import { Cluster, Redis } from "ioredis";
 import { afterAll, beforeAll, expect } from "vitest";
-import { StaleTokenError } from "../../../src/errors.js";
+import { StaleTokenError } from "../../../src/errors/errors.js";
 import {
   guardedSet,
   guardScript,

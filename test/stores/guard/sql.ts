@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { FenceTableMissingError, StaleTokenError } from "../../../src/errors.js";
+import { FenceTableMissingError, StaleTokenError } from "../../../src/errors/errors.js";
 import { MAX_KEY_BYTES } from "../../../src/keys.js";
 import type { GuardedLease, postgresMarks } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/options/limits.js";

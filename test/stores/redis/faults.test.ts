@@ -5,7 +5,7 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import type { BackendSession } from "../../../src/backend.js";
+import type { BackendSession } from "../../../src/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startReplica } from "../../tools/servers/redis-server.ts";
 import {

@@ -1,7 +1,7 @@
 /** A server that lost its memory, or may have, does not vote until what it forgot has ended. On real servers. */
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import type { Quarantined, StatusReply } from "../../../src/backend.js";
+import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.ts";
 import {

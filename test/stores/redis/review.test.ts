@@ -1,7 +1,7 @@
 /** Bugs that a review found, on real servers. */
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import type { AcquireReply } from "../../../src/backend.js";
+import type { AcquireReply } from "../../../src/store/backend.js";
 import { LUA } from "../../../src/backends/redis/lua.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";

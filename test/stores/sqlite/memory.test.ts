@@ -8,7 +8,7 @@ import { dirname } from "node:path";
 import { expect, vi } from "vitest";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
-import { InvalidOptionError } from "../../../src/errors.js";
+import { InvalidOptionError } from "../../../src/errors/errors.js";
 import {
   acquire,
   ALICE,

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { openSession } from "../../../src/backends/shared/session.js";
+import { openSession } from "../../../src/store/session.js";
 import { ANY_DEPLOYMENT, createStage } from "../locker/stage.js";
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0 } as const;

@@ -1,7 +1,7 @@
 /** Requests that share a few connections, and never wait for ever. */
 import { expect, test, vi } from "vitest";
 import { sharePool, type Pool, type PooledConnection } from "../../../src/backends/shared/pool.js";
-import type { BackendError } from "../../../src/errors.js";
+import type { BackendError } from "../../../src/errors/errors.js";
 
 interface FakeLane extends PooledConnection {
   readonly number: number;

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { createLocker } from "../../../src/api/create-locker.ts";
 import type { Locker } from "../../../src/api/locker.ts";
 import { memory } from "../../../src/backends/memory.ts";
-import { createLockServer } from "../../../src/cli/lock-server.ts";
+import { createLockServer } from "../../../src/cli/serve/lock-server.ts";
 import { faulty } from "../../../src/testing/index.ts";
 
 let locker: Locker;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, expect, it, vi } from "vitest";
 import { embeddedBackend, embeddedPath } from "../../../src/config/embedded.js";
 import { openBackends } from "../../../src/config/open.js";
-import type { ConfigError } from "../../../src/errors.js";
+import type { ConfigError } from "../../../src/errors/errors.js";
 
 // As in a container that runs as a user who is in no list of users.
 vi.mock("node:os", async (original) => ({

@@ -1,8 +1,8 @@
 /** Hosts that schedule jobs on three servers, in virtual time. */
 import { createLocker } from "../../../src/api/create-locker.js";
 import type { Locker } from "../../../src/api/locker.js";
-import type { Backend, Deployment } from "../../../src/backend.js";
-import type { Store } from "../../../src/backends/shared/store.js";
+import type { Backend, Deployment } from "../../../src/store/backend.js";
+import type { Store } from "../../../src/store/store.js";
 import { memory } from "../../../src/backends/memory.js";
 import type { ScheduledFunction, ScheduledJob, ScheduleOptions } from "../../../src/jobs/schedule-options.js";
 import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../src/testing/index.js";

@@ -1,6 +1,6 @@
 /** Clients whose endpoint list differs from the membership, in its addresses or in its servers. */
 import { describe, expect, it } from "vitest";
-import { openSession } from "../../../src/backends/shared/session.js";
+import { openSession } from "../../../src/store/session.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
 import { LIST_WARNING } from "../../../src/locker/membership/problems.js";
 import type { FaultyBackend } from "../../../src/testing/index.js";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { BackendError } from "../../../src/errors.js";
+import { BackendError } from "../../../src/errors/errors.js";
 import { Flapping } from "../../../src/locker/report/flapping.js";
 import { createStage } from "./stage.js";
 

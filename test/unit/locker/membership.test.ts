@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { FastPath } from "../../../src/backends/shared/store.js";
+import type { FastPath } from "../../../src/store/store.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
 import { createLocker, type Backend } from "../../../src/index.js";
 import { faulty } from "../../../src/testing/index.js";

@@ -1,15 +1,15 @@
 /** The names by which waiters stand in line. */
-import { openSession } from "../../../src/backends/shared/session.js";
+import { openSession } from "../../../src/store/session.js";
 import { describe, expect, it } from "vitest";
 import { WaitQueue } from "../../../src/locker/wait/wait-queue.js";
 import { createLocker } from "../../../src/api/create-locker.js";
 import { memory } from "../../../src/backends/memory.js";
 import type { Ticket } from "../../../src/protocol/key-queue.js";
-import type { FastPath } from "../../../src/backends/shared/store.js";
-import type { Backend } from "../../../src/backend.js";
+import type { FastPath } from "../../../src/store/store.js";
+import type { Backend } from "../../../src/store/backend.js";
 import { processSystem } from "../../../src/locker/time/system.js";
 import { instant } from "../../../src/protocol/time.js";
-import type { Endpoint } from "../../../src/locker/member/member.js";
+import type { Endpoint } from "../../../src/locker/endpoint/endpoint.js";
 import { createVirtualTime } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "./stage.js";
 

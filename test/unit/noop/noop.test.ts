@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { noop } from "../../../src/backends/noop.js";
-import { InvalidOptionError } from "../../../src/errors.js";
+import { InvalidOptionError } from "../../../src/errors/errors.js";
 import { createLocker } from "../../../src/api/create-locker.js";
 import type { Locker } from "../../../src/api/locker.js";
 import type { Logger } from "../../../src/options/locker.js";

@@ -16,7 +16,7 @@ import {
   storedLabel,
   storedReason,
 } from "../../../src/protocol/job-limits.js";
-import { formatStoredJob, parseStoredJob } from "../../../src/backends/shared/job-record-text.js";
+import { formatStoredJob, parseStoredJob } from "../../../src/store/job-record-text.js";
 
 const small = fc.integer({ min: 1, max: 5 });
 const optional = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>

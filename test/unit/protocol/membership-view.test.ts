@@ -10,7 +10,7 @@ import {
   standingOf,
   type View,
 } from "../../../src/protocol/membership-view.js";
-import { initialMembership, quorumOf, type Membership } from "../../../src/protocol/server-set.js";
+import { initialMembership, quorumOf, type Membership } from "../../../src/protocol/membership.js";
 import { instant } from "../../../src/protocol/time.js";
 
 const ABC: Membership = {

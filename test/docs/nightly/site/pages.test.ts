@@ -15,7 +15,7 @@ const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
 
 const CODES = [
-  ...readFileSync(new URL("../../../../src/errors.ts", import.meta.url), "utf8").matchAll(
+  ...readFileSync(new URL("../../../../src/errors/errors.ts", import.meta.url), "utf8").matchAll(
     /^ {2}\| "([A-Z_]+)"/gm,
   ),
 ].map(([, code = ""]) => code);

@@ -1,7 +1,7 @@
 import mysql from "mysql2/promise";
 import callbackMysql from "mysql2";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { NoTransactionError } from "../../../../src/errors.js";
+import { NoTransactionError } from "../../../../src/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../../src/guard/mysql.js";
 import { describeWithServers } from "../../../tools/servers/needs.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";

@@ -2,7 +2,7 @@
 import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { expect } from "vitest";
 import { dynamodb } from "../../../../src/backends/dynamodb.js";
-import type { BackendSession } from "../../../../src/backend.js";
+import type { BackendSession } from "../../../../src/store/backend.js";
 import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { backendOn, test } from "./kit.ts";

@@ -1,7 +1,7 @@
 /** Shared by the tests of this folder: servers, clients, tables, and requests that are changed. */
 import type { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { dynamodb, type DynamoBackendOptions, type DynamoLike } from "../../../../src/backends/dynamodb.js";
-import type { Backend } from "../../../../src/backend.js";
+import type { Backend } from "../../../../src/store/backend.js";
 import { placeOn, starting, test as plainTest } from "../../../tools/kit.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
 import { clientOf, createTable, startDynamodb } from "../../../tools/servers/start-dynamodb.ts";

@@ -1,8 +1,8 @@
 /** Faults between a locker and a real etcd. Each gives a coded error in time that names backend and cause. */
 import { expect } from "vitest";
 import { etcd } from "../../../../src/backends/etcd.js";
-import type { BackendSession } from "../../../../src/backend.js";
-import type { BackendErrorCode } from "../../../../src/errors.js";
+import type { BackendSession } from "../../../../src/store/backend.js";
+import type { BackendErrorCode } from "../../../../src/errors/errors.js";
 import { acquire, ALICE, eventually, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { ETCDS, looking, test, TTL_MS } from "./kit.ts";

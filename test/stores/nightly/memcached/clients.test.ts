@@ -1,7 +1,7 @@
 /** Clients that users pass, stored items, and the clock. */
 import { expect } from "vitest";
 import { memcached } from "../../../../src/backends/memcached.js";
-import { SameBackendError } from "../../../../src/errors.js";
+import { SameBackendError } from "../../../../src/errors/errors.js";
 import { ALICE, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { textCall } from "../../../tools/servers/text-call.ts";

@@ -1,7 +1,7 @@
 /** Servers, clients and sessions that are closed after the test. */
 import { Client, type ClientOptions, type ServerOptions } from "memjs";
 import { memcached, type MemcachedBackendOptions } from "../../../../src/backends/memcached.js";
-import type { BackendSession, Deployment } from "../../../../src/backend.js";
+import type { BackendSession, Deployment } from "../../../../src/store/backend.js";
 import { deploymentOf, putInService, starting, test as plainTest } from "../../../tools/kit.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
 import { startMemcached, type MemcachedName } from "../../../tools/servers/start-memcached.ts";

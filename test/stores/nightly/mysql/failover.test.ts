@@ -2,7 +2,7 @@
 import { raise } from "../../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
 import { mysql, mysqlSchema } from "../../../../src/backends/mysql.js";
-import type { BackendSession } from "../../../../src/backend.js";
+import type { BackendSession } from "../../../../src/store/backend.js";
 import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../../tools/kit.ts";
 import { describeWithServers } from "../../../tools/servers/needs.ts";
 import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";

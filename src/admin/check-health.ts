@@ -1,0 +1,101 @@
+/** Examines the servers behind the backends, for people on call. */
+import type { LockerCore } from "../locker/core.js";
+import type { Capabilities, HealthCheck, PeekReply } from "../store/backend.js";
+import { elapsedMs } from "../protocol/time.js";
+import type { BackendErrorCode } from "../errors/errors.js";
+import { asVotes, peekAt, query, type Answer } from "../locker/query/query.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import type { ClockOffset } from "../protocol/wall-clocks.js";
+
+/** The state of one backend and its server. */
+export interface BackendHealth {
+  readonly backend: string;
+  readonly kind: string;
+  readonly capabilities: Capabilities;
+  /** "unused": the backend has no metadata record. It was never used for locks, or it lost everything. */
+  readonly status: Answer<PeekReply>;
+  /** The round trip on a connection in use; undefined without an answer. */
+  readonly latencyMs: number | undefined;
+  readonly health: Answer<HealthCheck>;
+  /** Undefined where the store shows no clock. */
+  readonly clock: ClockOffset | undefined;
+  /** Other backends of the locker that are the same server. */
+  readonly sameServerAs: readonly string[];
+  /** Programs with another list of servers have started it, and it has no vote here. */
+  readonly isForeign: boolean;
+  /** It is one of the servers that decide. One that is not, and is apart, keeps new programs from all locks. */
+  readonly isMember: boolean;
+}
+
+/** Faults after which further questions are pointless. */
+const ABSENT: ReadonlySet<BackendErrorCode> = new Set([
+  "BACKEND_TIMEOUT",
+  "BACKEND_NOT_CONNECTED",
+  "BACKEND_UNRESPONSIVE",
+]);
+
+/** The precision of a wall clock, unless the backend says otherwise. */
+const GRAIN_MS = 1;
+const NO_CLOCK: Pick<HealthCheck, "wallMs" | "wallGrainMs"> = { wallMs: undefined };
+
+/** Examines all backends, and changes nothing. Resolves within three deadlines. @internal */
+export async function checkAllBackends(core: LockerCore): Promise<readonly BackendHealth[]> {
+  const { endpoints, membership } = core;
+  const found = await Promise.all(endpoints.map((endpoint) => checkHealth(core, endpoint)));
+  const statuses = asVotes(
+    core,
+    endpoints,
+    found.map(({ status }) => status),
+  );
+  const servers = found.map(({ health }, i) => {
+    const seen = health.kind === "reply" ? health.reply.serverId : undefined;
+    return endpoints[i]?.identity?.serverId ?? seen;
+  });
+  return found.map((one, i) => {
+    const same = found.filter((_, j) => j !== i && servers[i] !== undefined && servers[j] === servers[i]);
+    const status = statuses[i] as Answer<PeekReply>;
+    return {
+      ...one,
+      status,
+      sameServerAs: same.map(({ backend }) => backend),
+      isForeign: membership.view.isForeign(i),
+      isMember: membership.view.isMember(i),
+    };
+  });
+}
+
+async function checkHealth(
+  core: LockerCore,
+  endpoint: Endpoint,
+): Promise<Omit<BackendHealth, "sameServerAs" | "isForeign" | "isMember">> {
+  const { system } = core;
+  const { name: backend, kind, capabilities } = endpoint.backend;
+  const ask = (): Promise<Answer<HealthCheck>> => query(core, endpoint, (session) => session.checkHealth());
+  // The first question may have to wait for the connection, so its time is no latency.
+  const first = await ask();
+  if (first.kind === "fault" && ABSENT.has(first.error.code)) {
+    const absent = { status: first, health: first, latencyMs: undefined, clock: undefined };
+    return { backend, kind, capabilities, ...absent };
+  }
+  const sentAt = system.now();
+  const sentWallMs = system.wallMs();
+  const health = await ask();
+  const tripMs = elapsedMs(sentAt, system.now());
+  const statusAt = system.now();
+  const status = await peekAt(core, endpoint);
+  const statusMs = elapsedMs(statusAt, system.now());
+  const latencyMs = latencyOf(status, statusMs) ?? latencyOf(health, tripMs);
+  const { wallMs, wallGrainMs = GRAIN_MS } = health.kind === "reply" ? health.reply : NO_CLOCK;
+  // The backend read its clock at some time during the round trip.
+  const clock =
+    wallMs === undefined
+      ? undefined
+      : { offsetMs: wallMs - (sentWallMs + tripMs / 2), uncertaintyMs: tripMs / 2 + wallGrainMs };
+  return { backend, kind, capabilities, status, latencyMs, health, clock };
+}
+
+/** A refusal is an answer too. */
+function latencyOf(answer: Answer<unknown>, tripMs: number): number | undefined {
+  if (answer.kind === "fault" && ABSENT.has(answer.error.code)) return undefined;
+  return tripMs;
+}

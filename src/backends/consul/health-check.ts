@@ -1,0 +1,46 @@
+/** Findings about a Consul cluster, for operators. */
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import { fieldOf } from "../shared/field-of.js";
+import { good, problem, warning } from "../shared/findings.js";
+import { orDenied } from "../../store/backend-errors.js";
+import type { HttpAgent } from "./agent.js";
+
+export async function checkHealth(agent: HttpAgent): Promise<HealthCheck> {
+  const { body: leader, now } = await agent.read("/v1/status/leader");
+  // A token without a permission still sees the rest.
+  const self = await agent.read("/v1/agent/self").catch(orDenied(undefined));
+  const config = fieldOf(self?.body, "Config");
+  const debug = fieldOf(self?.body, "DebugConfig");
+  const version = fieldOf(config, "Version");
+  return {
+    server: typeof version === "string" ? `Consul ${version}` : "Consul",
+    wallMs: now.atLeastMs,
+    ...(fieldOf(config, "Server") === true ? electionOf(debug) : {}),
+    findings: [roleOf(leader), ...durabilityOf(fieldOf(debug, "DevMode"))],
+  };
+}
+
+function roleOf(leader: unknown): Finding {
+  if (typeof leader === "string" && leader !== "") return good("role", `a cluster with the leader ${leader}`);
+  const text = "its cluster has no leader, and refuses everything";
+  return problem("role", text, "start a majority of its servers");
+}
+
+function durabilityOf(devMode: unknown): readonly Finding[] {
+  if (devMode !== true) return [];
+  const text = "runs in -dev mode, which keeps nothing on disk: it is quarantined after every restart";
+  return [warning("durability", text, "run it with a data directory")];
+}
+
+/** The others wait for up to twice the heartbeat's timeout before they elect a leader. */
+function electionOf(debug: unknown): { readonly failoverMs?: number } {
+  const heartbeatMs = msOf(fieldOf(debug, "ConsulRaftHeartbeatTimeout"));
+  const failoverMs = 2 * heartbeatMs + msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
+  return Number.isNaN(failoverMs) ? {} : { failoverMs };
+}
+
+/** A duration as Go writes it, such as "5s", "50ms" or "1m0s". */
+function msOf(text: unknown): number {
+  const [, minutes = 0, amount, unit] = /^(?:(\d+)m)?([\d.]+)(m?s)$/.exec(String(text)) ?? [];
+  return Number(minutes) * 60_000 + Number(amount) * (unit === "s" ? 1_000 : 1);
+}

@@ -1,0 +1,36 @@
+/** Findings about an etcd cluster, for operators. */
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import { ALARM_OFF } from "../../errors/errors.js";
+import { good, problem, versionFinding } from "../shared/findings.js";
+import type { EtcdAlarm, EtcdStatus } from "./client.js";
+import type { EtcdConnection } from "./connection.js";
+
+const MIN_VERSION = "3.4";
+
+export async function checkHealth(connection: EtcdConnection): Promise<HealthCheck> {
+  const [status, { alarms = [] }] = await Promise.all([
+    connection.call(({ maintenance }, rpc) => maintenance.status(rpc)),
+    connection.call(({ maintenance }, rpc) => maintenance.alarm({ action: "Get" }, rpc)),
+  ]);
+  return {
+    server: `etcd ${status.version}`,
+    wallMs: undefined,
+    findings: [versionFinding("etcd", status.version, MIN_VERSION), role(status), ...alarms.map(alarm)],
+  };
+}
+
+function role({ leader, header }: EtcdStatus): Finding {
+  if (leader === "0") {
+    const text = "its cluster has no leader: it grants nothing";
+    return problem("role", text, "bring a majority of its members back");
+  }
+  return good("role", leader === header.member_id ? "leader of its cluster" : "its cluster has a leader");
+}
+
+function alarm({ alarm: kind, memberID }: EtcdAlarm): Finding {
+  const text = `alarm ${kind.toUpperCase()} of member ${BigInt(memberID).toString(16)}`;
+  if (kind.toUpperCase() !== "NOSPACE") {
+    return problem("storage", `${text}: its data are damaged`, "replace that member");
+  }
+  return problem("storage", `${text}: it refuses writes, so that nothing is granted or extended`, ALARM_OFF);
+}

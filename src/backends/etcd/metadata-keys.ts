@@ -1,0 +1,105 @@
+/** The metadata record, in two keys: one stays, the other ends with the quarantine. */
+import { randomBytes } from "node:crypto";
+import { formatMetadata, parseMetadata } from "../../protocol/metadata.js";
+import type { Read, Swapped } from "../../store/store.js";
+import { orDenied } from "../../store/backend-errors.js";
+import type { EtcdConnection } from "./connection.js";
+import { NOW, type Leases } from "./leases.js";
+import { ABSENT, put, remove, sameText, textOf, unchanged, type Revisions } from "./operations.js";
+import type { Found } from "./transactions.js";
+
+/** Holds the id of the cluster, for backends of all prefixes. */
+const SERVER_KEY = Buffer.from("quorum-lock/server");
+
+export class MetadataKeys {
+  readonly keys: readonly [Buffer, Buffer];
+  readonly #connection;
+  readonly #leases;
+  #server: { readonly incarnation: string; readonly id: string } | undefined;
+
+  constructor(connection: EtcdConnection, leases: Leases, prefix: string) {
+    this.#connection = connection;
+    this.#leases = leases;
+    this.keys = [Buffer.from(`${prefix}/meta`), Buffer.from(`${prefix}/quarantine`)];
+  }
+
+  same(seen: Revisions | undefined): readonly object[] {
+    const [metadataKey, quarantineKey] = this.keys;
+    if (seen === undefined) return [unchanged(metadataKey, ABSENT)];
+    return [...sameText(metadataKey, seen), unchanged(quarantineKey, seen.second)];
+  }
+
+  /** `found`: the values of {@link keys}, and maybe more. */
+  async in({ header, found: [metadata, quarantine] }: Found): Promise<Read<Revisions>> {
+    const basis = { now: NOW, wall: undefined, origin: header.cluster_id };
+    if (metadata === undefined) return { ...basis, metadata: undefined, serverId: this.#server?.id ?? "" };
+    const text = textOf(metadata.value);
+    const version: Revisions = {
+      text,
+      first: metadata.mod_revision,
+      second: quarantine?.mod_revision ?? ABSENT,
+      lease: quarantine?.lease ?? ABSENT,
+    };
+    const parsed = parseMetadata(text);
+    if (parsed === undefined) return { ...basis, metadata: { value: text, version }, serverId: "" };
+    const serverId = await this.#idOfServer(parsed.incarnation);
+    if (quarantine === undefined) return { ...basis, metadata: { value: text, version }, serverId };
+    const { lease } = quarantine;
+    const quarantinedUntil = lease === ABSENT ? Number.MAX_SAFE_INTEGER : await this.#leases.endOf(lease);
+    const value = formatMetadata({ ...parsed, quarantinedUntil });
+    return { ...basis, metadata: { value, version }, serverId };
+  }
+
+  async swap(text: string, seen: Revisions | undefined): Promise<Swapped> {
+    const [metadataKey, quarantineKey] = this.keys;
+    const metadata = parseMetadata(text);
+    const before = seen?.text === undefined ? undefined : parseMetadata(seen.text);
+    const quarantineMs = (metadata?.quarantinedUntil ?? 0) - NOW.atMostMs;
+    // A quarantine that goes on keeps its lease. A new one is rounded to whole seconds and might be shorter.
+    const goesOn =
+      quarantineMs > 0 &&
+      seen !== undefined &&
+      seen.second !== ABSENT &&
+      before?.incarnation === metadata?.incarnation;
+    const lease = quarantineMs > 0 && !goesOn ? await this.#leases.grant(quarantineMs) : undefined;
+    const success = [
+      put(metadataKey, metadata === undefined ? text : formatMetadata({ ...metadata, quarantinedUntil: 0 })),
+      ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),
+      ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
+    ];
+    const { succeeded } = await this.#connection.txn({ compare: this.same(seen), success });
+    if (!goesOn) this.#leases.drop(succeeded ? seen?.lease : lease);
+    return succeeded ? "written" : "conflict";
+  }
+
+  /**
+   * The id that backends of all prefixes share, made on first use. "" where the roles allow the prefix only.
+   * The cluster id would not do: two clusters that were started with the same settings have the same one.
+   */
+  async #idOfServer(incarnation: string): Promise<string> {
+    if (this.#server?.incarnation === incarnation) return this.#server.id;
+    // First read, since an etcd whose quota is used up refuses every transaction that might write.
+    const id = await this.#readServerId()
+      .then((found) => found ?? this.#makeServerId())
+      .catch(orDenied(""));
+    this.#server = { incarnation, id };
+    return id;
+  }
+
+  async #readServerId(): Promise<string | undefined> {
+    const { kvs } = await this.#connection.call(({ kv }, rpc) => kv.range({ key: SERVER_KEY }, rpc));
+    return kvs[0] && textOf(kvs[0].value);
+  }
+
+  async #makeServerId(): Promise<string> {
+    const made = randomBytes(16).toString("hex");
+    const request = {
+      compare: [unchanged(SERVER_KEY, ABSENT)],
+      success: [put(SERVER_KEY, made)],
+      failure: [{ request_range: { key: SERVER_KEY } }],
+    };
+    const { responses } = await this.#connection.txn(request);
+    const found = responses[0]?.response_range?.kvs[0];
+    return found === undefined ? made : textOf(found.value);
+  }
+}

@@ -1,0 +1,57 @@
+/** Findings about a memcached server, for operators. */
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import { good, problem, versionFinding, warning } from "../shared/findings.js";
+import type { StatName } from "./stats-filter.js";
+
+export type Stats = Readonly<Partial<Record<StatName, string>>>;
+
+const MIN_VERSION = "1.6";
+const WALL_GRAIN_MS = 1_000;
+const EVICTIONS: readonly StatName[] = [
+  "evictions",
+  "slab_reassign_evictions_nomem",
+  "slab_reassign_busy_deletes",
+];
+
+/**
+ * Counts the items that the process lost before their end: by evictions, and by `flush_all`. The metadata record
+ * may survive both. The server also counts a `flush_all` that it refused.
+ */
+export function lossesIn(stats: Stats, settings: Stats): number {
+  return sumOf(stats, settings["flush_enabled"] === "no" ? EVICTIONS : ["cmd_flush", ...EVICTIONS]);
+}
+
+/** Some versions lack some of the figures. */
+function sumOf(stats: Stats, names: readonly StatName[]): number {
+  return names.reduce((sum, name) => sum + Number(stats[name] ?? 0), 0);
+}
+
+export function health(stats: Stats, settings: Stats): HealthCheck {
+  const { version = "?" } = stats;
+  return {
+    server: `memcached ${version}`,
+    // Whole seconds, which the server updates once a second.
+    wallMs: Number(stats["time"]) * 1_000 + WALL_GRAIN_MS,
+    wallGrainMs: WALL_GRAIN_MS,
+    findings: [versionFinding("memcached", version, MIN_VERSION), evictions(stats, settings), memory(stats)],
+  };
+}
+
+function evictions(stats: Stats, settings: Stats): Finding {
+  const evicted = sumOf(stats, EVICTIONS);
+  if (evicted > 0) {
+    const text = `has evicted ${evicted} items that had not ended, and was quarantined each time: locks may have been among them`;
+    return problem("eviction", text, "start it with -M, with more memory (-m), and for locks only");
+  }
+  if (settings["evictions"] === "off") return good("eviction", "evicts nothing (-M)");
+  const text = "evicts locks and counters when its memory is used up, and is then quarantined";
+  return problem("eviction", text, "start it with -M, so that it refuses writes instead");
+}
+
+function memory(stats: Stats): Finding {
+  const [used, limit] = [Number(stats["bytes"]), Number(stats["limit_maxbytes"])];
+  const text = `${Math.ceil(used / 1024 ** 2)} of ${Math.ceil(limit / 1024 ** 2)} MiB in use`;
+  if (used < 0.8 * limit) return good("storage", text);
+  const more = "; when all is used it refuses writes, releases among them";
+  return warning("storage", `${text}${more}`, "give it more memory (-m)");
+}

@@ -1,0 +1,57 @@
+/** Findings about a MongoDB, for operators. */
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import { fieldOf } from "../shared/field-of.js";
+import { good, problem, versionFinding, warning } from "../shared/findings.js";
+import { orDenied } from "../../store/backend-errors.js";
+import { topologyOf } from "./client.js";
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const MIN_VERSION = "6";
+
+/** `ask`: runs a command on the database admin. */
+export async function checkHealth(ask: (command: object) => Promise<Fields>): Promise<HealthCheck> {
+  const hello = await ask({ hello: 1 });
+  // A user without a permission still sees the rest.
+  const deniedOnly = orDenied(undefined, "BACKEND_REFUSED");
+  const [build, status] = await Promise.all([
+    ask({ buildInfo: 1 }).catch(deniedOnly),
+    ask({ serverStatus: 1 }).catch(deniedOnly),
+  ]);
+  const version = build?.["version"];
+  const localTime = hello["localTime"];
+  return {
+    server: typeof version === "string" ? `MongoDB ${version}` : "MongoDB",
+    wallMs: localTime instanceof Date ? localTime.getTime() : undefined,
+    // A standalone server holds no elections.
+    ...(topologyOf(hello) === "standalone" && { failoverMs: 0 }),
+    findings: [
+      ...(typeof version === "string" ? [versionFinding("MongoDB", version, MIN_VERSION)] : []),
+      roleOf(hello),
+      ...arbitersOf(hello),
+      ...durabilityOf(status),
+    ],
+  };
+}
+
+function roleOf(hello: Fields): Finding {
+  const set = typeof hello["setName"] === "string" ? `the replica set ${hello["setName"]}` : undefined;
+  if (hello["isWritablePrimary"] === true && hello["readOnly"] !== true) {
+    return good("role", set === undefined ? "a server by itself" : `primary of ${set}`);
+  }
+  const text = `a member of ${set ?? "a server by itself"} that takes no writes, and has no vote of its own`;
+  return problem("role", text, "name the replica set in the client's URL, so that it finds the primary");
+}
+
+/** An arbiter counts towards the majority that a write needs, but stores nothing and so confirms nothing. */
+function arbitersOf({ arbiters }: Fields): readonly Finding[] {
+  if (!Array.isArray(arbiters) || arbiters.length === 0) return [];
+  const text = `its replica set has an arbiter (${arbiters.join(", ")}), so locking can stop as soon as one data-bearing member is down`;
+  return [warning("role", text, "replace the arbiter with a data-bearing member")];
+}
+
+function durabilityOf(status: Fields | undefined): readonly Finding[] {
+  if (fieldOf(status, "storageEngine", "persistent") !== false) return [];
+  const text = "keeps nothing on disk: it is quarantined after every restart";
+  return [warning("durability", text, "use the storage engine wiredTiger")];
+}

@@ -1,0 +1,82 @@
+/** Checks whether the settings of a MySQL or MariaDB server suit a lock. */
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import { good, problem, versionFinding, warning } from "../shared/findings.js";
+import { grant, moveTable, quoted } from "./statements.js";
+
+/** `row` comes from the statement `checkHealth`; `denied` is true if the user may not do what a lock does. */
+export function health(
+  row: readonly (string | undefined)[],
+  { tableParts, denied }: { readonly tableParts: readonly string[]; readonly denied: boolean },
+): HealthCheck {
+  const [
+    version = "?",
+    nowMs,
+    readOnly,
+    flush,
+    syncBinlog,
+    logBin,
+    engine,
+    user = "",
+    database = "",
+    others,
+  ] = row;
+  const table = quoted(tableParts.length > 1 ? tableParts : [database, ...tableParts]);
+  const [product, needed] = /mariadb/i.test(version) ? ["MariaDB", "10.5"] : ["MySQL", "8.0"];
+  const number = version.replace(/-.*$/, "");
+  return {
+    server: `${product} ${number}`,
+    wallMs: Number(nowMs),
+    findings: [
+      versionFinding(product, number, needed),
+      role(readOnly),
+      disk(flush),
+      ...binlog(logBin, syncBinlog),
+      storage(engine, table),
+      ...(others === "0" ? [] : [tidied({ table, name: tableParts.at(-1) ?? "", user }, engine)]),
+      ...(denied ? [access(table, user)] : []),
+    ],
+  };
+}
+
+function role(readOnly: string | undefined): Finding {
+  // "0" or "OFF", depending on the version.
+  if (readOnly === undefined || /^(0|OFF)$/i.test(readOnly)) return good("role", "accepts writes");
+  const remedy = "use the address of a primary; a replica adds nothing to a quorum";
+  return problem("role", "read_only is on, as on a replica, which cannot vote", remedy);
+}
+
+function disk(flush: string | undefined): Finding {
+  if (flush === "1" || flush === "3") {
+    return good("durability", `durable: innodb_flush_log_at_trx_commit is ${flush}`);
+  }
+  const cause = flush === "2" ? "a crash of the machine" : "a crash";
+  const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} loses about a second of locks unnoticed`;
+  return problem("durability", text, "set innodb_flush_log_at_trx_commit = 1");
+}
+
+function binlog(logBin: string | undefined, syncBinlog: string | undefined): readonly Finding[] {
+  if (logBin === undefined || /^(0|OFF)$/i.test(logBin) || syncBinlog === "1") return [];
+  const text = `sync_binlog is ${syncBinlog ?? "unknown"}: after a crash a replica may lack locks that this server had granted`;
+  return [warning("durability", text, "set sync_binlog = 1")];
+}
+
+function storage(engine: string | undefined, table: string): Finding {
+  if (engine === undefined) return good("storage", `the table ${table} will be created at the first use`);
+  if (/^innodb$/i.test(engine)) return good("storage", `the table ${table} is InnoDB`);
+  const text = `the table ${table} is ${engine}, which may lose locks in a crash`;
+  return problem("storage", text, `ALTER TABLE ${table} ENGINE = InnoDB`);
+}
+
+function tidied(
+  { table, name, user }: Readonly<Record<"table" | "name" | "user", string>>,
+  engine: string | undefined,
+): Finding {
+  const text = `the table ${table} is beside those of an application: drizzle-kit push and prisma db push would drop it, with its locks`;
+  const place = `quorum_lock.${name}`;
+  const move = engine === undefined ? "" : `${moveTable(table, ["quorum_lock", name], user)}; then `;
+  return warning("storage", text, `${move}write ?table=${place} at the end of its URL, in all programs`);
+}
+
+function access(table: string, user: string): Finding {
+  return problem("access", `its user lacks permissions on the table ${table}`, grant(table, user));
+}

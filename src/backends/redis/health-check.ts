@@ -1,0 +1,171 @@
+/** Findings about a Redis or Valkey server, for an operator. */
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import { DOCS } from "../../errors/errors.js";
+import { good, problem, warning } from "../shared/findings.js";
+import { jobsKey, keyStart } from "./keys.js";
+
+/** Facts about a server, as they were read. */
+export interface Observed {
+  /** The text of INFO; "" if the user may not read it. */
+  readonly info: string;
+  readonly serverMs: number;
+  readonly prefix: string;
+  /** The prefix that the client itself puts in front of all keys; "" for none. */
+  readonly keyPrefix: string;
+  readonly user: string;
+  /**
+   * Has a "1" for each of the {@link accessQuestions} that the user may run, and a "0" for the others. It is "" if the
+   * server cannot tell.
+   */
+  readonly rights: string;
+  /** The answer of ACL GETUSER; empty if the user may not ask. */
+  readonly rules: readonly (string | undefined)[];
+  /** Undefined if the user may not read CONFIG. */
+  readonly appendfsync: string | undefined;
+  /** The option of the backend. */
+  readonly durable: boolean;
+}
+
+/** Judges the facts by what a lock needs. */
+export function health(observed: Observed): HealthCheck {
+  const { info, serverMs } = observed;
+  const field = (name: string): string | undefined => new RegExp(`^${name}:(.*?)\\r?$`, "m").exec(info)?.[1];
+  const access = accessFinding(observed);
+  if (info === "") return { server: "Redis or Valkey, INFO forbidden", wallMs: serverMs, findings: [access] };
+  const valkey = field("valkey_version");
+  const server = valkey === undefined ? `Redis ${field("redis_version") ?? "?"}` : `Valkey ${valkey}`;
+  const serverId = field("run_id");
+  return {
+    server,
+    wallMs: serverMs,
+    ...(serverId && { serverId }),
+    findings: [version(server, field), role(field), eviction(field), durability(field, observed), access],
+  };
+}
+
+type Field = (name: string) => string | undefined;
+
+function version(server: string, field: Field): Finding {
+  if (Number.parseInt(field("redis_version") ?? "", 10) >= 7) return good("version", server);
+  return problem("version", `${server} is too old`, "Redis 7 or Valkey 8 is needed");
+}
+
+function role(field: Field): Finding {
+  if (field("role") !== "slave") return good("role", "primary");
+  const of = `${field("master_host") ?? "?"}:${field("master_port") ?? "?"}`;
+  const text = `replica of ${of}, which refuses writes and has no vote of its own`;
+  return problem("role", text, "name an independent primary instead; a replica adds nothing to a quorum");
+}
+
+function eviction(field: Field): Finding {
+  const policy = field("maxmemory_policy");
+  if (policy === "noeviction") return good("eviction", "evicts nothing");
+  const text = `maxmemory-policy ${policy ?? "unknown"}`;
+  const remedy = "CONFIG SET maxmemory-policy noeviction, and the same in its configuration file";
+  return field("maxmemory") === "0"
+    ? warning("eviction", `${text} would evict locks once maxmemory is set`, remedy)
+    : problem("eviction", `${text} evicts locks and counters under memory pressure`, remedy);
+}
+
+function durability(field: Field, { appendfsync, durable }: Observed): Finding {
+  const appendOnly = field("aof_enabled") === "1";
+  if (!durable) {
+    const though = appendOnly ? ", though it keeps an append-only file" : "";
+    return good("durability", `counts as volatile: it is quarantined after every restart${though}`);
+  }
+  if (!appendOnly) {
+    const text =
+      "is said to be durable, but keeps no append-only file: a restart forgets locks and nobody notices";
+    return problem("durability", text, "leave durable away, or set appendonly yes and appendfsync always");
+  }
+  if (appendfsync === "always") return good("durability", "durable: appendfsync always");
+  if (appendfsync === undefined) {
+    const text = "is said to be durable; appendfsync could not be read (no permission for CONFIG GET)";
+    return warning("durability", text, "make sure that appendfsync is always");
+  }
+  const text = `is said to be durable, but appendfsync is ${appendfsync}: a crash may lose what was acknowledged`;
+  return problem("durability", text, "set appendfsync always, or leave durable away");
+}
+
+type Kind = "needed" | "useful";
+
+const NO_WAKE_UPS = `waiters are not called when a lock is free, and ask now and then (${DOCS}/adapters/redis)`;
+
+const JOB_COMMANDS = "+hget +hset +hscan";
+const NO_JOBS = `scheduled jobs need ${JOB_COMMANDS}`;
+
+/** Commands with well-formed arguments, and the words for the finding. Words in capitals stand for keys. */
+const QUESTIONS: readonly (readonly [command: string, kind: Kind, words: string])[] = [
+  ["evalsha s 0", "needed", "evalsha"],
+  ["eval s 0", "needed", "eval"],
+  ["info", "needed", "info"],
+  ["get LOCK", "needed", "get"],
+  ["get COUNTER", "needed", "get"],
+  ["get METADATA", "needed", "get"],
+  ["set LOCK v", "needed", "set"],
+  ["set COUNTER v", "needed", "set"],
+  ["set METADATA v", "needed", "set"],
+  ["del LOCK", "needed", "del"],
+  ["pttl LOCK", "needed", "pttl"],
+  ["pexpire LOCK 1", "needed", "pexpire"],
+  ["pexpire COUNTER 1", "needed", "pexpire"],
+  ["time", "needed", "time"],
+  ["hget JOBS j", "useful", NO_JOBS],
+  ["hset JOBS j v", "useful", NO_JOBS],
+  ["hscan JOBS 0", "useful", NO_JOBS],
+  ["scan 0", "useful", "list needs +scan"],
+  ["config get appendfsync", "useful", "check needs +config|get to see whether it is durable"],
+  ["subscribe CHANNEL", "useful", NO_WAKE_UPS],
+  ["publish CHANNEL m", "useful", NO_WAKE_UPS],
+  ["zadd QUEUE 1 t", "useful", NO_WAKE_UPS],
+  ["zrem QUEUE t", "useful", NO_WAKE_UPS],
+  ["zpopmin QUEUE", "useful", NO_WAKE_UPS],
+  ["zrange QUEUE 0 0", "useful", NO_WAKE_UPS],
+];
+
+/** The commands to ask the server about, with blanks between their words. */
+export function accessQuestions(of: Pick<Observed, "prefix" | "keyPrefix">): readonly string[] {
+  const { prefix, keyPrefix } = of;
+  const start = `${keyPrefix}${keyStart(prefix)}quorum-lock-check}`;
+  const names: Readonly<Record<string, string>> = {
+    LOCK: `${start}:l`,
+    COUNTER: `${start}:f`,
+    QUEUE: `${start}:w`,
+    JOBS: `${keyPrefix}${jobsKey(keyStart(prefix))}`,
+    METADATA: `${keyPrefix}${prefix}:meta`,
+    CHANNEL: `${prefix}:i:x`,
+  };
+  return QUESTIONS.map(([command]) => command.replace(/[A-Z]+/, (name) => names[name] ?? name));
+}
+
+/** The prefix for a user whose keys must begin with a text of their own. */
+function ownPrefix(rules: readonly (string | undefined)[]): string | undefined {
+  const [, start] = /(?:^|\s)(?:%RW)?~([\w:-]{1,63}?):?\*(?:\s|$)/.exec(rules.join(" ")) ?? [];
+  // Without a colon at its end, the prefix would be inside of a brace.
+  return start && `${start}:`;
+}
+
+function accessFinding({ prefix, keyPrefix, user, rights: answers, rules }: Observed): Finding {
+  const lacking = (kind: Kind): readonly string[] => {
+    const found = QUESTIONS.filter((question, i) => question[1] === kind && answers[i] === "0");
+    return [...new Set(found.map(([, , words]) => words))];
+  };
+  const commands = new Set(QUESTIONS.flatMap(([, kind, words]) => (kind === "needed" ? [`+${words}`] : [])));
+  // The server refuses a pattern beside the one for all keys.
+  const hasAllKeys = rules.some((rule) => rule?.includes("~*"));
+  const keys = hasAllKeys ? "" : `~${keyPrefix}${keyStart(prefix)}* ~${keyPrefix}${prefix}:meta `;
+  const remedy = `ACL SETUSER ${user} ${keys}${[...commands].join(" ")} ${JOB_COMMANDS}`;
+  if (answers.length !== QUESTIONS.length) {
+    return warning("access", `the server does not tell what user ${user} may do`, remedy);
+  }
+  const denied = lacking("needed");
+  if (denied.length > 0) {
+    const text = `user ${user} may not run what the lock needs on its keys: ${denied.join(", ")}`;
+    const own = ownPrefix(rules);
+    if (own === undefined || own === prefix) return problem("access", text, remedy);
+    const place = `write ?prefix=${own} at the end of its URL, or set the option prefix to "${own}"`;
+    return problem("access", text, place);
+  }
+  const useful = lacking("useful").map((words) => `; ${words}`);
+  return good("access", `user ${user} may do what a lock needs${useful.join("")}`);
+}

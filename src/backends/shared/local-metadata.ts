@@ -1,0 +1,43 @@
+/** The metadata record of a store that cannot keep one. It is always in service, and decides alone. */
+import type { Deployment } from "../../store/backend.js";
+import { BackendError } from "../../errors/errors.js";
+import { formatMetadata, parseMetadata } from "../../protocol/metadata.js";
+import type { Swapped } from "../../store/store.js";
+import { initialMembership, formatMembership } from "../../protocol/membership.js";
+import { durabilityFor } from "../../store/metadata-reader.js";
+
+export interface LocalMetadata {
+  text(): string;
+  swap(text: string): Promise<Swapped>;
+}
+
+/** `id`: names the memory. */
+export function createLocalMetadata(
+  deployment: Deployment,
+  { name, durable, id }: { readonly name: string; readonly durable: boolean; readonly id: string },
+): LocalMetadata {
+  const incarnation = `${durabilityFor(deployment, durable)[0]}.${id}`;
+  let metadata = formatMetadata({
+    maxTtlMs: deployment.maxTtlMs,
+    incarnation,
+    quarantinedUntil: 0,
+    membership: formatMembership({
+      ...initialMembership("alone", { ids: ["alone"], quorum: 1 }),
+      self: "alone",
+    }),
+    pending: undefined,
+    ballot: 0n,
+    since: 0,
+  });
+  return {
+    text: () => metadata,
+    async swap(text) {
+      if (parseMetadata(text)?.quarantinedUntil !== 0) {
+        const what = "it cannot be quarantined, since it stores no metadata record";
+        throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what });
+      }
+      metadata = text;
+      return "written";
+    },
+  };
+}

@@ -1,0 +1,24 @@
+/** A timeout for clients that have none. */
+import { BackendError } from "../../errors/errors.js";
+
+export interface Bound {
+  readonly backend: string;
+  readonly timeoutMs: number;
+  /** Called at the timeout, to cancel the call. */
+  readonly onTimeout?: () => void;
+}
+
+/** Settles as `call`, or rejects with `BACKEND_TIMEOUT`. A later result is ignored. */
+export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T> {
+  const { backend, timeoutMs, onTimeout } = bound;
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      const what = `no answer within ${timeoutMs} ms (it may still act on the request)`;
+      reject(new BackendError("BACKEND_TIMEOUT", { backend, what }));
+      onTimeout?.();
+    }, timeoutMs);
+    call()
+      .then(resolve, reject)
+      .finally(() => clearTimeout(timer));
+  });
+}

@@ -1,0 +1,38 @@
+/** Findings about a ZooKeeper server, for operators. */
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import type { HealthCheck, Finding } from "../../store/backend.js";
+import type { ClockReading } from "../../protocol/time.js";
+import { good, problem } from "../shared/findings.js";
+
+const ASK_TIMEOUT_MS = 500;
+
+/**
+ * Asks the server by its command `srvr`, which is allowed by default. `wall`: undefined on an unused server, since
+ * only a write shows the clock.
+ */
+export async function checkHealth(
+  peer: { readonly host: string; readonly port: number } | undefined,
+  wall: ClockReading | undefined,
+): Promise<HealthCheck> {
+  const said = peer === undefined ? "" : await srvr(peer);
+  const version = /^Zookeeper version: (\d+\.\d+\.\d+)/m.exec(said)?.[1];
+  const mode = /^Mode: (\S+)/m.exec(said)?.[1];
+  return {
+    server: version === undefined ? "ZooKeeper" : `ZooKeeper ${version}`,
+    wallMs: wall?.atLeastMs,
+    findings: mode === undefined ? [] : [roleOf(mode)],
+  };
+}
+
+function roleOf(mode: string): Finding {
+  if (mode !== "read-only") return good("role", mode);
+  return problem("role", "read-only: it has lost its ensemble", "start a majority of its servers");
+}
+
+/** The answer; "" where there is none in time. */
+function srvr(peer: { readonly host: string; readonly port: number }): Promise<string> {
+  const socket = connect({ ...peer, signal: AbortSignal.timeout(ASK_TIMEOUT_MS) });
+  socket.write("srvr");
+  return text(socket).catch(() => "");
+}

@@ -1,0 +1,105 @@
+/** Formats the verdict of `check` for a terminal. */
+import { formatMs } from "../../config/duration.js";
+import { coloursOfStdout, wrapped } from "../output/terminal.js";
+import {
+  findingsOf,
+  type BackendReport,
+  type CheckFinding,
+  type CheckedState,
+  type CheckReport,
+} from "./diagnose.js";
+
+const { bold, good, doubtful, bad } = coloursOfStdout();
+
+const COLUMN = 22;
+const LABELS: Readonly<Record<CheckedState, string>> = {
+  voting: "votes",
+  quarantined: "does not vote yet",
+  new: "new",
+  refused: "cannot be used",
+  unreachable: "does not answer",
+  duplicate: "same server as another",
+};
+
+export function checkReportText(report: CheckReport): string {
+  const sections = [
+    ...report.backends.map((each) => ({ title: titleOf(each), findings: each.findings })),
+    { title: "All together", findings: report.overall },
+  ];
+  return [
+    ...problemsFirst(sections, ({ findings }) => findings).flatMap(({ title, findings }) => [
+      bold(title),
+      ...findingLines(findings),
+      "",
+    ]),
+    ...todoText(report),
+    bold(summary(report)),
+  ].join("\n");
+}
+
+/** Keeps the order otherwise. */
+function problemsFirst<T>(items: readonly T[], notesIn: (item: T) => readonly CheckFinding[]): readonly T[] {
+  const isCalm = (item: T): number => Number(notesIn(item).every(({ level }) => level !== "problem"));
+  return items.toSorted((a, b) => isCalm(a) - isCalm(b));
+}
+
+function titleOf({ backend, server, state, latencyMs }: BackendReport): string {
+  const parts = [
+    server,
+    LABELS[state],
+    latencyMs === undefined
+      ? undefined
+      : `answers in ${latencyMs < 10 ? `${latencyMs.toFixed(1)}ms` : formatMs(latencyMs)}`,
+  ];
+  return `${backend}: ${parts.filter((part) => part !== undefined).join(", ")}`;
+}
+
+/** Problems and warnings get lines of their own; good notes share one. */
+function findingLines(findings: readonly CheckFinding[]): readonly string[] {
+  const fine = findings.filter(({ level }) => level === "good").map(({ text }) => text);
+  return [
+    ...findings.filter(({ level }) => level !== "good").map(badText),
+    ...(fine.length === 0 ? [] : [labelled("  good", fine.join("; ")).replace("good", good("good"))]),
+  ];
+}
+
+function badText({ level, topic, text }: CheckFinding): string {
+  const paint = level === "problem" ? bad : doubtful;
+  return labelled(`  ${level.padEnd(8)} ${topic}`, text).replace(level, paint(level));
+}
+
+function labelled(label: string, text: string): string {
+  return label.padEnd(COLUMN) + wrapped(text, " ".repeat(COLUMN)).slice(COLUMN);
+}
+
+/** Each remedy appears once, with its backends. Lines are not wrapped, so that commands can be copied. */
+function todoText(report: CheckReport): readonly string[] {
+  const remedies = new Map<string, string[]>();
+  for (const { about, finding } of problemsFirst(findingsOf(report), ({ finding: each }) => [each])) {
+    if (finding.remedy === undefined) continue;
+    const abouts = remedies.get(finding.remedy) ?? [];
+    remedies.set(finding.remedy, abouts.includes(about) ? abouts : [...abouts, about]);
+  }
+  if (remedies.size === 0) return [];
+  const lines = [...remedies].map(([remedy, abouts]) => `  ${whomText(abouts, report)}: ${remedy}`);
+  return [bold("What to do"), ...lines, ""];
+}
+
+function whomText(abouts: readonly string[], { backends }: CheckReport): string {
+  const named = abouts.filter((about) => about !== "all");
+  if (named.length === 0) return "all";
+  return named.length > 1 && named.length === backends.length ? "each" : named.join(", ");
+}
+
+function summary(report: CheckReport): string {
+  const count = (level: CheckFinding["level"]): number =>
+    findingsOf(report).filter(({ finding }) => finding.level === level).length;
+  const [problems, warnings] = [count("problem"), count("warning")];
+  if (problems + warnings === 0) return "All is well.";
+  const text = `${plural(problems, "problem")}, ${plural(warnings, "warning")}.`;
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+function plural(count: number, word: string): string {
+  return `${count === 0 ? "no" : count} ${word}${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,44 @@
+/** The trial lock of `check`. */
+import { randomBytes } from "node:crypto";
+import type { Backend, Deployment } from "../../store/backend.js";
+import { BackendError } from "../../errors/errors.js";
+
+export const TRIAL_PREFIX = "quorum-lock-check-";
+
+const LOCK_MS = 2_000;
+
+/**
+ * Writes, finds and deletes a record as a lock would, on a key of its own. That needs no metadata record, so an unused
+ * backend stays unused. Resolves to the error if no lock can be had.
+ */
+export async function tryLock(backend: Backend, deployment: Deployment): Promise<BackendError | undefined> {
+  const store = backend.open(deployment);
+  const key = `${TRIAL_PREFIX}${randomBytes(6).toString("hex")}`;
+  // A table belongs to the user who creates it, who may be another one than that of the programs.
+  const readOnly = store.metadataLocation?.separateBy === "table" ? true : undefined;
+  try {
+    const seen = await store.read(key, { mayLockForMs: LOCK_MS, readOnly });
+    const end = seen.now.atMostMs + LOCK_MS;
+    const lock = { owner: randomBytes(16).toString("hex"), fence: 1n, expiresAt: end };
+    const written = await store.swap(
+      key,
+      { lock, counter: 1n, retainUntil: end },
+      { seen, underMetadata: false },
+    );
+    // A table that is still missing.
+    if (written === "conflict") return undefined;
+    const found = await store.read(key, { mayLockForMs: undefined, readOnly });
+    if (found.key?.value.lock?.owner !== lock.owner) {
+      const what = "it does not return the record that was written a moment ago";
+      return new BackendError("BACKEND_REFUSED", { backend: backend.name, what });
+    }
+    const gone = { lock: undefined, counter: 0n, retainUntil: found.now.atLeastMs };
+    await store.swap(key, gone, { seen: found, underMetadata: false });
+    return undefined;
+  } catch (error) {
+    if (error instanceof BackendError) return error;
+    throw error;
+  } finally {
+    await store.close();
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * The output of `--json`. The table of a command defines each field once, for the output and for
+ * docs/cli.md. Within a major version, fields may be added but not renamed or removed.
+ */
+import type { BackendError } from "../../errors/errors.js";
+import { print } from "./terminal.js";
+
+export interface JsonField<T> {
+  readonly types: string;
+  readonly about: string;
+  readonly of: (from: T) => unknown;
+  readonly elements: JsonFields<never> | undefined;
+}
+
+export type JsonFields<T> = Readonly<Record<string, JsonField<T>>>;
+
+/** The name of a property, or a function for another value. A union has the properties of all its types. */
+type Source<T> = (T extends unknown ? keyof T : never) | ((from: T) => unknown);
+
+/**
+ * `types` is for the docs, such as `string | null`; "token" is a decimal number as text. A value that is
+ * missing becomes null, a bigint becomes text, and an "integer" is rounded.
+ */
+export function field<T>(types: string, about: string, source: Source<T>): JsonField<T> {
+  const of = typeof source === "function" ? source : (from: T) => Reflect.get(from as object, source);
+  return { types, about, of, elements: undefined };
+}
+
+export function list<T, E>(
+  about: string,
+  of: (from: T) => readonly E[],
+  elements: JsonFields<E>,
+): JsonField<T> {
+  return { types: "array", about, of, elements };
+}
+
+export const FAULT_FIELDS: JsonFields<{ readonly backend: string; readonly error?: BackendError }> = {
+  code: field("string | null", "the [code](errors.md) of the fault", ({ error }) => error?.code),
+  error: field("string | null", "the message of the fault", ({ error }) => error?.message),
+};
+
+export function printJson<T>(from: T, fields: JsonFields<T>): void {
+  print(JSON.stringify(toJson(from, fields), null, 2));
+}
+
+export function toJson<T>(from: T, fields: JsonFields<T>): object {
+  const entries = Object.entries(fields).map(([name, { types, of, elements }]) => {
+    const value = of(from);
+    if (elements !== undefined) return [name, (value as never[]).map((each) => toJson(each, elements))];
+    if (typeof value === "bigint") return [name, value.toString()];
+    if (typeof value !== "number") return [name, value ?? null];
+    return [name, types.startsWith("integer") ? Math.round(value) : Math.round(value * 1000) / 1000];
+  });
+  return Object.fromEntries(entries) as object;
+}
+
+export function oneOf(...texts: readonly string[]): string {
+  return texts.map((text) => `"${text}"`).join(" | ");
+}

@@ -1,0 +1,193 @@
+/** Reads and checks the arguments of `quorum-lock run`. */
+import type { Deployment } from "../../store/backend.js";
+import type { Config } from "../../config/read-config.js";
+import { InvalidOptionError, formatValue } from "../../errors/errors.js";
+import { parseCron, type CronSchedule } from "../../jobs/cron.js";
+import type { RunOnceOptions } from "../../jobs/run-once-options.js";
+import { CATCH_UP_MS_DEFAULT } from "../../jobs/schedule-options.js";
+import { formatTime } from "../../jobs/warn.js";
+import { checkKey } from "../../keys.js";
+import { DEFAULTS, defaultWaitMs, LIMITS } from "../../options/limits.js";
+import { readCommonOptions } from "../common-options.js";
+import { MIN_RUN_TTL_MS } from "./kill-deadlines.js";
+import { EXIT } from "../exit-codes.js";
+import { hostTimeZone } from "../host-time-zone.js";
+import type { Arguments } from "../command-spec.js";
+import { usage } from "../parse-arguments.js";
+
+export interface RunSettings {
+  readonly config: Config;
+  /** At least one. */
+  readonly keys: readonly string[];
+  readonly command: readonly [name: string, ...args: string[]];
+  readonly ttlMs: number;
+  /** Undefined for the default of a job that runs once; see `onceWaitMs`. */
+  readonly waitMs: number | undefined;
+  readonly killGraceMs: number | undefined;
+  readonly timeoutMs: number | undefined;
+  /** Of a semaphore; undefined for an exclusive lock. */
+  readonly permits: number | undefined;
+  /** Waits as long as it takes, and runs the command again after a loss. */
+  readonly leads: boolean;
+  /** Undefined for a plain lock. */
+  readonly once: OnceSettings | undefined;
+}
+
+export interface OnceSettings {
+  readonly run: Pick<RunOnceOptions, "everyMs" | "scheduledAt" | "ifInterrupted">;
+  /** Set under `--cron`. */
+  readonly times: CronSchedule | undefined;
+  readonly skippedCode: number;
+  /** The same command without this option runs in any case. */
+  readonly option: `--${(typeof RUN_OPTIONS)[number]}`;
+}
+
+/** Covers the difference between the clocks of the hosts, and the delay of a busy host. */
+const ONCE_WAIT_MS = 60_000;
+
+/** A server that restarted just before the scheduled time must not cost the run, so the wait outlasts a quarantine. */
+export function onceWaitMs({ quarantineMs }: Deployment): number {
+  return Math.ceil(quarantineMs) + ONCE_WAIT_MS;
+}
+
+export const RUN_TTL_MS_DEFAULT = 30_000;
+
+/** Rejects with a `CommandLineError` or a `ConfigError`. */
+export async function readRunSettings(args: Arguments): Promise<RunSettings> {
+  const config = await readCommonOptions(args, MIN_RUN_TTL_MS);
+  const { maxTtlMs = DEFAULTS.maxTtlMs } = config.options;
+  const once = await readOnce(args, config.options.clockSkewMs ?? DEFAULTS.clockSkewMs);
+  const { ttlMs = Math.min(RUN_TTL_MS_DEFAULT, maxTtlMs) } = config.options;
+  const { waitMs = once === undefined ? defaultWaitMs(ttlMs) : undefined } = config.options;
+  const leads = args.has("leader");
+  const keys = args.all("key");
+  const apart = ["permits", "leader", ...RUN_OPTIONS, ...(leads ? ["wait"] : [])];
+  const [kind, another] = apart.filter((each) => args.has(each));
+  if (another !== undefined) throw usage("run", `--${kind} and --${another} do not fit together`);
+  if (kind !== undefined && keys.length > 1) throw usage("run", `--${kind} takes one --key only`);
+  if (keys.length > LIMITS.maxKeys) throw usage("run", `--key can be given ${LIMITS.maxKeys} times at most`);
+  return {
+    config: { ...config, options: { ...config.options, ttlMs } },
+    keys: keys.map(checkKey),
+    command: checkedCommand(args.command),
+    ttlMs,
+    waitMs: leads ? LIMITS.maxWaitMs : waitMs,
+    permits: args.number("permits"),
+    leads,
+    killGraceMs: args.number("kill-grace"),
+    timeoutMs: args.number("timeout"),
+    once,
+  };
+}
+
+/** Each names the run that is not to be repeated. */
+const RUN_OPTIONS = ["cron", "once-per", "scheduled-at", "kubernetes-job"] as const;
+
+async function readOnce(args: Arguments, clockSkewMs: number): Promise<OnceSettings | undefined> {
+  if (args.has("time-zone") && !args.has("cron")) throw usage("run", "--time-zone needs --cron");
+  const option = RUN_OPTIONS.find((each) => args.has(each));
+  if (option === undefined) {
+    const extra = ["rerun", "skipped-code"].find((each) => args.has(each));
+    if (extra === undefined) return undefined;
+    throw usage("run", `--${extra} needs --cron, --once-per, --scheduled-at or --kubernetes-job`);
+  }
+
+  const settingsFor = (run: OnceSettings["run"], times?: CronSchedule): OnceSettings => ({
+    run: { ...run, ifInterrupted: args.has("rerun") ? "rerun" : "skip" },
+    times,
+    skippedCode: args.number("skipped-code") ?? EXIT.ok.code,
+    option: `--${option}`,
+  });
+  const text = args.one(option) ?? "";
+  switch (option) {
+    case "cron": {
+      const times = await readCron(text, args.one("time-zone"));
+      return settingsFor({ scheduledAt: currentScheduledTime(times, clockSkewMs) }, times);
+    }
+    case "once-per":
+      return settingsFor({ everyMs: args.number(option) });
+    case "scheduled-at":
+      return settingsFor({ scheduledAt: dateOf(text) });
+    case "kubernetes-job": {
+      // A Job that was started manually always runs.
+      const scheduledAt = timeOfJob(text);
+      return scheduledAt && settingsFor({ scheduledAt });
+    }
+  }
+}
+
+async function readCron(cron: string, timeZone = hostTimeZone()): Promise<CronSchedule> {
+  if (timeZone === undefined) {
+    throw usage("run", "the time zone of this host has no name; add one, as in --time-zone Europe/Berlin");
+  }
+  try {
+    return await parseCron({ cron, timeZone });
+  } catch (error) {
+    if (!(error instanceof InvalidOptionError)) throw error;
+    throw usage(
+      "run",
+      error.message.replace("option cron", "--cron").replace("option timeZone", "--time-zone"),
+    );
+  }
+}
+
+/** The scheduled time for which cron has just started this command. */
+function currentScheduledTime(times: CronSchedule, clockSkewMs: number): Date {
+  const nowMs = Date.now();
+  const { lastMs, nextMs } = times.around(nowMs);
+  // The scheduler may run on another host, whose clock is slightly ahead.
+  if (nextMs - nowMs <= clockSkewMs && nowMs - lastMs > 2 * clockSkewMs) return new Date(nextMs);
+  if (nowMs - lastMs <= CATCH_UP_MS_DEFAULT) return new Date(lastMs);
+
+  // Most likely the expression or the zone differs from the crontab. Running would hide that.
+  const last =
+    lastMs === -Infinity ? "has not been due yet" : `was last due at ${formatTime(lastMs)}, over an hour ago`;
+  throw usage(
+    "run",
+    `--cron ${formatValue(times.cron)} in ${times.timeZone} ${last}, so the command was not started. Use the same schedule ` +
+      "and time zone as your crontab or timer. To run the command now, omit --cron",
+  );
+}
+
+/**
+ * A CronJob appends the scheduled time in minutes, and a pod appends five characters without vowels. So "-retry" marks
+ * a Job that was named by hand. So does a date such as 31122026: as minutes, it is far from now.
+ */
+const SCHEDULED_JOB = /-(\d{8})(?:-[b-df-hj-np-tv-z2-9]{5})?$/;
+
+/** Undefined for a Job that somebody started by hand. */
+function timeOfJob(name: string): Date | undefined {
+  if (!/^[a-z0-9][a-z0-9.-]*$/.test(name)) {
+    const rule = "the name of a Job, such as nightly-report-29695860";
+    throw usage("run", `--kubernetes-job must be ${rule}; got ${formatValue(name)}`);
+  }
+  const ms = Number(SCHEDULED_JOB.exec(name)?.[1]) * 60_000;
+  return ms > Date.now() - LIMITS.maxLookbackMs && ms < Date.now() + 86_400_000 ? new Date(ms) : undefined;
+}
+
+const ISO_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d.*(Z|[+-]\d\d:?\d\d)$/;
+
+export const SCHEDULED_RULE = "a time with its zone such as 2026-12-20T04:00Z, or seconds since 1970";
+
+/** A zone is required, since hosts may be in different ones. An invalid date for a text that breaks `SCHEDULED_RULE`. */
+export function timeOf(text: string): Date {
+  return new Date(
+    /^\d{1,11}$/.test(text) ? Number(text) * 1000 : ISO_WITH_ZONE.test(text) ? text : Number.NaN,
+  );
+}
+
+function dateOf(text: string): Date {
+  const date = timeOf(text);
+  if (!Number.isNaN(date.getTime())) return date;
+  const job = /[a-z]-/.test(text) ? "; for the name of a Job of Kubernetes, use --kubernetes-job" : "";
+  throw usage("run", `--scheduled-at must be ${SCHEDULED_RULE}; got ${formatValue(text)}${job}`);
+}
+
+function checkedCommand([name, ...args]: readonly string[]): RunSettings["command"] {
+  if (name === undefined || name === "") {
+    throw usage("run", "the command is missing: write -- and then the command with its arguments");
+  }
+  if (name.startsWith("-"))
+    throw usage("run", `the command must not begin with a dash; got ${formatValue(name)}`);
+  return [name, ...args];
+}

@@ -1,0 +1,119 @@
+/** Starts the watchdog (watchdog-process.ts), sends it orders, and replaces it if it dies. */
+import { spawn, type ChildProcess } from "node:child_process";
+import { createInterface } from "node:readline";
+import { setTimeout as delay } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { helperEnvironment } from "../../locker/hold/helper-environment.js";
+import type { EndingInstants } from "./kill-deadlines.js";
+import type { ProcessGroup } from "./process-group.js";
+
+/** A line of JSON to the watchdog. It replaces the previous one. */
+export interface Orders extends EndingInstants {
+  readonly group: ProcessGroup;
+  /** From SIGTERM to SIGKILL, in milliseconds. */
+  readonly graceMs: number;
+  /** Quorum-lock has sent SIGTERM; the command must not get it twice. */
+  readonly terminated: boolean;
+  /** The message for stderr if quorum-lock itself is gone. */
+  readonly note: string;
+}
+
+export type WatchdogMessage = Orders | "stop";
+
+export interface WatchdogEvents {
+  /** The watchdog has orders. */
+  watchdogIsReady(): void;
+  /** It has begun to end the command, because this process did not do so in time. */
+  watchdogIsEnding(): void;
+  /** No watchdog can be kept running. */
+  watchdogIsLost(): void;
+}
+
+const STOP_WITHIN_MS = 500;
+const MAX_REPLACEMENTS = 3;
+/** A watchdog that ran this long does not count towards the replacements. */
+const STEADY_AFTER_MS = 60_000;
+
+const PROGRAM = fileURLToPath(new URL("./watchdog-process.js", import.meta.url));
+
+/** The current watchdog process. It does nothing before its first orders. */
+export class Watchdog {
+  #events: WatchdogEvents | undefined;
+  #orders: Orders | undefined;
+  #replacements = 0;
+  #startedAtMs = 0;
+  #state: "needed" | "lost" | "stopped" = "needed";
+  /** Last, since its start reads the others. */
+  #child: ChildProcess = this.#start();
+
+  reportTo(events: WatchdogEvents): void {
+    this.#events = events;
+  }
+
+  order(orders: Orders): void {
+    this.#orders = orders;
+    if (this.#state === "needed") this.#child.stdin?.write(lineOf(orders));
+    else this.#events?.watchdogIsLost();
+  }
+
+  /** Kills the process if it does not end in time. */
+  async stop(): Promise<void> {
+    if (this.#state !== "needed") return;
+    this.#state = "stopped";
+    const child = this.#child;
+    const ended = new Promise((resolve) => child.once("exit", resolve));
+    child.stdin?.end(lineOf("stop"));
+    await Promise.race([ended, delay(STOP_WITHIN_MS)]);
+    child.kill("SIGKILL");
+  }
+
+  #start(): ChildProcess {
+    this.#startedAtMs = performance.now();
+    const env = helperEnvironment(process.env);
+    const child = spawn(process.execPath, [PROGRAM], {
+      // In its own session, which Ctrl-C and the end of the terminal do not reach.
+      detached: true,
+      // Our stderr is its descriptor 3. When Node ends, it resets the terminal behind descriptors 0 to 2,
+      // which would disturb the shell if the watchdog outlives quorum-lock.
+      stdio: ["pipe", "pipe", "ignore", 2],
+      cwd: "/",
+      env,
+    });
+    const lost = (): void => {
+      if (this.#child === child) this.#replace();
+    };
+    child.on("exit", lost).on("error", lost);
+    // The pipes are missing if the process could not be started; "error" follows.
+    child.stdin?.on("error", () => undefined);
+    if (child.stdout) {
+      const lines = createInterface({ input: child.stdout });
+      lines.on("error", () => undefined).on("line", (line) => this.#child === child && this.#hear(line));
+    }
+    if (this.#orders !== undefined) child.stdin?.write(lineOf(this.#orders));
+    return child;
+  }
+
+  #hear(line: string): void {
+    if (line === "ending") this.#events?.watchdogIsEnding();
+    if (line === "acknowledged") this.#events?.watchdogIsReady();
+  }
+
+  #replace(): void {
+    if (this.#state !== "needed") return;
+    if (performance.now() - this.#startedAtMs > STEADY_AFTER_MS) this.#replacements = 0;
+    if (this.#replacements++ < MAX_REPLACEMENTS) {
+      try {
+        this.#child = this.#start();
+        return;
+      } catch {
+        // Node throws some errors of the system, such as ENOMEM, and reports others as an event.
+      }
+    }
+    this.#state = "lost";
+    this.#events?.watchdogIsLost();
+  }
+}
+
+function lineOf(message: WatchdogMessage): string {
+  return `${JSON.stringify(message)}\n`;
+}

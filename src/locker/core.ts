@@ -1,0 +1,9 @@
+/** The parts of a locker that every operation uses. */
+import type { Hedging } from "./membership/hedging.js";
+import type { MembershipTracker } from "./membership/tracker.js";
+import type { LockerParts } from "./membership/parts.js";
+
+export interface LockerCore extends LockerParts {
+  readonly membership: MembershipTracker;
+  readonly hedging: Hedging;
+}

@@ -1,0 +1,56 @@
+/** Opens the backends of a locker, and puts the parts together that every operation uses. */
+import type { ResolvedOptions } from "../options/locker.js";
+import type { System } from "../protocol/time.js";
+import { maxAttemptMs } from "../protocol/timing.js";
+import { ClockWatch } from "./endpoint/clock-watch.js";
+import { Endpoint, type EndpointContext } from "./endpoint/endpoint.js";
+import { Reporter } from "./report/reporter.js";
+import type { WaitWarning } from "./report/wait-warning.js";
+import { createInterruption } from "./time/waiting.js";
+import type { LockerCore } from "./core.js";
+import { createHedging } from "./membership/hedging.js";
+import { MembershipTracker } from "./membership/tracker.js";
+
+interface CoreContext {
+  readonly system: System;
+  readonly warnOfWait?: WaitWarning | undefined;
+  /** See `Reporter.alert`. */
+  readonly warnProcess?: ((text: string, code: string) => void) | undefined;
+}
+
+export function createCore(
+  resolved: ResolvedOptions,
+  { system, warnOfWait, warnProcess }: CoreContext,
+): LockerCore {
+  const reporter = new Reporter(resolved.logger, system, warnProcess);
+  const clockWatch = new ClockWatch(resolved, system, reporter);
+  const parts = {
+    resolved,
+    closing: createInterruption(),
+    draining: createInterruption(),
+    endpoints: openAll({ resolved, system, reporter, clockWatch }),
+    quorum: resolved.deployment.quorum,
+    clockBounds: resolved.clockBounds,
+    maxAttemptMs: maxAttemptMs(resolved.deployment.maxTtlMs),
+    system,
+    reporter,
+    clockWatch,
+    warnOfWait,
+  };
+  const membership = new MembershipTracker(parts);
+  return { ...parts, membership, hedging: createHedging(parts, membership) };
+}
+
+/** When one backend refuses, those that were opened before it are closed. */
+function openAll(context: EndpointContext): readonly Endpoint[] {
+  const endpoints: Endpoint[] = [];
+  try {
+    for (const backend of context.resolved.backends) {
+      endpoints.push(new Endpoint(backend, endpoints.length, context));
+    }
+  } catch (error) {
+    for (const endpoint of endpoints) void endpoint.close();
+    throw error;
+  }
+  return endpoints;
+}

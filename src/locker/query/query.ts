@@ -1,0 +1,173 @@
+/** One question to one backend, answered within a deadline. */
+import type { BackendSession, ListPage, PageRequest, PeekReply, StatusReply } from "../../store/backend.js";
+import { elapsedMs } from "../../protocol/time.js";
+import { BackendError, ClosedError } from "../../errors/errors.js";
+import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
+import type { LockerCore } from "../core.js";
+import { Deadline } from "../time/waiting.js";
+
+/** A backend's reply, or the fault that came instead. */
+export type Answer<T> =
+  | { readonly kind: "reply"; readonly reply: T }
+  | { readonly kind: "fault"; readonly error: BackendError };
+
+export interface QueryOptions {
+  /** The request must not be executed twice. By default it is repeated when the connection breaks. */
+  readonly once?: boolean;
+  /** Replaces the usual deadline, for a request that is known to take long. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Asks one backend. Resolves within the deadline; rejects only with `CLOSED`. @internal */
+export function query<T>(
+  core: LockerCore,
+  endpoint: Endpoint,
+  call: (session: BackendSession) => Promise<T>,
+  { once = false, timeoutMs }: QueryOptions = {},
+): Promise<Answer<T>> {
+  const { system, closing, resolved } = core;
+  const deadlineMs = timeoutMs ?? answersDeadlineMs(core, resolved.ttlMs, true);
+  return new Promise((resolve, reject) => {
+    if (closing.interrupted()) {
+      reject(new ClosedError());
+      return;
+    }
+    const sentAt = system.now();
+    const deadline = new Deadline(system, { since: sentAt, deadlineMs }, () =>
+      settle({ kind: "fault", error: endpoint.timedOut(elapsedMs(sentAt, system.now())) }),
+    );
+    const stop = closing.listen(() => {
+      deadline.cancel();
+      reject(new ClosedError());
+    });
+    const settle = (answer: Answer<T>): void => {
+      stop();
+      deadline.cancel();
+      resolve(answer);
+    };
+    endpoint.send<T>({
+      repeats: !once,
+      send: call,
+      onReply: (reply) => settle({ kind: "reply", reply }),
+      onFault: (error) => settle({ kind: "fault", error }),
+    });
+  });
+}
+
+/** Asks a backend for its state as a part of the usual work, so that it may be told the set. @internal */
+export async function probe(core: LockerCore, endpoint: Endpoint): Promise<Answer<StatusReply>> {
+  const { membership, system } = core;
+  const askedAt = system.now();
+  const answer = await query(core, endpoint, (session) => session.status());
+  if (answer.kind === "reply") membership.handleReply(endpoint, askedAt, answer.reply);
+  else membership.failed(endpoint, answer.error);
+  return answer;
+}
+
+/** Asks a backend what it stores, and notes which server answered. Changes nothing on the backend. @internal */
+export async function peekAt(core: LockerCore, endpoint: Endpoint): Promise<Answer<PeekReply>> {
+  const { membership, system } = core;
+  const askedAt = system.now();
+  const answer = await query(core, endpoint, (session) => session.peek());
+  if (answer.kind === "fault") membership.failed(endpoint, answer.error);
+  else if (answer.reply.kind !== "unused") membership.recordReply(endpoint, askedAt, answer.reply);
+  return answer;
+}
+
+/** The answers as votes. Who decides, and who is one server, is known only when all have answered. @internal */
+export function asVotes(
+  { membership }: LockerCore,
+  endpoints: readonly Endpoint[],
+  answers: readonly Answer<PeekReply>[],
+): readonly Answer<PeekReply>[] {
+  return answers.map((answer, i) => {
+    if (answer.kind === "fault" || answer.reply.kind === "unused") return answer;
+    const error = membership.refusalOf(endpoints[i] as Endpoint, answer.reply);
+    return error === undefined ? answer : { kind: "fault", error };
+  });
+}
+
+/** Asks some backends whether they vote. @internal */
+export async function queryStatusOf(
+  core: LockerCore,
+  endpoints: readonly Endpoint[],
+): Promise<readonly Answer<PeekReply>[]> {
+  return asVotes(core, endpoints, await Promise.all(endpoints.map((endpoint) => peekAt(core, endpoint))));
+}
+
+/** About how many keys a backend reads for one page. */
+const PAGE_SIZE = 500;
+/** A longer list would never end. */
+const MAX_PAGES = 200_000;
+
+/** The keys of one backend that begin with `prefix`, page by page. Rejects with its fault, or with `CLOSED`. @internal */
+export function keysOn(
+  core: LockerCore,
+  endpoint: Endpoint,
+  prefix: string = "",
+): AsyncGenerator<readonly string[], void, undefined> {
+  return pagesOn(core, endpoint, (session, request) => session.list({ ...request, prefix }));
+}
+
+/** The pages of a listing on one backend. Rejects with its fault, or with `CLOSED`. @internal */
+export async function* pagesOn(
+  core: LockerCore,
+  endpoint: Endpoint,
+  readPage: (session: BackendSession, request: PageRequest) => Promise<ListPage>,
+): AsyncGenerator<readonly string[], void, undefined> {
+  let cursor: string | undefined;
+  for (let pages = 0; pages < MAX_PAGES; pages++) {
+    const from = cursor;
+    const answer = await query(core, endpoint, (session) =>
+      readPage(session, { cursor: from, pageSize: PAGE_SIZE }),
+    );
+    if (answer.kind === "fault") throw answer.error;
+    yield answer.reply.keys;
+    cursor = answer.reply.next;
+    if (cursor === undefined) return;
+    if (cursor === from) break;
+  }
+  const what = "its list of keys does not end";
+  throw new BackendError("BACKEND_REFUSED", { backend: endpoint.backend.name, what });
+}
+
+const KEYS_AT_ONCE = 64;
+
+/** Splits keys into portions that a backend may be asked for at once. @internal */
+export function* portionsOf(keys: readonly string[]): Generator<readonly string[]> {
+  for (let i = 0; i < keys.length; i += KEYS_AT_ONCE) yield keys.slice(i, i + KEYS_AT_ONCE);
+}
+
+/**
+ * Asks the servers that decide until `sum` of the answers so far is defined. There is one answer for each of them, and
+ * "fault" for one that this locker does not name. Rejects with `CLOSED` only.
+ * @internal
+ */
+export function gather<Reply, T extends object>(
+  core: LockerCore,
+  call: (session: BackendSession) => Promise<Reply>,
+  sum: (answers: readonly (Reply | "fault" | undefined)[]) => T | undefined,
+  options?: QueryOptions,
+): Promise<T> {
+  const { membership } = core;
+  const voters = membership.voters();
+  const answers = Array.from({ length: membership.size }, (_, i): Reply | "fault" | undefined => {
+    const endpoint = voters[i];
+    // Records of another deployment say nothing about this one.
+    return endpoint === undefined || membership.mismatchOf(endpoint) !== undefined ? "fault" : undefined;
+  });
+  return new Promise((resolve, reject) => {
+    const look = (): void => {
+      const tally = sum(answers);
+      if (tally !== undefined) resolve(tally);
+    };
+    look();
+    voters.forEach((endpoint, i) => {
+      if (answers[i] === "fault") return;
+      query(core, endpoint, call, options).then((answer) => {
+        answers[i] = answer.kind === "reply" ? answer.reply : "fault";
+        look();
+      }, reject);
+    });
+  });
+}

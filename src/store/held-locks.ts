@@ -1,0 +1,84 @@
+/**
+ * The locks that one session has written and not yet released, each with the version of its record. With these, a
+ * release is one conditional write instead of a read and a write.
+ *
+ * An entry is only a guess at what the store has. If anybody has touched the record, the write conflicts, and the
+ * release reads the record as usual. `docs/internals/decisions.md` has the whole argument.
+ */
+import type { LockRecord } from "../protocol/lock-record.js";
+import type { ClockReading } from "../protocol/time.js";
+import type { Read, Stored } from "./store.js";
+
+export interface HeldLock<Version> {
+  readonly owner: string;
+  /** The read before the write, with the record that was written in place of the one that was read. */
+  readonly seen: Read<Version>;
+  /** The store's clock while the lock lasts: anywhere between that read and the lock's expiry. */
+  readonly now: ClockReading;
+  /** By this process's clock. From then on the lock may have expired. */
+  readonly liveUntilMs: number;
+}
+
+/** A successful write by an acquire or an extension. */
+export interface LockWrite<Version> {
+  readonly owner: string;
+  readonly seen: Read<Version>;
+  /** This process's clock before `seen` was requested. */
+  readonly askedAtMs: number;
+  readonly written: Stored<LockRecord, Version>;
+}
+
+/** Fewer entries than this aren't worth a sweep. */
+const MIN_SWEEP_SIZE = 64;
+
+export class HeldLocks<Version> {
+  readonly #byKey = new Map<string, HeldLock<Version>>();
+  readonly #monotonicMs: () => number;
+  #sweepAtSize = MIN_SWEEP_SIZE;
+
+  constructor(monotonicMs: () => number) {
+    this.#monotonicMs = monotonicMs;
+  }
+
+  get size(): number {
+    return this.#byKey.size;
+  }
+
+  remember(key: string, { owner, seen, askedAtMs, written }: LockWrite<Version>): void {
+    const { lock, queue } = written.value;
+    // A refused acquire may write another owner's record. And reserving the key for a waiter needs the store's clock.
+    if (lock?.owner !== owner || queue !== undefined) return;
+
+    this.#byKey.set(key, {
+      owner,
+      seen: { ...seen, key: written },
+      // The counter's retention starts at `atMostMs`. If that were the time of the read, a lock that was held for a
+      // minute would have its counter forgotten a minute too early.
+      now: { atLeastMs: seen.now.atLeastMs, atMostMs: lock.expiresAt },
+      liveUntilMs: askedAtMs + (lock.expiresAt - seen.now.atMostMs),
+    });
+    if (this.#byKey.size >= this.#sweepAtSize) this.#sweep();
+  }
+
+  /**
+   * Forgets the owner's lock, and returns it unless it may have expired. Most stores leave the record of an expired
+   * lock unchanged, so a write would succeed, and the owner would be told that it held the lock to the end.
+   */
+  take(key: string, owner: string): HeldLock<Version> | undefined {
+    const held = this.#byKey.get(key);
+    if (held?.owner !== owner) return undefined;
+
+    this.#byKey.delete(key);
+    return this.#monotonicMs() < held.liveUntilMs ? held : undefined;
+  }
+
+  /**
+   * Drops the expired locks, which nobody may ever release. Sweeping whenever the map has doubled takes constant time
+   * per lock and no timer, and keeps at most twice as many entries as were live at the last sweep.
+   */
+  #sweep(): void {
+    const nowMs = this.#monotonicMs();
+    for (const [key, { liveUntilMs }] of this.#byKey) if (liveUntilMs <= nowMs) this.#byKey.delete(key);
+    this.#sweepAtSize = Math.max(MIN_SWEEP_SIZE, 2 * this.#byKey.size);
+  }
+}

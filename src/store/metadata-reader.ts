@@ -1,0 +1,159 @@
+/** Reads the metadata record of a backend, whatever the store is. */
+import { randomBytes } from "node:crypto";
+import type { BackendIdentity, Deployment, Quarantined, StatusReply } from "./backend.js";
+import {
+  metadataFits,
+  metadataOf,
+  metadataQuarantined,
+  intactForMs,
+  parseMetadata,
+  quarantineLeftMs,
+  withMembershipChangeDated,
+  type Metadata,
+  type MetadataExpectation,
+  type Durability,
+} from "../protocol/metadata.js";
+import type { ClockReading } from "../protocol/time.js";
+import type { MetadataLocation, Read } from "./store.js";
+import { foreignMetadata, mismatch } from "./backend-errors.js";
+
+export interface MetadataReaderOptions {
+  readonly name: string;
+  /** True when a plain restart keeps what was acknowledged. */
+  readonly durable: boolean;
+  readonly deployment: Deployment;
+  readonly place: MetadataLocation;
+  /** Names a new memory. Default: at random. */
+  readonly newId?: () => string;
+  /** The wall clock of this host, for a store that shows none. Default: `Date.now`. */
+  readonly wallMs?: (() => number) | undefined;
+}
+
+export class MetadataReader {
+  readonly #options: MetadataReaderOptions;
+  readonly #newId: () => string;
+  /** For the next new metadata record. */
+  #id: string;
+  #identity: BackendIdentity = { serverId: "", incarnation: "" };
+
+  constructor(options: MetadataReaderOptions) {
+    this.#options = options;
+    this.#newId = options.newId ?? (() => randomBytes(16).toString("hex"));
+    this.#id = this.#newId();
+  }
+
+  /**
+   * Returns the metadata record that the backend should have. `isThere` is false if it must be written first.
+   * Throws `BACKEND_METADATA_MISMATCH` for a record with other settings, and for a text that is no metadata record.
+   */
+  read(seen: Read<unknown>): { readonly metadata: Metadata; readonly isThere: boolean } {
+    const text = seen.metadata?.value;
+    const found = text === undefined ? undefined : this.#parsed(text);
+    const { name, place } = this.#options;
+    const expected = this.#expectedIn(seen);
+    if (found !== undefined && !metadataFits(found, expected)) throw mismatch(name, found, expected, place);
+    const { now, wall, hasNoPast } = seen;
+    const wallMs = this.wallOf(seen).atMostMs;
+    let metadata = metadataOf(found, expected, {
+      id: this.#id,
+      nowMs: now.atMostMs,
+      since: hasNoPast ? 0 : wallMs,
+    });
+    // If the server's clock was set back, `since` lies in the future and would block every job until then. Only the
+    // server's own clock may correct it: a client whose clock is behind would backdate a real data loss.
+    if (wall !== undefined && metadata.since > wallMs + expected.quarantineMs)
+      metadata = { ...metadata, since: wallMs };
+    if (metadata !== found) this.#id = this.#newId();
+    return { metadata, isThere: metadata === found };
+  }
+
+  /**
+   * Returns the metadata record of a quarantine that begins now. It may replace a record with other settings.
+   * Throws `BACKEND_METADATA_MISMATCH` for a text that is no metadata record, since it belongs to somebody else.
+   */
+  quarantined(seen: Read<unknown>): Metadata {
+    const text = seen.metadata?.value;
+    if (text !== undefined) this.#parsed(text);
+    const fresh = { id: this.#newId(), nowMs: seen.now.atMostMs, since: this.wallOf(seen).atMostMs };
+    return metadataQuarantined(this.#expectedIn(seen), fresh);
+  }
+
+  /** See `withMembershipChangeDated`. */
+  dated(before: Metadata, next: Metadata, seen: Read<unknown>): Metadata {
+    const { quarantineMs } = this.#options.deployment;
+    return withMembershipChangeDated(before, next, { wallMs: this.wallOf(seen).atMostMs, quarantineMs });
+  }
+
+  /** See `intactForMs`. */
+  intactForMs(metadata: Metadata, seen: Read<unknown>): number {
+    return intactForMs(metadata, this.#expectedIn(seen), this.wallOf(seen).atLeastMs);
+  }
+
+  /** The server's wall clock, or this host's for a store that has none. */
+  wallOf({ wall }: Read<unknown>): ClockReading {
+    if (wall !== undefined) return wall;
+    const hostMs = this.#options.wallMs?.() ?? Date.now();
+    return { atLeastMs: hostMs, atMostMs: hostMs };
+  }
+
+  /** Returns the same object while nothing changes, since the locker compares it at every answer. */
+  identityOf(
+    { incarnation, membership, pending }: Metadata,
+    seen: Pick<Read<unknown>, "serverId">,
+  ): BackendIdentity {
+    const serverId = seen.serverId === "" ? incarnation : seen.serverId;
+    const before = this.#identity;
+    const isSame =
+      before.serverId === serverId &&
+      before.incarnation === incarnation &&
+      before.membership === membership &&
+      before.pending === pending;
+    if (!isSame)
+      this.#identity = {
+        serverId,
+        incarnation,
+        membership,
+        ...(pending === undefined ? {} : { pending }),
+      };
+    return this.#identity;
+  }
+
+  /** Undefined when the backend votes. */
+  quarantine(metadata: Metadata, seen: Read<unknown>): Quarantined | undefined {
+    const remainingMs = quarantineLeftMs(metadata, seen.now.atLeastMs);
+    if (remainingMs <= 0) return undefined;
+    return { kind: "quarantined", remainingMs, identity: this.identityOf(metadata, seen) };
+  }
+
+  statusOf(metadata: Metadata, seen: Read<unknown>): StatusReply {
+    return (
+      this.quarantine(metadata, seen) ?? { kind: "in-service", identity: this.identityOf(metadata, seen) }
+    );
+  }
+
+  #parsed(text: string): Metadata {
+    const metadata = parseMetadata(text);
+    if (metadata === undefined) throw foreignMetadata(this.#options.name, text, this.#options.place);
+    return metadata;
+  }
+
+  #expectedIn({ origin, losses, wall }: Read<unknown>): MetadataExpectation {
+    const { deployment, durable } = this.#options;
+    return {
+      maxTtlMs: deployment.maxTtlMs,
+      durability: durabilityFor(deployment, durable),
+      origin,
+      losses,
+      quarantineMs: deployment.quarantineMs,
+      // Without a wall clock that could be set back, a quarantine ends when the store says so, and may last
+      // longer.
+      maxQuarantineMs: wall === undefined ? Number.POSITIVE_INFINITY : undefined,
+    };
+  }
+}
+
+/** The kind of a backend's memory; see `protocol/metadata.ts`. */
+export function durabilityFor({ restartGuard }: Deployment, durable: boolean): Durability {
+  if (restartGuard === "off") return "off";
+  return durable ? "durable" : "volatile";
+}

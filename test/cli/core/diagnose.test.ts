@@ -1,0 +1,183 @@
+// Conclusions of `check` that are hard to provoke with real servers.
+import { expect, test } from "vitest";
+import type { Deployment, Finding, StatusReply } from "../../../src/store/backend.ts";
+import { BackendError } from "../../../src/errors/errors.ts";
+import { checkReportText } from "../../../src/cli/check/report.ts";
+import {
+  diagnose,
+  findingsOf,
+  type CheckFinding,
+  type CheckReport,
+} from "../../../src/cli/check/diagnose.ts";
+import type { BackendHealth } from "../../../src/admin/check-health.ts";
+
+const DEPLOYMENT: Deployment = {
+  backends: 3,
+  quorum: 2,
+  maxTtlMs: 60_000,
+  clockSkewMs: 1_000,
+  quarantineMs: 62_600,
+  tokenRetentionMs: 604_800_000,
+  restartGuard: "auto",
+};
+const IN_SERVICE: StatusReply = { kind: "in-service", identity: { serverId: "s", incarnation: "i" } };
+
+interface How {
+  readonly offsetMs?: number;
+  readonly uncertaintyMs?: number;
+  readonly latencyMs?: number;
+  readonly status?: StatusReply;
+  readonly findings?: readonly Finding[];
+  readonly capabilities?: Partial<BackendHealth["capabilities"]>;
+  /** By the settings of the server. */
+  readonly failoverMs?: number;
+}
+
+function seen(backend: string, how: How = {}): BackendHealth {
+  const { offsetMs = 0, uncertaintyMs = 1, latencyMs = 1, status = IN_SERVICE, findings = [] } = how;
+  const pause = how.failoverMs === undefined ? {} : { failoverMs: how.failoverMs };
+  return {
+    backend,
+    kind: "redis",
+    capabilities: (how.capabilities ?? {}) as BackendHealth["capabilities"],
+    status: { kind: "reply", reply: status },
+    latencyMs,
+    health: { kind: "reply", reply: { server: "Redis 7.0.15", wallMs: 0, findings, ...pause } },
+    clock: { offsetMs, uncertaintyMs },
+    sameServerAs: [],
+    isForeign: false,
+    isMember: true,
+  };
+}
+
+function judged(...examined: readonly BackendHealth[]): CheckReport {
+  return diagnose(examined, DEPLOYMENT, new Map());
+}
+
+/** As "LEVEL TOPIC about: text". */
+function bad(report: CheckReport): readonly string[] {
+  return findingsOf(report)
+    .filter(({ finding }) => finding.level !== "good")
+    .map(
+      ({ about, finding }: { about: string; finding: CheckFinding }) =>
+        `${finding.level} ${finding.topic} ${about}: ${finding.text}`,
+    );
+}
+
+test("clocks that are each near enough to ours may be too far from each other", () => {
+  expect(bad(judged(seen("a", { offsetMs: -800 }), seen("b"), seen("c", { offsetMs: 700 })))).toEqual([
+    "warning clock a: its clock is 800ms behind this host's; 1s is allowed (--clock-skew)",
+    "warning clock c: its clock is 700ms ahead of this host's; 1s is allowed (--clock-skew)",
+    "problem clock all: the clocks of a and c are 1.5s apart; 1s is allowed (--clock-skew)",
+  ]);
+});
+
+test("a clock is not blamed for what a slow answer cannot tell", () => {
+  const slow = { offsetMs: 1_400, uncertaintyMs: 1_000, latencyMs: 2_000 };
+  expect(bad(judged(seen("a"), seen("b"), seen("c", slow)))).toEqual([
+    "warning answer c: takes 2s to answer",
+  ]);
+});
+
+test("this host is blamed when all others agree, and nobody is twice", () => {
+  expect(
+    bad(
+      judged(
+        seen("a", { offsetMs: -5_000 }),
+        seen("b", { offsetMs: -5_010 }),
+        seen("c", { offsetMs: -5_020 }),
+      ),
+    ),
+  ).toEqual([
+    "problem clock all: the clock of this host is at least 5s ahead of those of most backends; 1s is allowed (--clock-skew)",
+  ]);
+});
+
+test("a failed trial lock is a problem whatever its cause, and that backend has no vote", () => {
+  const refused = (["BACKEND_REFUSED", "BACKEND_TIMEOUT"] as const).map(
+    (code, i) =>
+      ["bc"[i] ?? "", new BackendError(code, { backend: "bc"[i] ?? "", what: "it says no" })] as const,
+  );
+  expect(bad(diagnose([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
+    "problem trial b: gives no lock: it says no",
+    "problem trial c: gives no lock: it says no",
+    "problem number all: 1 of 3 vote, 2 needed: no lock is granted or renewed",
+  ]);
+});
+
+test("one durable backend gets no warning, but one volatile backend and two of any kind do", () => {
+  const warnings = (durable: boolean, ...names: readonly string[]): readonly string[] => {
+    const examined = names.map((name) => seen(name, { capabilities: { durable } }));
+    return bad(
+      diagnose(examined, { ...DEPLOYMENT, backends: names.length, quorum: names.length }, new Map()),
+    );
+  };
+  expect(warnings(true, "a")).toEqual([]);
+  expect(warnings(false, "a")).toEqual([expect.stringContaining("the only backend is not durable")]);
+  expect(warnings(true, "a", "b")).toEqual([expect.stringContaining("a failure of either one")]);
+});
+
+test("a set that still votes, but cannot lose another one, is a warning", () => {
+  const status: StatusReply = {
+    kind: "quarantined",
+    remainingMs: 41_000,
+    identity: IN_SERVICE.identity,
+  };
+  const report = judged(seen("a"), seen("b"), seen("c", { status }));
+  expect([report.votes, report.quorum]).toEqual([2, 2]);
+  expect(bad(report)).toEqual([
+    "warning service c: does not vote for another 41s: its memory is new (restart, restore or first use)",
+    "warning number all: 2 of 3 vote, 2 needed: the next failure stops all locks",
+  ]);
+});
+
+test("whoever does not name all servers that decide is told so", () => {
+  const identity = { ...IN_SERVICE.identity, membership: "n/2.0/a/a.b.c/2" };
+  const [finding] = judged(seen("a", { status: { kind: "in-service", identity } })).overall;
+  expect(finding?.text).toBe("1 of 3 vote, 2 needed: no lock is granted or renewed");
+  expect(finding?.remedy).toMatch(
+    /^name all 3; if some are stopped for good, run quorum-lock change-servers/,
+  );
+});
+
+test("what an adapter finds is told as it says it", () => {
+  const findings: readonly Finding[] = [
+    { level: "problem", topic: "storage", text: "disk is full", remedy: "make room" },
+    { level: "good", topic: "version", text: "Redis 7.0.15" },
+  ];
+  const report = judged(seen("a", { findings }), seen("b"), seen("c"));
+  expect(report.backends[0]?.findings[0]).toEqual({
+    level: "problem",
+    topic: "storage",
+    text: "disk is full",
+    remedy: "make room",
+  });
+  expect(report.backends[0]?.findings.some(({ topic }) => topic === "version")).toBe(false);
+});
+
+test("problems and what mends them stand before advice", () => {
+  const warning: Finding = { level: "warning", topic: "storage", text: "nearly full", remedy: "add a disk" };
+  const problem: Finding = { level: "problem", topic: "role", text: "a replica", remedy: "use its primary" };
+  const examined = [seen("a", { findings: [warning] }), seen("b", { findings: [problem] }), seen("c")];
+  const text = checkReportText(diagnose(examined, DEPLOYMENT, new Map()));
+  const places = ["a replica", "nearly full", "use its primary", "add a disk"].map((each) =>
+    text.indexOf(each),
+  );
+  expect(places).toEqual(places.toSorted((one, other) => one - other));
+  expect(places).not.toContain(-1);
+});
+
+test("a backend that elects a leader for longer than a lock lasts is warned of, where it is needed", () => {
+  const slow = seen("consul", { capabilities: { failoverMs: 15_000 } });
+  const fast = seen("consul", { capabilities: { failoverMs: 15_000 }, failoverMs: 3_000 });
+  const alone = { ...DEPLOYMENT, backends: 1, quorum: 1 };
+  const advice = (examined: BackendHealth[], deployment: Deployment, ttlMs: number) =>
+    findingsOf(diagnose(examined, { ...deployment, ttlMs }, new Map())).find(({ finding }) =>
+      /election/.test(finding.text),
+    )?.finding.remedy;
+  const [, seconds] =
+    /^use a TTL of (\d+)s/.exec(advice([slow], alone, 10_000) ?? "") ?? expect.fail("no advice");
+  expect(advice([slow], alone, 1_000 * Number(seconds))).toBeUndefined();
+  expect(advice([fast], alone, 10_000)).toBeUndefined();
+  expect(advice([slow, seen("b"), seen("c")], DEPLOYMENT, 10_000)).toBeUndefined();
+});

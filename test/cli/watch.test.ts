@@ -1,0 +1,16 @@
+// A watched lock that does not change.
+import { expect, test, vi } from "vitest";
+import { onChange } from "../../src/cli/output/watch.js";
+import { field } from "../../src/cli/output/json.js";
+
+test("is printed again now and then, since a closed pipe shows only when something is written", () => {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  const textOf = vi.fn(() => "");
+  const show = onChange({ leftMs: field<number>("integer", "", Number) }, textOf);
+  for (let seconds = 0; seconds <= 60; seconds++) {
+    show(seconds);
+    vi.advanceTimersByTime(1_000);
+  }
+  vi.useRealTimers();
+  expect(textOf).toHaveBeenCalledTimes(3);
+});

@@ -1,0 +1,58 @@
+/** The renewal worker of a simulated process: it runs while the first one is blocked, and sleeps when the machine does. */
+import type { LockerOptions } from "../../src/index.js";
+import { Extender, leaseClock, POLL_INTERVAL_MS, openCore } from "../../src/locker/hold/extender.js";
+import { LeaseTable, type FoundLease } from "../../src/locker/hold/lease-table.js";
+import type { RenewalWorker } from "../../src/locker/hold/renewal-worker.js";
+import type { LockerCore } from "../../src/locker/core.js";
+import type { Instant } from "../../src/protocol/time.js";
+import type { SimProcess } from "./process.js";
+
+/** Hears of each lease that the thread extends. */
+export type OnExtended = (owner: string, validUntil: Instant) => void;
+
+class WatchedTable extends LeaseTable {
+  onExtended: OnExtended = () => undefined;
+
+  override move(lease: FoundLease, validUntil: Instant): boolean {
+    const isMoved = super.move(lease, validUntil);
+    if (isMoved) this.onExtended(lease.owner, validUntil);
+    return isMoved;
+  }
+}
+
+/** `optionsOf`: of each locker, with backends that the thread reaches by connections of its own. */
+export function createSimThread(
+  process: SimProcess,
+  optionsOf: (locker: number) => LockerOptions,
+  onExtended: OnExtended,
+): RenewalWorker {
+  const table = new WatchedTable();
+  table.onExtended = onExtended;
+  const numbers = new Map<LockerCore, number>();
+  const system = leaseClock(table, process.system);
+  const extender = new Extender(table, {
+    system,
+    async open(locker) {
+      const [core] = [...numbers].find(([, number]) => number === locker) ?? [];
+      return { core: openCore(optionsOf(locker), core?.membership.quorumConfig.membership, system) };
+    },
+  });
+  const look = (): void => {
+    extender.look();
+    process.system.startTimer("watch", POLL_INTERVAL_MS, look);
+  };
+  let isRunning = false;
+  return {
+    keep(core, lease, validUntil) {
+      table.aliveAt = core.system.now();
+      if (!isRunning) look();
+      isRunning = true;
+      const locker = numbers.get(core) ?? numbers.size;
+      numbers.set(core, locker);
+      return table.add(locker, lease, validUntil);
+    },
+    alive(at) {
+      table.aliveAt = at;
+    },
+  };
+}

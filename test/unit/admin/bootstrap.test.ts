@@ -1,0 +1,265 @@
+import { describe, expect, it } from "vitest";
+import type { Deployment, Locker, QuarantinedError } from "../../../src/index.js";
+import type { MemoryBackend } from "../../../src/backends/memory.js";
+import { createStage, forgetful, startedClient, startedStage } from "../locker/stage.js";
+
+describe("first contact with a new deployment", () => {
+  it('takes eight round trips under "auto" and no pause', async () => {
+    const stage = createStage();
+    const { locker, links, events } = stage.client();
+    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    expect(await stage.lasting(locker.acquire("key"))).toBe(80);
+    expect(events("backendBootstrapped").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);
+    expect(events("backendQuarantined")).toEqual([]);
+  });
+
+  it('works under "auto" for one backend, and warns once, naming the remedies', async () => {
+    const stage = createStage({ n: 1 });
+    const { locker, events } = stage.client();
+    for (const key of ["a", "b"]) await stage.wait(locker.acquire(key));
+    expect(events("warning")).toHaveLength(1);
+    expect(events("warning")[0]?.text).toMatch(/b1 is the only backend.*durable.*strict/s);
+  });
+
+  it('is refused under "strict" with an error that says for how long, and works after bootstrap()', async () => {
+    const stage = createStage();
+    const { locker, events } = stage.client({ restartGuard: "strict", waitMs: 100 });
+    const error = (await stage.error(locker.acquire("key"))) as QuarantinedError;
+    expect(error.code).toBe("QUARANTINED");
+    expect(error.message).toMatch(/cannot be granted for another 6\d\.\d s/);
+    expect(error.retryAfterMs).toBeGreaterThan(60_000);
+    expect(error.votes.slice(0, 2).map(({ vote }) => vote)).toEqual(["quarantined", "quarantined"]);
+    expect(events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);
+
+    expect(await stage.wait(locker.bootstrap())).toEqual(["b1", "b2", "b3"]);
+    expect(await stage.lasting(locker.acquire("key"))).toBe(0);
+    expect(await stage.wait(locker.bootstrap())).toEqual([]);
+  });
+
+  it('starts by itself under "strict" when the quarantine is over', async () => {
+    const stage = createStage();
+    const { locker } = stage.client({
+      restartGuard: "strict",
+      maxTtlMs: 1_000,
+      clockSkewMs: 100,
+      waitMs: 5_000,
+    });
+    const tookMs = await stage.lasting(locker.acquire("key"));
+    expect(tookMs).toBeGreaterThanOrEqual(1_212);
+    expect(tookMs).toBeLessThan(1_500);
+  });
+
+  it('tells the set at once under "off", where no memory is ever new', async () => {
+    const stage = createStage();
+    const { locker, events } = stage.client({ restartGuard: "off" });
+    expect(await stage.lasting(locker.acquire("key"))).toBe(0);
+    expect(events("backendBootstrapped")).toHaveLength(3);
+    const second = stage.client({ restartGuard: "off" });
+    await stage.wait(second.locker.acquire("other"));
+    expect(second.links.map(({ calls }) => calls.acquire)).toEqual([1, 1, 1]);
+  });
+
+  it("does not start a deployment of which one backend cannot be reached", async () => {
+    const stage = createStage();
+    const { locker, links, events } = stage.client({ waitMs: 1_000 });
+    links[2]?.hang();
+    expect((await stage.error(locker.acquire("key"))).code).toBe("QUARANTINED");
+    expect(events("backendBootstrapped")).toEqual([]);
+    links[2]?.resume();
+    await stage.wait(locker.acquire("key"));
+  });
+
+  it("sends a bootstrap again when it failed, so that no backend stays out for a whole quarantine", async () => {
+    const stage = createStage();
+    const { locker, links } = stage.client({ waitMs: 5_000 });
+    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    const acquiring = locker.acquire("key");
+    // The bootstraps are on their way. The first write was the new metadata record.
+    await stage.time.advance(52);
+    expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([2, 2, 2]);
+    for (const link of links.slice(1)) {
+      link.kill();
+      link.revive();
+    }
+    await stage.wait(acquiring);
+    expect(stage.time.trueMs()).toBeLessThan(500);
+    await stage.time.advance(500);
+    for (const i of [0, 1, 2]) expect((await stage.session(i).status()).kind).toBe("in-service");
+  });
+
+  it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+    "works for all calls at once that do not wait, of one locker and of several (seed %i)",
+    async (seed) => {
+      const stage = createStage({ seed });
+      const clients = [1, 2, 3].map(() => stage.client({ waitMs: 0 }));
+      for (const { links } of clients) {
+        for (const link of links) link.setDelay({ toMs: [1, 5], backMs: [1, 5] });
+      }
+      const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`);
+      const calls = clients.flatMap(({ locker }, i) => keys.map((key) => locker.acquire(`${i}-${key}`)));
+      const leases = await stage.wait(Promise.all(calls));
+      expect(leases).toHaveLength(60);
+      expect(stage.time.trueMs()).toBeLessThan(300);
+    },
+  );
+
+  it("works for a locker that starts while another one is at work", async () => {
+    const { stage } = await startedStage();
+    const { locker, events } = stage.client();
+    expect(await stage.lasting(locker.acquire("key"))).toBe(0);
+    expect(events("backendBootstrapped")).toEqual([]);
+  });
+});
+
+describe("bootstrap()", () => {
+  it.each([
+    ["hang", /b2 failed \(no answer within/],
+    ["kill", /b2 failed \(connection refused\)/],
+  ] as const)("rejects with NO_QUORUM and the cause after the %s of a backend", async (fault, words) => {
+    const stage = createStage();
+    const { locker, links } = stage.client({ restartGuard: "strict" });
+    links[1]?.[fault]();
+    const error = await stage.error(locker.bootstrap());
+    expect(error.code).toBe("NO_QUORUM");
+    expect(error.message).toMatch(words);
+  });
+
+  it("rejects with NO_QUORUM when a backend did not answer the bootstrap itself", async () => {
+    const stage = createStage();
+    const { locker, links } = stage.client({ restartGuard: "strict" });
+    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    const starting = locker.bootstrap();
+    starting.catch(() => undefined);
+    await stage.time.advance(7);
+    links[1]?.hang();
+    expect((await stage.error(starting)).message).toMatch(/b2 failed \(no answer within/);
+  });
+
+  it("rejects with CLOSED after close()", async () => {
+    const stage = createStage();
+    const { locker } = stage.client();
+    await stage.wait(locker.close());
+    expect((await stage.error(locker.bootstrap())).code).toBe("CLOSED");
+  });
+});
+
+describe("a backend that restarted without its memory", () => {
+  it("is told that a deployment exists, so that nobody starts it anew", async () => {
+    const { stage, locker } = await startedStage();
+    stage.memories[0]?.restart("lost");
+    await stage.wait(locker.acquire("key"));
+    await stage.time.advance(100);
+    expect(await stage.session(0).status()).toMatchObject({
+      kind: "quarantined",
+      identity: { membership: expect.any(String) },
+    });
+  });
+
+  it("is told again until it acknowledged", async () => {
+    const { stage, locker, links } = await startedStage();
+    stage.memories[0]?.restart("lost");
+    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    await stage.wait(locker.acquire("key"));
+    links[0]?.kill();
+    await stage.time.advance(500);
+    links[0]?.revive();
+    await stage.time.advance(5_000);
+    expect(await stage.session(0).status()).toMatchObject({ identity: { membership: expect.any(String) } });
+  });
+
+  it("is reported by a locker that hears of it before it hears of the others", async () => {
+    const { stage } = await startedStage();
+    stage.memories[0]?.restart("lost");
+    const late = stage.client();
+    late.links[1]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    late.links[2]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    for (const key of ["a", "b"]) await stage.wait(late.locker.acquire(key));
+    expect(late.events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1"]);
+  });
+
+  it("that an operator quarantined is not started by a newcomer before that is over, though all are", async () => {
+    const { stage } = await startedStage();
+    for (const [i, backend] of stage.memories.entries()) {
+      backend.restart("lost");
+      await stage.session(i).quarantine();
+    }
+    const { locker, events } = stage.client({ waitMs: 500 });
+    expect((await stage.error(locker.acquire("key"))).code).toBe("QUARANTINED");
+    expect(events("backendBootstrapped")).toEqual([]);
+  });
+
+  it("lets four lockers that start during it win with the others, and none of them starts anything", async () => {
+    const { stage } = await startedStage();
+    stage.memories[1]?.restart("lost");
+    const clients = [1, 2, 3, 4].map(() => stage.client());
+    await stage.wait(Promise.all(clients.map(({ locker }, i) => locker.acquire(`key-${i}`))));
+    expect(clients.flatMap(({ events }) => events("backendBootstrapped"))).toEqual([]);
+  });
+
+  it("has no more than 1,001 pages of keys read on another one, where other programs may have millions", async () => {
+    const stage = createStage();
+    const other = stage.memories[1] as MemoryBackend;
+    const open = other.open.bind(other);
+    let pages = 0;
+    const list = async (): Promise<object> => ({ keys: [], next: String(++pages) });
+    Object.assign(other, { open: (deployment: Deployment) => ({ ...open(deployment), list }) });
+    const { locker, links } = await startedClient(stage, { ttlMs: 10_000, maxTtlMs: 30_000 });
+    await stage.wait(locker.acquire("kept", { keepAlive: true }));
+    for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+    stage.memories[0]?.restart("lost");
+    await stage.time.advance(9_000);
+    expect(pages).toBe(1_001);
+  });
+
+  it("votes again soon if the others restart 5 s later, each after the other", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const stage = createStage({ seed });
+      const figures = { ttlMs: 10_000, maxTtlMs: 30_000 };
+      const { locker } = await startedClient(stage, figures);
+      await stage.wait(locker.acquire("kept", { keepAlive: true }));
+      await stage.time.advance(stage.time.random() * 1_000);
+      for (const [i, backend] of stage.memories.entries()) {
+        if (i > 0) await stage.time.advance(5_000);
+        backend.restart("lost");
+      }
+      const tookMs = await stage.lasting(stage.client(figures).locker.acquire("new", { waitMs: 60_000 }));
+      expect(tookMs, `seed ${seed}`).toBeLessThan(13_000);
+    }
+  });
+
+  it("keeps the lease of a holder whose lock survived a restart with memory", async () => {
+    const { stage, locker, events } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    for (const backend of stage.memories) backend.restart("kept");
+    expect(await stage.wait(lease.extend())).toBeGreaterThan(900);
+    expect(events("extended")[0]?.votes.map(({ vote }) => vote)).toContain("granted");
+  });
+});
+
+const WAIT = { waitMs: 300 };
+const done = (): string => "done";
+
+it.each<[string, (locker: Locker) => Promise<unknown>]>([
+  ["the locks of a key", (locker) => locker.withLock("key", WAIT, done)],
+  ["reads", (locker) => locker.readWriteLock("data").withRead(WAIT, done)],
+  ["a write", (locker) => locker.readWriteLock("data").withWrite(WAIT, done)],
+  ["a large semaphore", (locker) => locker.semaphore("s", { permits: 20 }).withPermit(WAIT, done)],
+])(
+  "the start of new backends is no part of the wait for %s, of the first call and the second",
+  async (_, call) => {
+    const stage = createStage();
+    forgetful(stage);
+    const { locker, links } = stage.client();
+    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    const called = Promise.all([call(locker), call(locker)]);
+    expect(await stage.lasting(called)).toBeGreaterThan(2_000);
+    expect(await called).toEqual(["done", "done"]);
+  },
+);
+
+it('the start pause is no excuse for a longer wait under "strict", where nobody starts the deployment', async () => {
+  const stage = createStage();
+  forgetful(stage);
+  const { locker } = stage.client({ restartGuard: "strict", waitMs: 300 });
+  expect(await stage.lasting(locker.acquire("key").catch(() => undefined))).toBeLessThan(500);
+});

@@ -1,0 +1,661 @@
+import { syncBuiltinESMExports } from "node:module";
+import os from "node:os";
+import { openSession } from "../../../src/store/session.js";
+import { describe, expect, it, vi } from "vitest";
+import type { MemoryBackend } from "../../../src/backends/memory.js";
+import { createLocker, type ChangeServersOptions, type Lease, type Locker } from "../../../src/index.js";
+import { BackendError } from "../../../src/errors/errors.js";
+import { faulty, type FaultyBackend } from "../../../src/testing/index.js";
+import { parseMetadata } from "../../../src/protocol/metadata.js";
+import { parseMembership } from "../../../src/protocol/membership.js";
+import {
+  ANY_DEPLOYMENT,
+  createStage,
+  forgetful,
+  startedClient,
+  type Client,
+  type Stage,
+} from "../locker/stage.js";
+
+const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0 } as const;
+
+/** The sets that the servers have stored, each as the numbers of its servers. */
+async function sets(stage: Stage): Promise<readonly (string | undefined)[]> {
+  const looks = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
+  const stored = (await Promise.all(looks)).map((look) => {
+    const text = "identity" in look ? look.identity.membership : undefined;
+    return text === undefined ? undefined : parseMembership(text);
+  });
+  return stored.map((set) => {
+    const number = (id: string): number => stored.findIndex((each) => each?.self === id);
+    return set?.ids.map(number).sort().join("");
+  });
+}
+
+/** A lock that nobody else can have; undefined if there is none. */
+async function tried(stage: Stage, locker: Locker, key = "job"): Promise<Lease | undefined> {
+  const outcome = await stage.wait(
+    locker.tryAcquire(key, { ttlMs: 1_900 }).catch(() => ({ acquired: false }) as const),
+  );
+  return outcome.acquired ? outcome : undefined;
+}
+
+/** Repeats it, since servers may have to be told first. */
+async function gets(stage: Stage, locker: Locker, key = "job"): Promise<Lease> {
+  return stage.wait(locker.acquire(key, { waitMs: 15_000, keepAlive: true }));
+}
+
+function change(stage: Stage, client: Client, options?: ChangeServersOptions): Promise<unknown> {
+  return stage.wait(client.locker.changeServers(options));
+}
+
+/** A locker that knows servers by these names. */
+function named(stage: Stage, servers: Readonly<Record<string, number>>): Locker {
+  return createLocker({
+    ...QUICK,
+    ttlMs: 1_000,
+    waitMs: 10_000,
+    backends: Object.entries(servers).map(([name, i]) => ({
+      ...(stage.memories[i] as MemoryBackend),
+      name,
+      client: {},
+    })),
+    system: stage.time.process(),
+  });
+}
+
+/** One server in use, and the client with the new list. */
+async function oneInUse(n: number): Promise<{ readonly stage: Stage; readonly old: Client }> {
+  const stage = createStage({ n });
+  const old = stage.client({ ...QUICK, of: [0] });
+  await stage.wait(old.locker.withLock("warm", () => undefined));
+  return { stage, old };
+}
+
+describe("a deployment with more servers", () => {
+  it("is not started anew with a new server that keeps its data, while the old one restarts empty", async () => {
+    const stage = createStage({ n: 3 });
+    forgetful(stage);
+    const [first, , last] = stage.memories as readonly [MemoryBackend, MemoryBackend, MemoryBackend];
+    Object.assign(last, { capabilities: { ...last.capabilities, durable: true } });
+    const lease = await gets(stage, stage.client({ of: [0], ttlMs: 10_000 }).locker);
+    first.restart("lost");
+    expect(await tried(stage, stage.client().locker)).toBeUndefined();
+    expect(lease.remainingMs).toBeGreaterThan(0);
+  });
+
+  it("says which new server must answer once before the new program gets a lock", async () => {
+    const { stage } = await oneInUse(3);
+    const young = stage.client(QUICK);
+    young.links[2]?.kill();
+    const error = await stage.error(young.locker.acquire("job", { waitMs: 5_000 }));
+    expect(error.message).toMatch(
+      /must answer once, since other programs may lock there; or leave it out of the list/,
+    );
+    young.links[2]?.revive();
+    await gets(stage, young.locker);
+  });
+
+  it('has one holder under restartGuard "off", too', async () => {
+    const stage = createStage({ n: 3 });
+    const off = { ...QUICK, restartGuard: "off" } as const;
+    const lease = await gets(stage, stage.client({ ...off, of: [0] }).locker);
+    const young = stage.client(off).locker;
+    expect(await tried(stage, young)).toBeUndefined();
+    expect(await tried(stage, young, "other")).toBeDefined();
+    expect(lease.remainingMs).toBeGreaterThan(0);
+  });
+
+  it("has one holder although the new servers were tried together before", async () => {
+    const { stage, old } = await oneInUse(3);
+    await stage.wait(stage.client({ ...QUICK, of: [1, 2] }).locker.withLock("try", () => undefined));
+    const lease = await gets(stage, old.locker);
+    const young = stage.client(QUICK);
+    // It hears of the servers that were tried before it hears of the one in use.
+    young.links[0]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    const other = await tried(stage, young.locker);
+    expect(other !== undefined && lease.remainingMs > 0).toBe(false);
+  });
+
+  it("leaves new servers free for another deployment", async () => {
+    const { stage } = await oneInUse(4);
+    await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
+    expect(await gets(stage, stage.client({ ...QUICK, of: [1, 2, 3] }).locker)).toBeDefined();
+  });
+});
+
+describe("changeServers()", () => {
+  it("moves the set under a lease, refuses the old list, and then one server may die", async () => {
+    const { stage, old } = await oneInUse(3);
+    const young = stage.client(QUICK);
+    const lease = await gets(stage, young.locker);
+    const plan = await stage.wait(young.locker.planServerChange());
+    expect(plan.steps.map(({ servers, quorum }) => [servers.length, quorum])).toEqual([
+      [3, 3],
+      [3, 2],
+    ]);
+    const seen: string[] = [];
+    const done = await stage.wait(
+      stage.client(QUICK).locker.changeServers({
+        onProgress: ({ state, servers }) => seen.push(`${state} ${servers.length}`),
+      }),
+    );
+    expect(done).toMatchObject({ quorum: 2 });
+    expect(seen).toContain("deciding 3");
+    expect(await sets(stage)).toEqual(["012", "012", "012"]);
+    expect(lease.remainingMs).toBeGreaterThan(0);
+    const refused = await stage.error(old.locker.acquire("other"));
+    expect(refused).toMatchObject({ code: "CONFIG_MISMATCH" });
+    expect(refused.message).toContain("3 servers decide by now, and this program names 1 of them");
+    young.links[0]?.kill();
+    await stage.time.advance(10_000);
+    expect(lease.remainingMs).toBeGreaterThan(0);
+    expect(await gets(stage, young.locker, "another")).toBeDefined();
+  });
+
+  // The new servers know neither the counter nor, by their clocks, a number like it. The runbook says so.
+  it.fails("keeps tokens growing that an operator has raised", async () => {
+    const { stage, old } = await oneInUse(3);
+    const raised = BigInt(old.process.wallMs() + 1_000_000_000) * 1_000n;
+    await stage.wait(old.locker.raiseToken("job", raised));
+    const young = stage.client(QUICK);
+    await change(stage, young);
+    young.links[0]?.kill();
+    expect((await gets(stage, young.locker)).token).toBeGreaterThan(raised);
+  });
+
+  it("waits for a new server that restarts just before it is needed, while locks are granted", async () => {
+    const { stage } = await oneInUse(3);
+    const [operator, young] = [stage.client(QUICK), stage.client(QUICK)];
+    let leftMs = 0;
+    let isDone = false;
+    const onProgress: ChangeServersOptions["onProgress"] = ({ waitMs = 0 }) => (leftMs ||= waitMs);
+    const changed = operator.locker.changeServers({ onProgress }).then(() => (isDone = true));
+    while (leftMs === 0) await stage.time.advance(10);
+    await stage.time.advance(leftMs - 300);
+    stage.memories[1]?.restart("lost");
+    const options = { waitMs: 500, ttlMs: 1_000 };
+    while (!isDone) {
+      await stage.wait(young.locker.withLock("job", options, () => undefined));
+      await stage.time.advance(100);
+    }
+    await changed;
+  });
+
+  it("waits a whole quarantine again for a server of the set that restarts before a step", async () => {
+    const stage = createStage();
+    await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
+    const changed = stage.client(QUICK).locker.changeServers({ without: ["b1"] });
+    await stage.time.advance(1_500);
+    stage.memories[0]?.restart("lost");
+    await stage.time.advance(QUICK.maxTtlMs);
+    expect(await sets(stage)).toEqual(["012", "012", "012"]);
+    await stage.wait(changed);
+  });
+
+  it("is learned by a program that was idle meanwhile, also when its only server of before is dead", async () => {
+    const { stage } = await oneInUse(3);
+    const idle = stage.client(QUICK);
+    await stage.wait(idle.locker.withLock("warm", () => undefined));
+    await change(stage, stage.client(QUICK));
+    idle.links[0]?.kill();
+    expect(await tried(stage, idle.locker)).toBeDefined();
+  });
+
+  it("is not waited for from a listed server that hangs, when the one in use is away for a moment", async () => {
+    const { stage } = await oneInUse(2);
+    const { locker, links } = await startedClient(stage, QUICK);
+    links[1]?.hang();
+    links[0]?.kill();
+    void stage.time.sleep(100).then(() => links[0]?.revive());
+    await stage.wait(locker.acquire("job", { ttlMs: 2_000, waitMs: 400 }));
+  });
+
+  it("goes from three to five, of which two may then be dead, and back", async () => {
+    const stage = createStage({ n: 5 });
+    await gets(stage, stage.client({ ...QUICK, of: [0, 1, 2] }).locker);
+    const all = stage.client(QUICK);
+    const tookMs = await stage.lasting(all.locker.changeServers());
+    expect(tookMs).toBeLessThan(20_000);
+    expect(await sets(stage)).toEqual(Array.from({ length: 5 }, () => "01234"));
+    for (const link of all.links.slice(3)) link.kill();
+    expect(await gets(stage, all.locker, "a")).toBeDefined();
+    for (const link of all.links.slice(3)) link.revive();
+    await change(stage, all, { without: ["b4", "b5"] });
+    expect((await sets(stage)).slice(0, 3)).toEqual(["012", "012", "012"]);
+    expect(await gets(stage, stage.client({ ...QUICK, of: [0, 1, 2] }).locker, "b")).toBeDefined();
+  });
+
+  it("ends only when a server that has left knows it, too", async () => {
+    const stage = createStage();
+    const { locker } = stage.client(QUICK);
+    await stage.wait(locker.withLock("job", () => undefined));
+    await stage.wait(locker.close());
+    const leaving = stage.memories[2] as MemoryBackend;
+    const { open } = leaving;
+    let refusals = 5;
+    const withoutNews: MemoryBackend["open"] = (deployment) => {
+      const store = open(deployment);
+      const swapMetadata: typeof store.swapMetadata = async (text, seen) => {
+        const membership = parseMetadata(text)?.membership;
+        const isNews = membership !== undefined && parseMembership(membership)?.ids.length === 2;
+        if (!isNews || refusals-- <= 0) return store.swapMetadata(text, seen);
+        throw new BackendError("BACKEND_DISCONNECTED", { backend: leaving.name, what: "a test cut it off" });
+      };
+      return { ...store, swapMetadata };
+    };
+    Object.assign(leaving, { open: withoutNews });
+    await change(stage, stage.client(QUICK), { without: ["b3"] });
+    expect(await sets(stage)).toEqual(["01", "01", "01"]);
+  });
+
+  it("takes a server in the place of a dead one, after which each may restart empty", async () => {
+    const stage = createStage({ n: 4 });
+    const old = stage.client({ ...QUICK, of: [0, 1, 2] });
+    const lease = await gets(stage, old.locker);
+    const young = stage.client({ ...QUICK, of: [0, 1, 3] });
+    expect(await tried(stage, young.locker)).toBeUndefined();
+    expect((await stage.error(young.locker.changeServers())).message).toContain("1 of 3 are missing");
+    await change(stage, young, { othersAreStopped: true });
+    expect(lease.remainingMs).toBeGreaterThan(0);
+    await stage.wait(lease.release());
+    const next = await gets(stage, young.locker);
+    for (const i of [3, 0, 1]) {
+      stage.memories[i]?.restart("lost");
+      await stage.time.advance(10_000);
+      expect(next.remainingMs).toBeGreaterThan(0);
+      expect(await tried(stage, young.locker, `after ${i}`)).toBeDefined();
+    }
+  });
+
+  it("lets programs go on to name a dead server that was taken out, also when others use it later", async () => {
+    const stage = createStage({ n: 3 });
+    await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
+    const [operator, young] = [stage.client(QUICK), stage.client(QUICK)];
+    for (const { links } of [operator, young]) links[2]?.kill();
+    await change(stage, operator, { without: ["b3"], othersAreStopped: true });
+    await gets(stage, young.locker);
+    stage.memories[2]?.restart("lost");
+    await gets(stage, stage.client({ ...QUICK, of: [2] }).locker, "staging");
+    young.links[2]?.revive();
+    await stage.time.advance(1_000);
+    await gets(stage, young.locker, "later");
+  });
+
+  it("adds a server although the list still names a dead one that left before", async () => {
+    const stage = createStage({ n: 4 });
+    await stage.wait(stage.client({ ...QUICK, of: [0, 1] }).locker.withLock("warm", () => undefined));
+    await change(stage, stage.client({ ...QUICK, of: [0, 2] }), { othersAreStopped: true });
+    const operator = stage.client(QUICK);
+    operator.links[1]?.kill();
+    await change(stage, operator, { without: ["b2"] });
+    expect((await sets(stage))[3]).toBe("023");
+  });
+
+  it("replaces the only server, and a lock from before has no second holder", async () => {
+    const stage = createStage({ n: 2 });
+    const [running, young] = [stage.client(QUICK), stage.client({ ...QUICK, of: [1] })];
+    await stage.wait(running.locker.withLock("warm", () => undefined));
+    const lease = await tried(stage, running.locker);
+    const changing = stage.client(QUICK).locker.changeServers({ without: ["b1"] });
+    while (lease !== undefined && lease.remainingMs > 0) {
+      expect(await tried(stage, young.locker)).toBeUndefined();
+      await stage.time.advance(10);
+    }
+    await stage.wait(changing);
+    expect(await tried(stage, young.locker)).toBeDefined();
+  });
+
+  it("leaves one holder, although the servers that forget it are all that an old list names of them", async () => {
+    const stage = createStage({ n: 4 });
+    forgetful(stage);
+    const long = { ttlMs: 30_000, maxTtlMs: 30_000, clockSkewMs: 0, waitMs: 10_000 };
+    const old = { ...long, of: [0, 1, 3] };
+    await stage.wait(stage.client(old).locker.withLock("warm", () => undefined));
+    await change(stage, stage.client(long), { without: ["b4"] });
+    const holder = stage.client({ ...long, of: [0, 1, 2] });
+    const lease = await stage.wait(holder.locker.acquire("job"));
+    for (const link of holder.links) link.hang();
+    for (const i of [0, 1]) stage.memories[i]?.restart("lost");
+    expect((await stage.error(stage.client(old).locker.acquire("job"))).code).toBe("QUARANTINED");
+    expect(lease.remainingMs).toBeGreaterThan(0);
+  });
+
+  it("makes servers known by their new names", async () => {
+    const stage = createStage({ n: 3 });
+    await gets(stage, stage.client(QUICK).locker, "kept");
+    const renamed = (): Locker =>
+      createLocker({
+        ...QUICK,
+        ttlMs: 1_000,
+        waitMs: 10_000,
+        backends: stage.memories.map((each) => ({ ...each, name: `${each.name}.example`, client: {} })),
+        system: stage.time.process(),
+      });
+    await stage.wait(renamed().withLock("job", () => undefined));
+    const { steps } = await stage.wait(renamed().planServerChange());
+    expect(steps).toMatchObject([{ servers: ["b1.example", "b2.example", "b3.example"] }]);
+    await stage.wait(renamed().changeServers());
+    for (const memory of stage.memories) {
+      memory.restart("lost");
+      await stage.wait(renamed().withLock("job", () => undefined));
+      await stage.time.advance(10_000);
+    }
+  });
+
+  it("gives no vote to a new server that got the name of one in use, until that one has another name", async () => {
+    const stage = createStage({ n: 3 });
+    const lease = await gets(stage, named(stage, { redis: 0 }));
+    const young = named(stage, { "redis-old": 0, redis: 1, third: 2 });
+    for (let i = 0; i < 8; i++) {
+      expect(await tried(stage, young)).toBeUndefined();
+      await stage.time.advance(1_000);
+    }
+    expect(lease.remainingMs).toBeGreaterThan(0);
+    await stage.wait(lease.release());
+    await stage.wait(young.changeServers());
+    expect(await sets(stage)).toEqual(["012", "012", "012"]);
+  });
+
+  it("has nothing to do for a program that names servers of its own host in another way", async () => {
+    const stage = createStage({ n: 3 });
+    await stage.wait(
+      named(stage, { "localhost:1": 0, "localhost:2": 1, "localhost:3": 2 }).withLock("job", () => undefined),
+    );
+    const other = named(stage, { "127.0.0.1:1": 0, "::1:2": 1, "[::1]:3": 2 });
+    expect((await stage.wait(other.planServerChange())).steps).toEqual([]);
+  });
+
+  it("has no place for another machine's own server, which also calls it localhost", async () => {
+    const stage = createStage({ n: 4 });
+    const onMachine = async (host: string, own: number): Promise<void> => {
+      const name = vi.spyOn(os, "hostname").mockReturnValue(host);
+      syncBuiltinESMExports();
+      const locker = named(stage, { "localhost:1": own, "b:1": 1, "c:1": 2 });
+      name.mockRestore();
+      syncBuiltinESMExports();
+      await stage.wait(locker.withLock("job", () => undefined));
+    };
+    await onMachine("first", 0);
+    await onMachine("second", 3);
+    expect(await sets(stage)).toEqual(["012", "012", "012", undefined]);
+  });
+
+  it("has nothing to do after two servers have swapped their names", async () => {
+    const stage = createStage({ n: 3 });
+    await stage.wait(named(stage, { a: 0, b: 1, c: 2 }).withLock("job", () => undefined));
+    const swapped = named(stage, { a: 1, b: 0, c: 2 });
+    expect((await stage.wait(swapped.planServerChange())).steps).toEqual([]);
+    await stage.wait(swapped.changeServers());
+  });
+
+  it("keeps one server that has the name of a stopped one by now", async () => {
+    const stage = createStage({ n: 3 });
+    await stage.wait(named(stage, { a: 0, b: 1, c: 2 }).withLock("job", () => undefined));
+    const left = named(stage, { a: 1 });
+    expect((await stage.wait(left.planServerChange())).steps.at(-1)).toEqual({ servers: ["a"], quorum: 1 });
+    await stage.wait(left.changeServers({ othersAreStopped: true }));
+    await stage.wait(left.withLock("job", () => undefined));
+    expect((await stage.wait(left.planServerChange())).steps).toEqual([]);
+  });
+
+  it("refuses an unknown name, all servers at once, and new servers", async () => {
+    const stage = createStage({ n: 3 });
+    const { locker } = stage.client(QUICK);
+    expect((await stage.error(locker.changeServers())).code).toBe("INVALID_OPTION");
+    await stage.wait(locker.withLock("job", () => undefined));
+    for (const without of [["b9"], ["b1", "b2", "b3"]]) {
+      expect((await stage.error(locker.changeServers({ without }))).message).toContain(
+        "option without must be",
+      );
+    }
+  });
+});
+
+/** Runs the command of a client until server number `told` stores a set with itself, then ends its process. */
+async function cutOff(stage: Stage, of: readonly number[], told: number): Promise<void> {
+  const client = stage.client({ ...QUICK, of });
+  for (const link of client.links.slice(0, -1)) link.setDelay({ toMs: [30, 30], backMs: [30, 30] });
+  client.locker.changeServers().catch(() => undefined);
+  for (let i = 0; i < 6_000 && (await sets(stage))[told] === undefined; i++) await stage.time.advance(5);
+  for (const link of client.links) link.kill();
+  client.process.crash();
+}
+
+/** True once the first two servers have noted the first one alone as the next set. */
+async function areToGoBack({ memories }: Stage): Promise<boolean> {
+  const looks = memories
+    .slice(0, 2)
+    .map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
+  const notes = (await Promise.all(looks)).map((look) => "identity" in look && look.identity.pending);
+  return notes.every((pending) => typeof pending === "string" && parseMembership(pending)?.ids.length === 1);
+}
+
+describe("a change that was cut off", () => {
+  it("is finished before the operator goes back, since a program may have heard of it", async () => {
+    const { stage, old } = await oneInUse(3);
+    const two = stage.client({ ...QUICK, of: [0, 1] });
+    await change(stage, two);
+    await cutOff(stage, [0, 1, 2], 2);
+    expect(await sets(stage)).toEqual(["01", "01", "012"]);
+    const back = stage.client({ ...QUICK, of: [0, 1] });
+    for (const link of back.links) link.setDelay({ toMs: [40, 40], backMs: [40, 40] });
+    let isOver = false;
+    const going = back.locker.changeServers({ without: ["b2"] }).then(
+      () => (isOver = true),
+      () => (isOver = true),
+    );
+    while (!isOver && !(await areToGoBack(stage))) await stage.time.advance(5);
+    const young = stage.client(QUICK);
+    young.links[0]?.kill();
+    await gets(stage, young.locker);
+    for (let i = 0; i < 20; i++) {
+      expect(await tried(stage, old.locker), (await sets(stage)).join()).toBeUndefined();
+      await stage.time.advance(50);
+    }
+    await stage.wait(going);
+  });
+
+  it("is finished by a command with another list, and no lock has two holders meanwhile", async () => {
+    const { stage } = await oneInUse(4);
+    await cutOff(stage, [0, 1], 1);
+    await stage.time.advance(10_000);
+    const [right, typo] = [stage.client({ ...QUICK, of: [0, 2, 3] }), stage.client({ ...QUICK, of: [0, 1] })];
+    let isDone = false;
+    const changing = right.locker.changeServers({ othersAreStopped: true }).finally(() => (isDone = true));
+    let wrong: Lease | undefined;
+    for (let i = 0; i < 3_000 && !isDone; i++) {
+      await stage.time.advance(10);
+      if (wrong === undefined || wrong.remainingMs === 0) wrong = await tried(stage, typo.locker);
+      const other = await tried(stage, right.locker);
+      expect(other !== undefined && wrong !== undefined && wrong.remainingMs > 0).toBe(false);
+      if (other !== undefined) await stage.wait(other.release());
+    }
+    await stage.wait(changing);
+    expect((await sets(stage))[0]).toBe("023");
+  });
+
+  it("goes on after the command is killed at any moment, forwards or back", async () => {
+    for (let atMs = 200; atMs < 9_000; atMs += 550) {
+      const { stage, old } = await oneInUse(3);
+      const client = stage.client(QUICK);
+      client.locker.changeServers().catch(() => undefined);
+      await stage.time.advance(atMs);
+      for (const link of client.links) link.kill();
+      client.process.crash();
+      const back = atMs % 1_100 < 550;
+      await change(stage, stage.client(QUICK), back ? { without: ["b2", "b3"] } : {});
+      expect((await sets(stage))[0], `${atMs}`).toBe(back ? "0" : "012");
+      if (back) expect(await gets(stage, old.locker)).toBeDefined();
+    }
+  });
+});
+
+describe("a command that slept while another one ran", () => {
+  it("is refused by the servers, and leaves one holder", async () => {
+    const { stage } = await oneInUse(5);
+    const sleeper = stage.client({ ...QUICK, of: [0, 3, 4] });
+    const first = sleeper.locker.changeServers().then(
+      () => "done",
+      (error: Error) => error.message,
+    );
+    await stage.time.advance(1_000);
+    sleeper.process.stall(60_000);
+    await stage.time.advance(10_000);
+    const other = stage.client({ ...QUICK, of: [0, 1, 2] });
+    await change(stage, other);
+    const lease = await gets(stage, other.locker);
+    await stage.time.advance(60_000);
+    expect(await stage.wait(first)).not.toBe("done");
+    for (let i = 0; i < 5; i++) {
+      expect(await tried(stage, stage.client({ ...QUICK, of: [0, 3, 4] }).locker)).toBeUndefined();
+      await stage.time.advance(3_000);
+    }
+    expect(lease.remainingMs).toBeGreaterThan(0);
+  });
+});
+
+describe("a bootstrap", () => {
+  it("by two lists at once has one holder", async () => {
+    for (let offset = -60; offset <= 60; offset += 4) {
+      const stage = createStage({ n: 3, seed: offset + 100 });
+      const clients = [stage.client({ ...QUICK, of: [0] }), stage.client(QUICK)];
+      for (const link of clients.flatMap(({ links }) => links))
+        link.setDelay({ toMs: [1, 5], backMs: [1, 5] });
+      const later = async ({ locker }: Client, ms: number): Promise<Lease | undefined> => {
+        await stage.time.sleep(ms);
+        return locker.acquire("job", { keepAlive: true, waitMs: 1_500 }).catch(() => undefined);
+      };
+      const [one, three] = clients as [Client, Client];
+      const starting = [later(one, Math.max(0, offset)), later(three, Math.max(0, -offset))];
+      const leases = await stage.wait(Promise.all(starting));
+      const held = leases.filter((lease) => lease !== undefined && lease.remainingMs > 0);
+      expect(held, `offset ${offset}: ${(await sets(stage)).join()}`).toHaveLength(1);
+    }
+  });
+
+  it("by two names at once has one holder, and each server is known by one name afterwards", async () => {
+    for (let seed = 0; seed < 20; seed++) {
+      const stage = createStage({ n: 3, seed });
+      const lockers = ["a", "b", "a", "b"].map((suffix) => {
+        const link = (each: MemoryBackend): FaultyBackend =>
+          faulty({ ...each, name: each.name + suffix, client: {} }, stage.time);
+        const backends = stage.memories.map(link);
+        for (const each of backends) each.setDelay({ toMs: [1, 20], backMs: [1, 20] });
+        return createLocker({ ...QUICK, ttlMs: 1_000, backends, system: stage.time.process() });
+      });
+      const starting = lockers.map((locker) =>
+        locker.tryAcquire("job", { keepAlive: true }).catch(() => undefined),
+      );
+      const seen = await stage.wait(Promise.all(starting));
+      const held = seen.filter((each) => each?.acquired === true && each.remainingMs > 0);
+      expect(held.length, `seed ${seed}`).toBeLessThan(2);
+      for (const locker of lockers)
+        await stage.wait(locker.withLock("other", { waitMs: 5_000 }, () => undefined));
+      expect(await sets(stage), `seed ${seed}`).toEqual(["012", "012", "012"]);
+    }
+  });
+
+  it("that some servers missed binds nobody", async () => {
+    const stage = createStage({ n: 3 });
+    const three = stage.client({ ...QUICK, waitMs: 500 });
+    three.links[1]?.kill();
+    three.links[2]?.kill();
+    expect((await stage.error(three.locker.acquire("a"))).code).toBe("NO_QUORUM");
+    expect(await gets(stage, stage.client({ ...QUICK, of: [0] }).locker)).toBeDefined();
+  });
+
+  it("that was never complete gives no second holder when the server in use restarts empty", async () => {
+    const stage = createStage({ n: 3 });
+    forgetful(stage);
+    const [one, three] = [stage.client({ ...QUICK, of: [0] }), stage.client(QUICK)];
+    // The first program takes the server between the look of the other one and its start.
+    three.links[0]?.setDelay({ toMs: [50, 50], backMs: [1, 1] });
+    const starting = three.locker.acquire("warm", { waitMs: 1_500 }).then((lease) => lease.release());
+    await stage.time.advance(1_200);
+    await stage.wait(one.locker.withLock("warm", () => undefined));
+    await stage.wait(Promise.allSettled([starting]));
+    expect(await sets(stage)).toEqual(["0", "012", "012"]);
+    const lease = await gets(stage, one.locker);
+    three.links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+    stage.memories[0]?.restart("lost");
+    for (let i = 0; i < 50; i++) {
+      const other = await tried(stage, three.locker);
+      expect(other !== undefined && lease.remainingMs > 0).toBe(false);
+      await stage.time.advance(10);
+    }
+  });
+
+  it("comes again when a test flushes the only server", async () => {
+    const stage = createStage({ n: 1 });
+    const { locker } = stage.client(QUICK);
+    for (let i = 0; i < 3; i++) {
+      expect(await stage.lasting(locker.withLock("job", () => undefined))).toBeLessThan(100);
+      stage.memories[0]?.restart("lost");
+    }
+  });
+});
+
+describe("two of three servers that are empty, while the third is dead", () => {
+  it("are told by a program that holds a lease", async () => {
+    const stage = createStage({ n: 3 });
+    const client = stage.client(QUICK);
+    await gets(stage, client.locker);
+    client.links[0]?.kill();
+    for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+    expect(await gets(stage, client.locker, "other")).toBeDefined();
+  });
+
+  it.each([1_000, 700_000])("are told by an operator after %i ms, as the error says", async (outageMs) => {
+    const stage = createStage({ n: 3 });
+    const client = stage.client(QUICK);
+    await stage.wait(client.locker.withLock("job", () => undefined));
+    for (const link of client.links) link.kill();
+    for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+    await stage.time.advance(outageMs);
+    for (const i of [1, 2]) client.links[i]?.revive();
+    const young = stage.client(QUICK);
+    young.links[0]?.kill();
+    for (const { locker } of [client, young]) {
+      const error = await stage.error(locker.acquire("job", { waitMs: 20_000 }));
+      expect(error.message).toContain("quorum-lock init");
+    }
+    expect((await stage.error(young.locker.bootstrap())).code).toBe("NO_QUORUM");
+    await stage.wait(young.locker.bootstrap({ skipUnreachable: true }));
+    for (const { locker } of [client, young]) await stage.wait((await gets(stage, locker)).release());
+  });
+
+  it("are not told by a program that slept between its question and the answer", async () => {
+    for (let asleepAt = 0; asleepAt < 700; asleepAt += 20) {
+      const stage = createStage({ n: 3 });
+      const client = stage.client(QUICK);
+      await gets(stage, client.locker);
+      for (const link of client.links) link.setDelay({ toMs: [5, 5], backMs: [20, 20] });
+      await stage.time.advance(asleepAt);
+      client.process.suspend(700_000);
+      await stage.time.advance(1_000);
+      for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+      client.links[0]?.kill();
+      await stage.time.advance(699_000);
+      const error = await stage.error(client.locker.acquire("other", { waitMs: 20_000 }));
+      expect(error.message, `asleep at ${asleepAt}`).toContain("quorum-lock init");
+    }
+  });
+
+  it("are not told the old set by a server that was never in it", async () => {
+    const stage = createStage({ n: 4 });
+    forgetful(stage);
+    await stage.wait(stage.client({ ...QUICK, of: [0] }).locker.withLock("warm", () => undefined));
+    await stage.wait(stage.client({ ...QUICK, of: [0, 1] }).locker.withLock("job", () => undefined));
+    const present = stage.client({ ...QUICK, of: [0, 2, 3] });
+    await change(stage, present);
+    const lease = await gets(stage, present.locker);
+    stage.memories[0]?.restart("lost");
+    const old = stage.client({ ...QUICK, of: [0, 1] }).locker;
+    for (let i = 0; i < 5; i++) {
+      expect(await tried(stage, old)).toBeUndefined();
+      await stage.time.advance(1_000);
+    }
+    expect(lease.remainingMs).toBeGreaterThan(0);
+  });
+});

@@ -1,0 +1,92 @@
+/** What people read when something went wrong, and what they do next. */
+import { inspect } from "node:util";
+import { pino } from "pino";
+import { expect, it } from "vitest";
+import { BackendError, LeaseLostError, type Locker, type NoQuorumError } from "../../../src/index.js";
+import { mongodb } from "../../../src/backends/mongodb.js";
+import { mysql } from "../../../src/backends/mysql.js";
+import { postgres } from "../../../src/backends/postgres.js";
+import { connectFaultOf } from "../../../src/backends/shared/sql-faults.js";
+import { startedStage } from "../locker/stage.js";
+
+it.each([mongodb, mysql, postgres])(
+  "a client that was not awaited is told from another object: %o",
+  (adapter) => {
+    expect(() => adapter(Promise.resolve() as never)).toThrow(/; got a promise \(await it first\)$/);
+  },
+);
+
+// As PgBouncer and Supabase say it.
+it.each([
+  ["BACKEND_AUTH", "Tenant or user not found"],
+  ["BACKEND_AUTH", "no such user: app"],
+  ["BACKEND_BUSY", "Max client connections reached"],
+  ["BACKEND_BUSY", "no more connections allowed (max_client_conn)"],
+  ["BACKEND_NOT_CONNECTED", "server login has been failing"],
+])("a pooler gives the reason %s when it says %s", (code, message) => {
+  const error = Object.assign(new Error(message), { severity: "FATAL", code: "XX000" });
+  expect(connectFaultOf("b", error)).toMatchObject({ code });
+});
+
+/** As Node prints an error that nobody catches. */
+function uncaught(error: unknown): readonly string[] {
+  return inspect(error, { customInspect: false, depth: 5 }).split("\n");
+}
+
+it.each(["paid", undefined])(
+  "a job that finished after its lock had ended is not done again: %s",
+  async (result) => {
+    const { stage, locker, process } = await startedStage();
+    const job = async (): Promise<string | undefined> => {
+      process.suspend(5_000);
+      await process.awake();
+      return result;
+    };
+    const error = await stage.error(locker.withLock("account:7", job));
+    expect(error).toBeInstanceOf(LeaseLostError);
+    expect(error).toMatchObject({ finished: true, result });
+    expect(error.message).toContain("the job has finished");
+    expect(error.message).toContain("do not repeat it");
+    expect(error.message).not.toContain("acquire the lock again");
+    expect(error.message.includes("error.result")).toBe(result !== undefined);
+  },
+);
+
+it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
+  ["withLock", (locker) => locker.withLock("invoice:42", { waitMs: 1_000 }, () => undefined)],
+  ["forceRelease", (locker) => locker.forceRelease("invoice:42")],
+  ["raiseToken", (locker) => locker.raiseToken("invoice:42", 7n)],
+])(
+  "an uncaught refusal of %s ends with its sentence, a line for each server, and the next step",
+  async (_, call) => {
+    const { stage, locker, links } = await startedStage();
+    for (const link of links) link.kill();
+    const program = async (): Promise<void> => {
+      await call(locker);
+    };
+    const error = (await stage.error(program())) as NoQuorumError;
+    const lines = uncaught(error);
+    expect(lines.join("\n")).toContain("errors.test.ts");
+    expect(lines.slice(-5)).toEqual([
+      expect.stringMatching(/^no quorum of backends answered for lock "invoice:42".* \(.*\):$/),
+      ...["b1", "b2", "b3"].map(
+        (name) => expect.stringMatching(`^  ${name} failed \\(connection refused`) as unknown,
+      ),
+      "check that the server runs, its address, its load, and the firewall",
+    ]);
+    expect(error.votes.map(({ code }) => code)).toEqual(Array(3).fill("BACKEND_NOT_CONNECTED"));
+    expect(pino.stdSerializers.err(error)).toMatchObject({ code: "NO_QUORUM", key: "invoice:42" });
+    expect(JSON.parse(JSON.stringify(error))).toMatchObject({
+      code: "NO_QUORUM",
+      key: "invoice:42",
+      votes: [{ backend: "b1" }, {}, {}],
+    });
+  },
+);
+
+it("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
+  const where = { backend: "a", what: "SSL alert:\n  certificate required\n" };
+  expect(new BackendError("BACKEND_NOT_CONNECTED", where).message).toBe(
+    "backend a: SSL alert: certificate required",
+  );
+});

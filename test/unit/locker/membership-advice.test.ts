@@ -1,0 +1,288 @@
+/** Each refusal that is about the servers that decide names a deed. Who does it gets a lock. */
+import { expect, it } from "vitest";
+import { diagnose, findingsOf } from "../../../src/cli/check/diagnose.js";
+import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js";
+
+const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
+
+interface AcquireFailure {
+  readonly name: string;
+  /** Resolves to the refused program. */
+  readonly arrange: (stage: Stage) => Promise<Client>;
+  /** What is refused. Default: a lock. */
+  readonly call?: (client: Client) => Promise<unknown>;
+  readonly says: string;
+  /** Resolves to the program that gets a lock. */
+  readonly follow: (stage: Stage, refused: Client) => Promise<Client>;
+}
+
+/** A program of these servers, after it had a lock. */
+async function used(stage: Stage, of: readonly number[]): Promise<Client> {
+  const client = stage.client({ ...QUICK, of });
+  await stage.wait(client.locker.withLock("warm", () => undefined));
+  return client;
+}
+
+/** Three servers decide. The last one is dead, and the others have forgotten it. */
+async function forgottenByTwo(stage: Stage): Promise<Client> {
+  await used(stage, [0, 1, 2]);
+  for (const i of [0, 1]) stage.memories[i]?.restart("lost");
+  const client = stage.client(QUICK);
+  client.links[2]?.kill();
+  return client;
+}
+
+/** A bootstrap that reached one server of three. */
+async function cutOff(stage: Stage): Promise<Client> {
+  const starting = stage.client({ ...QUICK, waitMs: 500 });
+  for (const link of starting.links.slice(1)) link.setDelay({ toMs: [20, 20], backMs: [1, 1] });
+  const first = starting.locker.acquire("warm").catch(() => undefined);
+  while (starting.events("backendBootstrapped").length === 0) await stage.time.advance(1);
+  for (const link of starting.links) link.kill();
+  await stage.wait(first);
+  return stage.client({ ...QUICK, of: [0] });
+}
+
+/** The first server was tried alone after a restart, and then the last one died. */
+async function triedAlone(stage: Stage): Promise<Client> {
+  await used(stage, [0, 1, 2]);
+  stage.memories[0]?.restart("lost");
+  await used(stage, [0]);
+  const client = stage.client(QUICK);
+  client.links[2]?.kill();
+  return client;
+}
+
+async function quarantine(stage: Stage, client: Client, name: string): Promise<Client> {
+  await stage.wait(client.locker.quarantine(name));
+  return client;
+}
+
+async function init(stage: Stage, client: Client): Promise<Client> {
+  await stage.wait(client.locker.bootstrap({ skipUnreachable: true }));
+  return client;
+}
+
+const REFUSALS: readonly AcquireFailure[] = [
+  {
+    name: "an old list",
+    arrange: async (stage) => {
+      await used(stage, [0, 1, 2]);
+      return stage.client({ ...QUICK, of: [0] });
+    },
+    says: "name the others, too",
+    follow: (stage) => Promise.resolve(stage.client(QUICK)),
+  },
+  {
+    name: "a list that was shortened in an outage",
+    arrange: async (stage) => {
+      await used(stage, [0, 1, 2]);
+      return stage.client({ ...QUICK, of: [0] });
+    },
+    says: "If they are stopped for good, run quorum-lock change-servers",
+    follow: async (stage, refused) => {
+      await stage.wait(refused.locker.changeServers({ othersAreStopped: true }));
+      return refused;
+    },
+  },
+  {
+    name: "an old list with a server that is dead and was replaced",
+    arrange: async (stage) => {
+      await used(stage, [0, 1]);
+      await stage.wait(
+        stage.client({ ...QUICK, of: [1, 2] }).locker.changeServers({ othersAreStopped: true }),
+      );
+      const client = stage.client({ ...QUICK, of: [0, 1], waitMs: 1_000 });
+      client.links[0]?.kill();
+      return client;
+    },
+    says: "2 servers decide by now, and this program names 1 of them",
+    follow: (stage) => Promise.resolve(stage.client({ ...QUICK, of: [1, 2] })),
+  },
+  {
+    name: "a new server that is not up",
+    arrange: async (stage) => {
+      await used(stage, [0, 1]);
+      const client = stage.client({ ...QUICK, waitMs: 1_000 });
+      client.links[2]?.kill();
+      return client;
+    },
+    says: "b3 must answer once",
+    follow: (_, refused) => {
+      refused.links[2]?.revive();
+      return Promise.resolve(refused);
+    },
+  },
+  {
+    name: "a change beside a new server that never came up",
+    arrange: async (stage) => {
+      await used(stage, [0, 1]);
+      const client = stage.client(QUICK);
+      client.links[2]?.kill();
+      return client;
+    },
+    call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
+    says: "or leave it out of the list",
+    follow: (stage) => Promise.resolve(stage.client({ ...QUICK, of: [0, 1] })),
+  },
+  {
+    name: "servers that were tried alone",
+    arrange: async (stage) => {
+      for (const i of [0, 1]) await used(stage, [i]);
+      return stage.client(QUICK);
+    },
+    says: "For each one that was only tried, run quorum-lock quarantine",
+    follow: (stage, refused) => quarantine(stage, refused, "b2"),
+  },
+  {
+    name: "a server that was tried alone, while another one is dead",
+    arrange: triedAlone,
+    says: "For each one that was only tried, run quorum-lock quarantine",
+    follow: (stage, refused) => quarantine(stage, refused, "b1"),
+  },
+  {
+    name: "a change of such servers",
+    arrange: triedAlone,
+    call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
+    says: "For each one that was only tried, run quorum-lock quarantine",
+    follow: (stage, refused) => quarantine(stage, refused, "b1"),
+  },
+  {
+    name: "a server that was taken out, after the only other one is stopped",
+    arrange: async (stage) => {
+      const { locker } = await used(stage, [0, 1]);
+      await stage.wait(locker.changeServers({ without: ["b1"] }));
+      return stage.client({ ...QUICK, of: [0] });
+    },
+    says: "run quorum-lock quarantine for each server of a list without them, and start the programs anew",
+    follow: async (stage, refused) => {
+      await quarantine(stage, refused, "b1");
+      return stage.client({ ...QUICK, of: [0] });
+    },
+  },
+  {
+    name: "a server that restarted empty, after the only other one was stopped, while lists name one that was taken out",
+    arrange: async (stage) => {
+      const { locker } = await used(stage, [0, 1, 2]);
+      await stage.wait(locker.changeServers({ without: ["b2"] }));
+      stage.memories[0]?.restart("lost");
+      const client = stage.client({ ...QUICK, of: [0, 1] });
+      await stage.time.advance(5_000);
+      return client;
+    },
+    says: "run quorum-lock quarantine for each server of a list without them, and start the programs anew",
+    follow: async (stage, refused) => {
+      for (const name of ["b1", "b2"]) await quarantine(stage, refused, name);
+      return stage.client({ ...QUICK, of: [0, 1] });
+    },
+  },
+  {
+    name: "the only server after it restarted empty, while lists still name the one before it",
+    arrange: async (stage) => {
+      const { locker } = await used(stage, [0]);
+      await stage.wait(locker.close());
+      const client = stage.client({ ...QUICK, of: [0, 1] });
+      await stage.wait(client.locker.changeServers({ without: ["b1"] }));
+      stage.memories[1]?.restart("lost");
+      return client;
+    },
+    says: "run quorum-lock init",
+    follow: async (stage, refused) => {
+      await stage.wait(refused.locker.bootstrap());
+      return refused;
+    },
+  },
+  {
+    name: "a bootstrap that was cut off",
+    arrange: cutOff,
+    says: "name all of them",
+    follow: (stage) => Promise.resolve(stage.client(QUICK)),
+  },
+  {
+    name: "a bootstrap that was cut off, of servers that are stopped",
+    arrange: cutOff,
+    says: "If some are stopped for good, run quorum-lock init",
+    follow: init,
+  },
+  {
+    name: "servers that forgot, while the last one is dead",
+    arrange: forgottenByTwo,
+    says: "run quorum-lock init",
+    follow: init,
+  },
+  {
+    // The last attempt ends with the refusal of the dead one.
+    name: "one of two servers that forgot, while the other one is dead",
+    arrange: async (stage) => {
+      await used(stage, [0, 1]);
+      stage.memories[1]?.restart("lost");
+      const client = stage.client({ ...QUICK, of: [0, 1] });
+      client.links[0]?.kill();
+      return client;
+    },
+    says: "run quorum-lock init",
+    follow: async (stage, refused) => {
+      const error = await stage.error(refused.locker.bootstrap());
+      expect(error.message).toContain("leave those out that are stopped for good");
+      return stage.client({ ...QUICK, of: [1] });
+    },
+  },
+  {
+    name: "a change of servers that forgot",
+    arrange: forgottenByTwo,
+    call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
+    says: "run quorum-lock init with the options of your programs, and then this command again",
+    follow: async (stage, refused) => {
+      await init(stage, refused);
+      await stage.wait(refused.locker.changeServers({ without: ["b3"], othersAreStopped: true }));
+      return refused;
+    },
+  },
+];
+
+it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follow }) => {
+  const stage = createStage();
+  const refused = await arrange(stage);
+  const error = await stage.error(call?.(refused) ?? refused.locker.acquire("job"));
+  expect(error.message).toContain(says);
+  const { locker } = await follow(stage, refused);
+  await stage.wait(locker.withLock("job", () => undefined));
+});
+
+it("check finds a problem where programs are refused, since the servers were started separately", async () => {
+  const stage = createStage();
+  for (const i of [0, 1]) await used(stage, [i]);
+  const report = diagnose(
+    await stage.wait(stage.client(QUICK).locker.checkHealth()),
+    ANY_DEPLOYMENT,
+    new Map(),
+  );
+  expect(findingsOf(report).map(({ finding }) => finding.level)).toContain("problem");
+});
+
+it.each([
+  [0, 1, 2],
+  [2, 1, 0],
+  [1, 2, 0],
+])(
+  "check says which server other programs have taken, in whatever order they answer: %i %i %i",
+  async (...of) => {
+    const stage = createStage({ n: 5 });
+    await used(stage, [0, 1, 2]);
+    stage.memories[2]?.restart("lost");
+    await used(stage, [2, 3, 4]);
+    const client = stage.client({ ...QUICK, of });
+    for (const [i, link] of client.links.entries()) link.setDelay({ toMs: [i, i], backMs: [0, 0] });
+    const check = async (): Promise<readonly (string | undefined)[]> => {
+      const { backends } = diagnose(await stage.wait(client.locker.checkHealth()), ANY_DEPLOYMENT, new Map());
+      return backends.flatMap(({ findings: notes }) =>
+        notes.flatMap(({ topic, remedy }) => (topic === "service" && remedy) || []),
+      );
+    };
+    expect(await check()).toEqual(["if it was only tried, run quorum-lock quarantine b3"]);
+    await quarantine(stage, client, "b3");
+    await stage.wait(client.locker.withLock("job", () => undefined));
+    await stage.time.advance(5_000);
+    expect(await check()).toEqual([]);
+  },
+);

@@ -1,0 +1,194 @@
+/** Leases that a renewal worker extends while the first one is blocked (`src/locker/hold/extender.ts`). */
+import { expect, it } from "vitest";
+import { createLockerWith } from "../../../src/api/create-locker.js";
+import { Extender, leaseClock, POLL_INTERVAL_MS, openCore } from "../../../src/locker/hold/extender.js";
+import { LeaseTable } from "../../../src/locker/hold/lease-table.js";
+import type { RenewalWorker } from "../../../src/locker/hold/renewal-worker.js";
+import type { LockerCore } from "../../../src/locker/core.js";
+import type { LockerOptions } from "../../../src/options/locker.js";
+import { faulty, type FaultyBackend, type VirtualProcess } from "../../../src/testing/index.js";
+import type { Lease, Locker } from "../../../src/index.js";
+import { createStage, forgetful, type Stage } from "./stage.js";
+
+const TTL_MS = 2_000;
+
+/** A locker with a renewal worker. `first.stall` blocks its first one. */
+function withThread(
+  { time, memories }: Stage,
+  options: Partial<LockerOptions> = {},
+  startsInMs = 0,
+): {
+  readonly first: VirtualProcess;
+  readonly second: VirtualProcess;
+  readonly locker: Locker;
+  readonly links: readonly FaultyBackend[];
+} {
+  const [first, second] = [time.process(), time.process()];
+  const linksOf = (system: VirtualProcess): readonly FaultyBackend[] =>
+    memories.map((memory) =>
+      faulty(memory, { sleep: time.sleep, random: time.random, receive: system.awake }),
+    );
+  const links = linksOf(second);
+  const optionsOf = (system: VirtualProcess): LockerOptions => ({
+    ttlMs: TTL_MS,
+    maxTtlMs: 60_000,
+    fanOut: "all",
+    ...options,
+    backends: system === first ? linksOf(first) : links,
+    system,
+  });
+  const table = new LeaseTable();
+  const system = leaseClock(table, second);
+  let known: LockerCore | undefined;
+  const extender = new Extender(table, {
+    system,
+    async open() {
+      return { core: openCore(optionsOf(second), known?.membership.quorumConfig.membership, system) };
+    },
+  });
+  const look = (): void => {
+    extender.look();
+    second.startTimer("watch", POLL_INTERVAL_MS, look);
+  };
+  const thread: RenewalWorker = {
+    keep(core, lease, validUntil) {
+      table.aliveAt = core.system.now();
+      if (known === undefined) second.startTimer("watch", startsInMs, look);
+      known = core;
+      return table.add(1, lease, validUntil);
+    },
+    alive: (at) => void (table.aliveAt = at),
+  };
+  return { first, second, locker: createLockerWith(optionsOf(first), thread), links };
+}
+
+/** The lease of a job that goes on, and begins with `first`. */
+function jobOf(locker: Locker, key: string, first: () => void = () => undefined): Promise<Lease> {
+  return new Promise((resolve, reject) => {
+    const job = (lease: Lease): Promise<never> => {
+      first();
+      resolve(lease);
+      return new Promise(() => undefined);
+    };
+    locker.withLock(key, job).catch(reject);
+  });
+}
+
+it.each([500, 4_700])(
+  "a lock that was released by force %i ms after the start of a block stays released",
+  async (ms) => {
+    const stage = createStage();
+    const { first, locker } = withThread(stage);
+    const lease = await stage.wait(jobOf(locker, "job"));
+    await stage.time.advance(100);
+    first.stall(6_000);
+    await stage.time.advance(ms);
+    expect((await stage.owners("job")).filter((owner) => owner !== undefined)).toHaveLength(3);
+    const other = stage.client().locker;
+    await stage.wait(other.forceRelease("job"));
+    await stage.wait(other.withLock("job", () => undefined));
+    await stage.time.advance(2_500);
+    expect(lease.remainingMs).toBe(0);
+    expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
+  },
+);
+
+it("a lock that was released by force stays released, also if the lease had been extended for longer", async () => {
+  const stage = createStage();
+  const { first, locker } = withThread(stage);
+  const lease = await stage.wait(jobOf(locker, "job"));
+  await stage.wait(lease.extend(20_000));
+  first.stall(25_000);
+  await stage.time.advance(8_000);
+  await stage.wait(stage.client().locker.forceRelease("job"));
+  await stage.time.advance(18_000);
+  expect(lease.remainingMs).toBe(0);
+  expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
+});
+
+it.each([2, 3])(
+  "a lease does not come back after the next one, if %i servers were cut off and the thread began late",
+  async (n) => {
+    const stage = createStage();
+    const { first, locker, links } = withThread(stage, { ttlMs: 4_000 }, 1_500);
+    const cutOff = links.slice(0, n);
+    for (const link of cutOff) link.hang();
+    const lease = await stage.wait(jobOf(locker, "job", () => first.stall(6_000)));
+    await stage.wait(stage.client().locker.withLock("job", { waitMs: 10_000 }, () => undefined));
+    for (const link of cutOff) {
+      link.kill();
+      link.revive();
+      link.resume();
+    }
+    await stage.time.advance(2_500);
+    expect(lease.remainingMs).toBe(0);
+  },
+);
+
+it("a server that was not asked for the lock replaces one that dies, and is asked to release it", async () => {
+  const stage = createStage();
+  const { first, locker, links } = withThread(stage, { fanOut: "auto" });
+  for (const key of ["a", "b", "c"]) await stage.wait(locker.withLock(key, () => undefined));
+  let job: Promise<unknown> = Promise.resolve();
+  const begins = new Promise<void>((resolve) => {
+    // It blocks in its first turn, before the third server is asked, and then ends.
+    job = locker.withLock("job", () => {
+      first.stall(9_000);
+      resolve();
+      return first.awake();
+    });
+  });
+  await stage.wait(begins);
+  const owners = await stage.owners("job");
+  expect(owners.filter((owner) => owner === undefined)).toHaveLength(1);
+  links[owners.findIndex((owner) => owner !== undefined)]?.kill();
+  await stage.wait(job);
+  expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
+});
+
+it.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart empty", async (n) => {
+  const stage = createStage({ n });
+  forgetful(stage);
+  const { first, locker } = withThread(stage, { ttlMs: 10_000 });
+  const lease = await stage.wait(jobOf(locker, "job"));
+  first.stall(40_000);
+  await stage.time.advance(1_500);
+  for (const memory of stage.memories) memory.restart("lost");
+  const refused = await stage.error(stage.client().locker.acquire("job", { waitMs: 10_000 }));
+  expect(refused.code).toBe("LOCK_HELD");
+  await stage.time.advance(40_000);
+  expect(lease.remainingMs).toBeGreaterThan(0);
+});
+
+it("a machine that slept while a job blocked tells no server of leases that are over", async () => {
+  const stage = createStage();
+  forgetful(stage);
+  const { first, second, locker } = withThread(stage, { ttlMs: 10_000 });
+  await stage.wait(jobOf(locker, "job"));
+  first.stall(60_000);
+  await stage.time.advance(3_000);
+  for (const process of [first, second]) process.suspend(30_000);
+  await stage.time.advance(29_900);
+  for (const memory of stage.memories) memory.restart("lost");
+  const next = await stage.wait(stage.client().locker.acquire("job", { waitMs: 10_000 }));
+  expect(next.remainingMs).toBeGreaterThan(0);
+});
+
+it("a job that blocks keeps its lock while three servers become five", async () => {
+  const stage = createStage({ n: 5 });
+  const quick = { maxTtlMs: 2_000, clockSkewMs: 0 } as const;
+  await stage.wait(stage.client({ ...quick, of: [0, 1, 2] }).locker.withLock("warm", () => undefined));
+  const { first, locker } = withThread(stage, quick);
+  const lease = await stage.wait(jobOf(locker, "job"));
+  await stage.time.advance(100);
+  first.stall(60_000);
+  await stage.time.advance(10_000);
+  expect((await stage.owners("job")).filter((owner) => owner !== undefined)).toHaveLength(3);
+  const other = stage.client(quick).locker;
+  await stage.wait(other.changeServers());
+  await stage.time.advance(5_000);
+  const next = await stage.wait(other.tryAcquire("job"));
+  expect(next.acquired).toBe(false);
+  await stage.time.advance(60_000);
+  expect(lease.remainingMs).toBeGreaterThan(0);
+});

@@ -1,0 +1,256 @@
+import { fc } from "../../tools/fast-check.ts";
+import { describe, expect, it } from "vitest";
+import {
+  formatMetadata,
+  metadataBootstrapped,
+  metadataFits,
+  metadataAfterInstall,
+  metadataOf,
+  metadataAfterUpdate,
+  metadataQuarantined,
+  durabilityOf,
+  parseMetadata,
+  quarantineLeftMs,
+  type Metadata,
+  type MetadataExpectation,
+} from "../../../src/protocol/metadata.js";
+import { forcedMembership, formatMembership } from "../../../src/protocol/membership.js";
+
+const FIGURES = { maxTtlMs: 60_000 };
+const UNTOLD = { membership: undefined, pending: undefined, ballot: 0n, since: 5 };
+const EXPECTED: MetadataExpectation = {
+  ...FIGURES,
+  durability: "volatile",
+  origin: "run1.hist1",
+  quarantineMs: 62_000,
+};
+const TOLD = {
+  incoming: formatMembership({ ...forcedMembership("new", { ids: ["a"], quorum: 1 }, 0), self: "a" }),
+  untilMs: 9_000,
+};
+const FRESH = { id: "c0ffee", nowMs: 1_000, since: 5 };
+
+const mark: fc.Arbitrary<Metadata> = fc.record({
+  incarnation: fc.stringMatching(/^[vdo]\.[\w.]{0,20}\.[0-9a-f]{4}$/),
+  maxTtlMs: fc.integer({ min: 50, max: 86_400_000 }),
+  quarantinedUntil: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+  membership: fc.option(fc.stringMatching(/^[0-9a-f]{8}\/[0-9a-f]{8}(\.[0-9a-f]{8}){0,4}$/), {
+    nil: undefined,
+  }),
+  pending: fc.option(fc.stringMatching(/^[0-9a-f]{8}$/), { nil: undefined }),
+  ballot: fc.bigInt({ min: 0n, max: 2n ** 60n }),
+  since: fc.nat(),
+});
+
+describe("a metadata record", () => {
+  it("comes back from its text as it was", () => {
+    fc.assert(
+      fc.property(mark, (each) => {
+        expect(parseMetadata(formatMetadata(each))).toEqual(each);
+      }),
+    );
+  });
+
+  it("never says a shorter quarantine in its text", () => {
+    const text = formatMetadata({ ...metadataOf(undefined, EXPECTED, FRESH), quarantinedUntil: 12.25 });
+    expect(parseMetadata(text)?.quarantinedUntil).toBe(13);
+  });
+
+  it.each([
+    "",
+    "ql1",
+    "ql2 v.x.1 3 2 60000 0 0 -",
+    "ql1 v.x.1 60000 0 - -",
+    "ql1 v.x.1 60000 0 - - 0 0 more",
+    "an ql1 v.x.1 60000 0 - - 0 0",
+  ])("is not read out of %j", (text) => {
+    expect(parseMetadata(text)).toBeUndefined();
+  });
+
+  it("is written anew, in quarantine and without a set, where there is none", () => {
+    const made = metadataOf(undefined, EXPECTED, FRESH);
+    expect(made).toEqual({
+      incarnation: "v.run1.hist1.c0ffee",
+      ...FIGURES,
+      quarantinedUntil: 63_000,
+      ...UNTOLD,
+    });
+    expect(metadataFits(made, EXPECTED)).toBe(true);
+    expect(metadataOf(made, EXPECTED, { id: "other", nowMs: 9_999, since: 5 })).toBe(made);
+  });
+
+  it("of another origin leaves its set to the new one", () => {
+    const before = {
+      ...metadataOf(undefined, { ...EXPECTED, origin: "run1.hist10" }, FRESH),
+      membership: "set",
+    };
+    const made = metadataOf(before, EXPECTED, { id: "beef", nowMs: 5_000, since: 5 });
+    expect(made).toMatchObject({
+      incarnation: "v.run1.hist1.beef",
+      membership: "set",
+      quarantinedUntil: 67_000,
+    });
+  });
+
+  it("is another one behind whatever was lost, at once in service, and by the half of a quarantine", () => {
+    const before = { ...metadataOf(undefined, { ...EXPECTED, losses: 1 }, FRESH), quarantinedUntil: 0 };
+    const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 5_000, since: 5 });
+    expect(made).toMatchObject({
+      incarnation: "v.run1.hist1.2.beef",
+      quarantinedUntil: 67_000,
+    });
+    const more = { ...EXPECTED, losses: 3 };
+    expect(metadataOf(made, more, { id: "f00d", nowMs: 35_999, since: 5 })).toBe(made);
+    expect(metadataOf(made, more, { id: "f00d", nowMs: 36_000, since: 5 })).toMatchObject({
+      incarnation: "v.run1.hist1.3.f00d",
+      quarantinedUntil: 98_000,
+    });
+  });
+
+  it('is in service at once where memory is never lost ("off")', () => {
+    const made = metadataOf(undefined, { ...EXPECTED, durability: "off", origin: "" }, FRESH);
+    expect(made).toMatchObject({ incarnation: "o.c0ffee", quarantinedUntil: 0 });
+    expect(metadataOf(made, { ...EXPECTED, durability: "off", origin: "" }, FRESH)).toBe(made);
+  });
+
+  it("says by its first letter what its writers said of the memory", () => {
+    for (const durability of ["volatile", "durable", "off"] as const) {
+      expect(durabilityOf(metadataOf(undefined, { ...EXPECTED, durability }, FRESH))).toBe(durability);
+    }
+    const made = metadataOf(undefined, EXPECTED, FRESH);
+    expect(durabilityOf({ ...made, incarnation: "x.run1.c0ffee" })).toBeUndefined();
+    expect(durabilityOf({ ...made, incarnation: "vx.c0ffee" })).toBeUndefined();
+  });
+
+  it("fits nobody with other settings, or who says something else of its memory", () => {
+    const made = metadataOf(undefined, EXPECTED, FRESH);
+    for (const other of [
+      { ...EXPECTED, durability: "durable" as const },
+      { ...EXPECTED, maxTtlMs: 1_000 },
+    ]) {
+      expect(metadataFits(made, other)).toBe(false);
+    }
+    expect(metadataFits(made, { ...EXPECTED, origin: "another", quarantineMs: 1 })).toBe(true);
+  });
+
+  it("is not written again where it is in service or has the set already", () => {
+    const made = metadataOf(undefined, EXPECTED, FRESH);
+    const { incarnation } = made;
+    expect(metadataBootstrapped(made, incarnation)).toEqual({ ...made, quarantinedUntil: 0 });
+    expect(metadataBootstrapped({ ...made, quarantinedUntil: 0 }, incarnation)).toBeUndefined();
+    expect(metadataAfterInstall(made, incarnation, TOLD)).toEqual({ ...made, membership: TOLD.incoming });
+    expect(metadataAfterInstall({ ...made, membership: TOLD.incoming }, incarnation, TOLD)).toBeUndefined();
+  });
+
+  it("of a server that was taken back waits, although the bootstrap there arrives again", () => {
+    const setOf = (name: string, ids: readonly string[]): string =>
+      formatMembership({ ...forcedMembership(name, { ids, quorum: ids.length }, 0), version: 2, self: "a" });
+    const made = metadataOf(undefined, EXPECTED, FRESH);
+    const { incarnation } = made;
+    const membership = setOf("old", ["a"]);
+    const begun = metadataBootstrapped(made, incarnation, { membership }) ?? made;
+    expect(begun).toMatchObject({ membership, quarantinedUntil: 0 });
+    const takenBack = metadataAfterInstall(begun, incarnation, {
+      incoming: setOf("new", ["a", "b"]),
+      untilMs: 9_000,
+    });
+    expect(takenBack?.quarantinedUntil).toBe(9_000);
+    expect(metadataBootstrapped(takenBack ?? made, incarnation, { membership })).toBeUndefined();
+  });
+
+  it("is put into service or told a set by those alone who name its memory", () => {
+    fc.assert(
+      fc.property(mark, fc.string(), (each, other) => {
+        fc.pre(other !== each.incarnation);
+        expect(metadataBootstrapped(each, other)).toBeUndefined();
+        expect(metadataAfterInstall(each, other, TOLD)).toBeUndefined();
+        const started = metadataBootstrapped(each, each.incarnation) ?? each;
+        expect(started).toEqual({ ...each, quarantinedUntil: 0 });
+        expect(metadataAfterInstall(each, each.incarnation, TOLD)?.quarantinedUntil).toBe(
+          each.quarantinedUntil,
+        );
+      }),
+    );
+  });
+
+  it("that is quarantined by hand is a new one, and no bootstrap ends that", () => {
+    const begun = metadataQuarantined({ ...EXPECTED, losses: 3 }, FRESH);
+    expect(begun).toEqual({
+      incarnation: "v.run1.hist1.3.c0ffee",
+      ...FIGURES,
+      quarantinedUntil: 63_000,
+      ...UNTOLD,
+      membership: "?",
+    });
+    expect(metadataBootstrapped(begun, begun.incarnation, { membership: TOLD.incoming })).toBeUndefined();
+    expect(metadataAfterInstall(begun, begun.incarnation, TOLD)).toEqual({
+      ...begun,
+      membership: TOLD.incoming,
+    });
+  });
+});
+
+describe("an order of a command", () => {
+  const metadata: Metadata = { ...metadataOf(undefined, EXPECTED, FRESH), membership: "old", ballot: 7n };
+  const expected = { incarnation: metadata.incarnation, membership: "old", pending: undefined };
+  const next = { membership: "new", pending: undefined };
+
+  it("is refused once the server has seen the token of a later command", () => {
+    expect(metadataAfterUpdate(metadata, { ballot: 6n, expected, next })).toEqual({
+      result: "preempted",
+      next: undefined,
+    });
+    expect(metadataAfterUpdate(metadata, { ballot: 6n }).result).toBe("preempted");
+    expect(metadataAfterUpdate(metadata, { ballot: 8n }).next).toEqual({ ...metadata, ballot: 8n });
+  });
+
+  it("is written only if the server has still what the command has seen", () => {
+    expect(metadataAfterUpdate(metadata, { ballot: 7n, expected, next })).toMatchObject({
+      result: "written",
+      next,
+    });
+    for (const other of [{ membership: "x" }, { pending: "x" }, { incarnation: "x" }]) {
+      const result = metadataAfterUpdate(metadata, { ballot: 7n, expected: { ...expected, ...other }, next });
+      expect(result).toEqual({ result: "conflict", next: undefined });
+    }
+  });
+});
+
+describe("a clock that was set back", () => {
+  const made = metadataOf(undefined, EXPECTED, { id: "c0ffee", nowMs: 7_200_000, since: 5 });
+
+  it("makes no quarantine longer than one quarantine from now; all else of the metadata record stays", () => {
+    const mended = metadataOf({ ...made, membership: "set" }, EXPECTED, {
+      id: "beef",
+      nowMs: 1_000,
+      since: 5,
+    });
+    expect(mended).toEqual({ ...made, membership: "set", quarantinedUntil: 63_000 });
+    expect(metadataOf(mended, EXPECTED, { id: "beef", nowMs: 1_000, since: 5 })).toBe(mended);
+  });
+
+  it("does the same to the metadata record of a memory that has lost more since", () => {
+    const before = { ...made, incarnation: "v.run1.hist1.1.c0ffee" };
+    const mended = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 1_000, since: 5 });
+    expect(mended).toEqual({ ...before, quarantinedUntil: 63_000 });
+  });
+
+  it("never shortens a quarantine that ends in time, however its end was rounded", () => {
+    const ends = (quarantinedUntil: number): Metadata => ({ ...made, quarantinedUntil });
+    expect(metadataOf(ends(63_001), EXPECTED, FRESH).quarantinedUntil).toBe(63_001);
+    expect(metadataOf(ends(63_002), EXPECTED, FRESH).quarantinedUntil).toBe(63_000);
+    fc.assert(
+      fc.property(fc.nat(200_000), fc.nat(200_000), (quarantinedUntil, nowMs) => {
+        const found = ends(quarantinedUntil);
+        const left = quarantineLeftMs(metadataOf(found, EXPECTED, { id: "beef", nowMs, since: 5 }), nowMs);
+        expect(left).toBeLessThanOrEqual(62_001);
+        expect(left).toBeGreaterThanOrEqual(Math.min(62_000, quarantineLeftMs(found, nowMs)));
+      }),
+    );
+  });
+
+  it("is nothing to a store that says itself when a quarantine ends", () => {
+    const expected = { ...EXPECTED, maxQuarantineMs: Number.POSITIVE_INFINITY };
+    expect(metadataOf(made, expected, FRESH)).toBe(made);
+  });
+});
