@@ -1,6 +1,7 @@
 /** What a world and the lockers in it must agree on. */
 import { expect, it } from "vitest";
-import { createLocker, type Deployment } from "../../src/index.js";
+import type { Deployment } from "../../src/adapter.js";
+import { createLocker } from "../../src/index.js";
 import { memory } from "../../src/backends/memory.js";
 import { drawPlan } from "./plan.js";
 import { PROFILES, type ProfileName } from "./profiles.js";

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { Deployment, Locker, QuarantinedError } from "../../../src/index.js";
+import type { Deployment } from "../../../src/adapter.js";
+import type { Locker, QuarantinedError } from "../../../src/index.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
 import { createStage, forgetful, startedClient, startedStage } from "../locker/stage.js";
 
