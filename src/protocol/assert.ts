@@ -1,8 +1,11 @@
-/** Invariants that stay on in production: a broken one is a bug of quorum-lock, never of its user. */
+/**
+ * Invariants that stay enabled in production, as in TigerBeetle's style guide. A violation is always a bug in
+ * quorum-lock, never a mistake by its user.
+ */
 import { overlap } from "./quorum.js";
 import type { Instant } from "./time.js";
 
-/** Thrown when quorum-lock contradicts itself; please report it. */
+/** Thrown when quorum-lock violates one of its own invariants. Please report it as a bug. */
 export class InvariantError extends Error {
   readonly code = "INVARIANT";
   override readonly name: string = "InvariantError";
@@ -16,21 +19,21 @@ export function broken(invariant: string): never {
   throw new InvariantError(`quorum-lock broke its own invariant: ${invariant}`);
 }
 
-/** A lease that was won or extended. */
+/** The facts about a lease that was just won or extended. */
 export interface Promised {
   readonly token: bigint;
-  /** The highest one of the servers that count. */
+  /** The highest fence among the votes that counted. */
   readonly fence: bigint;
   readonly quorum: number;
-  /** The number of servers that decide. */
+  /** The number of members. */
   readonly size: number;
-  /** Before the first request. */
+  /** The time just before the first request was sent. */
   readonly sentAt: Instant;
   readonly ttlMs: number;
   readonly validUntil: Instant;
 }
 
-/** The invariant that a lease breaks, if there is one. That ends the lease, and not the process. */
+/** Returns the invariant that a lease violates, if any. The caller gives up the lease instead of crashing. */
 export function brokenBy(lease: Promised): string | undefined {
   const { token, fence, quorum, size, sentAt, ttlMs, validUntil } = lease;
   if (overlap(quorum, size) < 1) return "any two quorums share a server";
@@ -39,7 +42,7 @@ export function brokenBy(lease: Promised): string | undefined {
   return undefined;
 }
 
-/** The unreachable end of a `switch` over a closed union; the compiler checks that it is unreachable. */
+/** The default branch of an exhaustive `switch`. The compiler checks that it is unreachable. */
 export function unreachable(value: never): never {
   throw new InvariantError(`quorum-lock met a value outside its own union: ${String(value)}`);
 }

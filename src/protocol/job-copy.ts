@@ -1,4 +1,7 @@
-/** One server's copy of a job record: what it reports to a reader, and what it stores after a write. */
+/**
+ * One server's copy of a job record: what it reports to a reader, and what it stores after a write. A copy is one
+ * replica of the CRDT in `job-record.ts` (Shapiro et al., 2011).
+ */
 import { mergeJobs, NO_JOB, type JobRecord } from "./job-record.js";
 import type { ClockReading } from "./time.js";
 

@@ -1,4 +1,7 @@
-/** Bounds the size of a job record. Lengths are those of its stored form, which is JSON in pure ASCII. */
+/**
+ * Bounds the size of a job record, as the history limits of a Kubernetes CronJob do. Lengths are those of the
+ * stored form, which is JSON in pure ASCII.
+ */
 
 /** The limits below keep the longest record within this. MySQL's column holds 8,192 bytes. */
 export const MAX_JOB_TEXT_LENGTH = 8_000;

@@ -160,7 +160,7 @@ export function nextRevision(record: JobRecord, floor: number): number {
 
 /**
  * Deletes everything but the claim, without which the last run would start again. A claim in the future, left by a host
- * with a wrong clock, is moved back to the present.
+ * with a wrong clock, is moved back to the current time.
  */
 export function withTombstone(record: JobRecord, nowMs: number, toleranceMs: number): JobRecord {
   const revision = nextRevision(record, nowMs * 1000);

@@ -1,4 +1,7 @@
-/** Derives the state of a job from its record. The `jobs` command and the metrics both use this, so they agree. */
+/**
+ * Derives the state of a job from its record, like the status of a Kubernetes CronJob. The `jobs` command and the
+ * metrics both use this, so they agree.
+ */
 import {
   isFailure,
   isInProgress,

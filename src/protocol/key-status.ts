@@ -1,7 +1,10 @@
-/** The status of a key by the records on all backends, for people. No decision about a lease uses it. */
+/**
+ * Summarizes the records of one key on all backends, for `inspect` and `list`. No decision about a lease uses it.
+ * It is a plain quorum read (Gifford 1979), and writes nothing back.
+ */
 import { higherFence } from "./token.js";
 
-/** "doubtful": the memory is new, so the backend may have forgotten a lock that is in use. */
+/** What one backend reported. `doubtful`: the backend is quarantined, so it may have lost a lock that is in use. */
 export type KeySighting =
   | {
       readonly kind: "locked";
@@ -16,21 +19,20 @@ export type KeySighting =
 
 /**
  * The state of a key.
- * - "held": one owner has live locks on at least q backends.
- * - "contended": two or more owners have locks, and none can have q.
- * - "orphan": one owner has locks and cannot have q. They are left over from a dead attempt or a lease that
- *   lost backends.
- * - "free": nobody has a lock or can have q.
- * - "unknown": an owner may have q, if the backends that did not answer or have a new memory had its lock.
+ * - "held": one owner has the lock on a quorum.
+ * - "contended": two or more owners have locks, and none of them can have a quorum.
+ * - "orphan": one owner has locks, but can't have a quorum. They remain from a failed attempt or a lost lease.
+ * - "free": nobody has a lock, and nobody can have a quorum.
+ * - "unknown": an owner may have a quorum, if unreachable or quarantined backends had its lock.
  */
 export type KeyState = "held" | "contended" | "orphan" | "free" | "unknown";
 
 /**
  * The role of the lock on one backend.
- * - "holder": its owner has q backends.
- * - "possible-holder": its owner may have q, in a key whose state is "unknown".
- * - "rival": one of several owners in a "contended" key.
- * - "orphan": left over; its owner cannot have q.
+ * - "holder": its owner has a quorum.
+ * - "possible-holder": its owner may have a quorum, and the key's state is "unknown".
+ * - "rival": its owner is one of several in a "contended" key.
+ * - "orphan": its owner can't have a quorum.
  */
 export type LockRole = "holder" | "possible-holder" | "rival" | "orphan";
 
@@ -39,11 +41,11 @@ export interface KeyStatus {
   /** The owner of a "held" or "orphan" key; undefined in other states. */
   readonly owner: string | undefined;
   /**
-   * The holder's token: a number that q of its backends remember and one of them granted. Undefined where no
-   * number is that, for instance after an operator raised the counters.
+   * The holder's fencing token: a fence that one of its backends granted and a quorum stores. Undefined if there is
+   * no such fence, for example after an operator has raised the counters.
    */
   readonly token: bigint | undefined;
-  /** Until fewer than q backends have the lock of a held key; else until the last lock ends. */
+  /** For a held key, the time until fewer than a quorum have its lock. Otherwise, until the last lock expires. */
   readonly remainingMs: number | undefined;
   /** The highest counter of any backend; 0 when there is none. */
   readonly counter: bigint;
@@ -53,22 +55,26 @@ export interface KeyStatus {
 
 type Locked = Extract<KeySighting, { kind: "locked" }>;
 
-/** Sums up the records of all backends, in the order of {@link KeyStatus.roles}. */
+/** `seen` has one entry per backend, in the order of {@link KeyStatus.roles}. */
 export function keyStatus(seen: readonly KeySighting[], quorum: number): KeyStatus {
   const locks = seen.filter((each): each is Locked => each.kind === "locked");
   const owners = [...new Set(locks.map(({ owner }) => owner))];
   const holder = owners.find((owner) => ownedBy(locks, owner).length >= quorum);
+
   const possible = new Set(owners.filter((owner) => most(seen, owner) >= quorum));
   const isUnknown = possible.size > 0 || most(seen, undefined) >= quorum;
   const state = holder === undefined ? stateWithoutHolder(owners, isUnknown) : "held";
   const held = holder === undefined ? undefined : ownedBy(locks, holder);
+
   const roleOf = (owner: string): LockRole => {
     if (owner === holder) return "holder";
     if (state === "unknown" && possible.has(owner)) return "possible-holder";
     return state === "contended" ? "rival" : "orphan";
   };
+
   let counter = 0n;
   for (const each of seen) if (each.kind !== "fault") counter = higherFence(counter, each.counter);
+
   return {
     state,
     owner: holder ?? (state === "orphan" ? owners[0] : undefined),
@@ -85,7 +91,7 @@ function stateWithoutHolder(owners: readonly string[], isUnknown: boolean): KeyS
   return owners.length === 1 ? "orphan" : "contended";
 }
 
-/** The most backends on which an owner may have a lock; undefined stands for an owner that was not seen. */
+/** The most backends that may have a lock of `owner`. Pass undefined for an owner that no backend reported. */
 function most(seen: readonly KeySighting[], owner: string | undefined): number {
   return seen.filter(
     (each) => each.kind === "fault" || each.doubtful || (each.kind === "locked" && each.owner === owner),

@@ -1,58 +1,73 @@
 /**
- * The set of servers that decide. Every server stores the whole set. The list of a program only says how to reach the
- * servers, so old and new versions of a program go by the same set. `protocol/reconfiguration.ts` moves it.
+ * The membership of a deployment: which servers vote, and how many votes make a quorum.
  *
- * 1. The newest stored set decides, by a majority of all its servers, named by the program or not.
- * 2. A vote counts only if its server stores the very set by which the program counts ({@link isVoter}).
- * 3. The first version of a set needs all its servers. Two bootstraps with different lists may overlap, and a server
- *    stores one set, so only one of them can be complete ({@link completed}).
- * 4. An empty server does not vote, however long it waits, until a program tells it the set ({@link mayInstall}).
+ * Every member stores the whole membership. A client's endpoint list only says how to reach servers, as in etcd. If
+ * clients counted a majority of their own lists instead, then during a rollout from A, B, C to C, D, E, an old
+ * client could lock a key on A and B while a new one locks it on D and E.
+ *
+ * 1. A lock needs a quorum of the newest membership, whether or not the client lists all of its members.
+ * 2. A vote counts only if the server stores the membership that the client counts by ({@link isVoter}).
+ * 3. A bootstrap needs all of its servers ({@link quorumOf}).
+ * 4. An empty server never votes until a client installs the membership on it ({@link mayInstall}).
+ *
+ * The model is Raft's cluster configuration (Ongaro 2014, chapter 4). `reconfiguration.ts` changes a membership,
+ * and `membership-view.ts` decides which one a client follows.
  */
 import { broken } from "./assert.js";
 
-/** Any `quorum` of these servers decided, or may still believe so. */
+/** A group of servers, of which any `quorum` can grant a lock. */
 export interface Voters {
-  /** Short hashes of the servers' addresses. */
+  /** The member ids, which are short hashes of the servers' addresses. */
   readonly ids: readonly string[];
   readonly quorum: number;
 }
 
 export interface Membership extends Voters {
-  /** Drawn at the bootstrap; the same for the life of a deployment. */
+  /** Chosen at bootstrap, and the same for the life of the deployment. etcd calls this the cluster id. */
   readonly deploymentId: string;
+  /**
+   * Orders the memberships of one deployment. Each reconfiguration step adds 1. The initial value also says how the
+   * deployment began: see {@link BOOTSTRAPPING} and {@link FIRST_FORCED_VERSION}.
+   */
   readonly version: number;
-  /** Drawn by each change, so that two changes that never met make different sets. */
+  /** Random for each step, so that two commands that are unaware of each other never produce the same membership. */
   readonly changeId: string;
-  /** The set before this one, if there was one. */
+  /** The last entry is the membership before this one. An entry before that lists servers that were removed earlier. */
   readonly previous: readonly Voters[];
 }
 
-/** The set as one server stores it. */
+/** The membership as one server stores it. */
 export interface StoredMembership extends Membership {
-  /** The id of that server. */
+  /** That server's member id. */
   readonly self: string;
 }
 
-/** The version that needs all servers, since the bootstrap may not be complete. */
+/** The version of a new membership until a client has seen it on all of its members. */
 const BOOTSTRAPPING = 1;
 const BOOTSTRAPPED = 2;
 const FIRST_CHANGE_ID = "0";
-/** Versions from here on are of deployments that an operator began, in seconds since 1970. */
+/**
+ * A deployment that an operator forces starts with the current Unix time in seconds as its version, but at least
+ * with this value. No ordinary deployment ever gets this far, so the version shows that it was forced, and when.
+ */
 const FIRST_FORCED_VERSION = 1_000_000_000;
 
-/** A set for new servers. A single server is complete as soon as it stores its set. */
+/** The membership for a bootstrap. With a single server, there are no other members to wait for. */
 export function initialMembership(deploymentId: string, { ids, quorum }: Voters): Membership {
   const version = ids.length === 1 ? BOOTSTRAPPED : BOOTSTRAPPING;
   return { deploymentId, version, changeId: FIRST_CHANGE_ID, ids, quorum, previous: [] };
 }
 
-/** Begins anew with servers that an operator vouches for. Not all of them need to answer. `wallMs` tells which was last. */
+/**
+ * The membership of a deployment that an operator forces, like etcd's `--force-new-cluster`. It doesn't need all of
+ * its servers to respond. `wallMs` orders forced deployments: the later one wins.
+ */
 export function forcedMembership(deploymentId: string, { ids, quorum }: Voters, wallMs: number): Membership {
   const version = Math.max(FIRST_FORCED_VERSION, Math.floor(wallMs / 1_000));
   return { deploymentId, version, changeId: FIRST_CHANGE_ID, ids, quorum, previous: [] };
 }
 
-/** The invariant that a membership breaks, if there is one. */
+/** Returns the invariant that a membership violates, if any. */
 export function brokenMembershipInvariantOf({ ids, quorum, version }: Membership): string | undefined {
   if (new Set(ids).size < ids.length) return "every member has an id of its own";
   if (!Number.isInteger(quorum) || quorum > ids.length) return "the members can form a quorum";
@@ -61,7 +76,9 @@ export function brokenMembershipInvariantOf({ ids, quorum, version }: Membership
   return undefined;
 }
 
-/** `NAME/VERSION.DRAW/SELF/ID.ID.ID/QUORUM`, and the former sets as `/ID.ID/QUORUM` each. */
+// The stored format
+
+/** `DEPLOYMENT/VERSION.CHANGE/SELF/ID.ID.ID/QUORUM`, followed by `/ID.ID/QUORUM` for each previous entry. */
 export function formatMembership(membership: StoredMembership): string {
   // Every membership passes here on its way to a server, where a flaw would outlive this process.
   const invariant = brokenMembershipInvariantOf(membership);
@@ -72,27 +89,34 @@ export function formatMembership(membership: StoredMembership): string {
   return [deploymentId, `${version}.${changeId}`, self, ...voters].join("/");
 }
 
-/** Undefined for a text of another form. */
+/** Returns undefined for text in any other format. */
 export function parseMembership(text: string = ""): StoredMembership | undefined {
   const [deploymentId, change, self, ...rest] = text.split("/");
   const [, version, changeId] = /^(\d+)\.(\w+)$/.exec(change ?? "") ?? [];
   if (deploymentId === undefined || self === undefined || changeId === undefined) return undefined;
+
   const voters: Voters[] = [];
   for (let i = 0; i + 1 < rest.length; i += 2) {
     voters.push({ ids: (rest[i] as string).split("."), quorum: Number(rest[i + 1]) });
   }
-  const [present, ...previous] = voters;
-  return present && { deploymentId, version: Number(version), changeId, self, ...present, previous };
+
+  const [current, ...previous] = voters;
+  return current && { deploymentId, version: Number(version), changeId, self, ...current, previous };
 }
 
-/** The first set is the same one before and after it is complete. */
+// Within one deployment
+
+/** Ignores the version, so that the initial membership is the same one before and after its bootstrap completes. */
 export function isSameMembership(one: Membership, other: Membership): boolean {
   return one.deploymentId === other.deploymentId && one.changeId === other.changeId;
 }
 
 /**
- * Programs that know the servers by other addresses may begin the same first set at once. Then the ids that come first
- * in the alphabet count as newer, so that all servers end with the same.
+ * True if `one` replaces `other`.
+ *
+ * Two clients that know the same servers by different addresses can bootstrap them at the same time. They derive
+ * the same deployment id from the servers' incarnations, but different member ids. Without a tie-break, A could
+ * keep one spelling and B the other indefinitely. So the ids that sort first count as newer.
  */
 export function isNewer(one: Membership, other: Membership): boolean {
   const isFirst =
@@ -100,7 +124,10 @@ export function isNewer(one: Membership, other: Membership): boolean {
   return isFirst || (one.deploymentId === other.deploymentId && one.version > other.version);
 }
 
-/** What a program tells a server that knows an older version of the set. `ids`: by which the program knows the server. */
+/**
+ * Returns what a client should write to a server that stores an older version of the membership, or undefined if
+ * the server is up to date. `ids` are the member ids under which the client knows that server.
+ */
 export function upgradeFor(
   stored: StoredMembership,
   membership: Membership,
@@ -113,16 +140,111 @@ export function upgradeFor(
   return stored.version < membership.version ? { ...stored, version: membership.version } : undefined;
 }
 
+/** False until a client has seen the initial membership on all of its members. */
+export function isBootstrapped({ version }: Membership): boolean {
+  return version !== BOOTSTRAPPING;
+}
+
 /**
- * Compares sets of two deployments that share a server. An operator is right, and else the larger set: a bootstrap
- * needs all of its servers to be empty, so the smaller one was begun by an old list with servers that had forgotten
- * the other.
+ * The number of votes that a lock needs.
+ *
+ * During a bootstrap that is all of them. Suppose one client bootstraps A, B, C while another bootstraps C, D, E.
+ * With majorities, A and B could grant a lock that D and E grant too. But C stores only one membership, so at most
+ * one of the two bootstraps gets all of its votes.
+ */
+export function quorumOf({ version, ids, quorum }: Membership): number {
+  return version === BOOTSTRAPPING ? ids.length : quorum;
+}
+
+/**
+ * True if a server's vote counts towards a quorum of `membership`.
+ *
+ * The server must store that very membership. If it stores a newer one, the client is out of date, and its quorum
+ * may not overlap the current quorums. If it stores none, it has lost its data, and may have been removed since.
+ */
+export function isVoter(membership: Membership, stored: StoredMembership | undefined): boolean {
+  return stored !== undefined && isSameMembership(membership, stored) && stored.ids.includes(stored.self);
+}
+
+/** Marks a bootstrap as complete if all members store its membership. `copies` are what the servers reported. */
+export function completed(membership: Membership, copies: readonly StoredMembership[]): Membership {
+  const areAll = copies.filter((each) => isVoter(membership, each)).length === membership.ids.length;
+  return membership.version === BOOTSTRAPPING && areAll
+    ? { ...membership, version: BOOTSTRAPPED }
+    : membership;
+}
+
+/** A client's evidence that its membership is recent enough to install on an empty server. */
+export interface Witness {
+  /** The client holds a lease that a quorum of this membership has confirmed. */
+  readonly holdsLease: boolean;
+  /** The servers that have confirmed this membership since the client found the other server empty. */
+  readonly confirmedBy: readonly string[];
+  /** The empty server's quarantine is over. */
+  readonly hasWaited: boolean;
+}
+
+/**
+ * True if a client may install the membership on the empty server `id`.
+ *
+ * The danger is reviving an old membership. Suppose a client sits idle while the deployment moves from A, B, C to
+ * D, E, F, and the retired A and B are then wiped. If the client installed what it remembers on them, they would
+ * form a second quorum. So the client needs recent evidence: a valid lease, or a fresh reply from another member.
+ * Either is at most one reconfiguration step behind, and consecutive memberships overlap.
+ */
+export function mayInstall(
+  membership: Membership,
+  id: string,
+  { holdsLease, confirmedBy, hasWaited }: Witness,
+): boolean {
+  // Only `change-servers` writes to a server that isn't a member.
+  if (!membership.ids.includes(id)) return false;
+
+  // Suppose an interrupted bootstrap of A and B reached only A. Since then B may have served another deployment,
+  // granted locks and lost them. Installing on B completes the old bootstrap, so those locks must have expired
+  // first.
+  if (!isBootstrapped(membership) && !hasWaited) return false;
+
+  return holdsLease || confirmedBy.some((other) => other !== id && membership.ids.includes(other));
+}
+
+/**
+ * How many of the other members must be asked to be sure of finding every lease whose lock server `id` has lost.
+ * Their answers let its quarantine end early.
+ *
+ * With A, B and C, a lease that A has lost is also on B or on C, so both must answer. A lease may date from the
+ * previous membership, and members that have since been removed can't testify. Returns Infinity if a lease may exist
+ * on no other member. That includes two servers, because one of them may have been the only member before.
+ */
+export function witnessesNeeded(membership: Membership, id: string): number {
+  const others = membership.ids.length - 1;
+  if (others < 2 || !membership.ids.includes(id)) return Infinity;
+
+  const before = membership.previous.at(-1);
+  const grantors = before?.ids.includes(id) === true ? [membership, before] : [membership];
+  const needed = grantors.map(({ ids, quorum }) => {
+    const removed = ids.filter((each) => !membership.ids.includes(each)).length;
+    const otherCopies = quorum - 1 - removed;
+    return otherCopies < 1 ? Infinity : others - otherCopies + 1;
+  });
+  return Math.max(...needed);
+}
+
+// Between two deployments that share a server
+
+/**
+ * Ranks the memberships of two deployments. The result is positive if `one` wins, and 0 if neither does.
+ *
+ * A forced deployment beats an ordinary one, and a later forced one beats an earlier one, because an operator has
+ * decided so. Otherwise the larger deployment wins. Suppose the deployment has grown from A to A, B, C. Then A restarts
+ * empty, and a client whose stale list names only A bootstraps it. A bootstrap needs all of its servers to be empty,
+ * so it is the deployment with fewer servers that is likely to be such an accident.
  */
 export function precedence(one: Membership, other: Membership): number {
   return forcedAt(one) - forcedAt(other) || one.ids.length - other.ids.length;
 }
 
-/** True if an operator began the deployment of `one`, and did so after the other deployment was begun. */
+/** True if an operator forced the deployment of `one`, and the other deployment was forced earlier or not at all. */
 export function isForcedAfter(one: Membership, other: Membership): boolean {
   return one.deploymentId !== other.deploymentId && forcedAt(one) > forcedAt(other);
 }
@@ -131,14 +253,24 @@ function forcedAt({ version }: Membership): number {
   return version < FIRST_FORCED_VERSION ? 0 : version;
 }
 
-/** True if a program may take server `id` back into its set, although it stores that of another deployment. */
+/**
+ * True if a client may reclaim its member `id`, which now stores another deployment's membership.
+ *
+ * In the example of {@link precedence}, clients of A, B, C reclaim A. If they didn't, the stale client would keep
+ * taking locks on A that nobody else respects. Only the higher-ranking deployment may reclaim, or the two would take
+ * the server from each other in turn. An unfinished bootstrap has no right to any server yet.
+ */
 export function mayReclaim(membership: Membership, id: string, stored: Membership | undefined): boolean {
   if (stored === undefined || stored.deploymentId === membership.deploymentId || !isBootstrapped(membership))
     return false;
   return membership.ids.includes(id) && precedence(membership, stored) > 0;
 }
 
-/** The set that a server stores after a program has told it one. `isReclaimed`: others may hold locks there. */
+/**
+ * The membership that a server stores after a client asks it to install `incoming`. Requests can arrive late, so the
+ * server applies the rules itself: it accepts its first membership, a newer version, or a deployment that may reclaim
+ * it. If `isReclaimed`, clients of the other deployment may still hold locks there.
+ */
 export function afterInstall(
   stored: string | undefined,
   incoming: string,
@@ -146,73 +278,7 @@ export function afterInstall(
   const [before, after] = [parseMembership(stored), parseMembership(incoming)];
   if (before === undefined || after === undefined)
     return { membership: before ? stored : incoming, isReclaimed: false };
+
   const isReclaimed = mayReclaim(after, after.self, before);
   return { membership: isReclaimed || isNewer(after, before) ? incoming : stored, isReclaimed };
-}
-
-/** False for the set of a bootstrap until all of its servers have it. */
-export function isBootstrapped({ version }: Membership): boolean {
-  return version !== BOOTSTRAPPING;
-}
-
-/** The number of votes that decide. */
-export function quorumOf({ version, ids, quorum }: Membership): number {
-  return version === BOOTSTRAPPING ? ids.length : quorum;
-}
-
-/** True if the vote of a server counts by this set. */
-export function isVoter(membership: Membership, stored: StoredMembership | undefined): boolean {
-  return stored !== undefined && isSameMembership(membership, stored) && stored.ids.includes(stored.self);
-}
-
-/** The set of a bootstrap is complete once all of its servers store it. */
-export function completed(membership: Membership, copies: readonly StoredMembership[]): Membership {
-  const areAll = copies.filter((each) => isVoter(membership, each)).length === membership.ids.length;
-  return membership.version === BOOTSTRAPPING && areAll
-    ? { ...membership, version: BOOTSTRAPPED }
-    : membership;
-}
-
-/** The reasons of a program to tell an empty server a set. */
-export interface Witness {
-  /** The program holds a lease under this set. */
-  readonly holdsLease: boolean;
-  /** The servers that have confirmed this set since the program found the other one empty. */
-  readonly confirmedBy: readonly string[];
-  /** The quarantine of the empty server has passed. */
-  readonly hasWaited: boolean;
-}
-
-/**
- * True if a program may tell the set to the empty server `id`. A server outside of the set is told by the command
- * only, since it could bring an old set back. Every server of a set has noted the next one before anybody uses that,
- * so what one tells is not out of date by more than a step.
- */
-export function mayInstall(
-  membership: Membership,
-  id: string,
-  { holdsLease, confirmedBy, hasWaited }: Witness,
-): boolean {
-  if (!membership.ids.includes(id)) return false;
-  // What a bootstrap has left bound nobody while this server was in another set. What that one locked ends meanwhile.
-  if (!isBootstrapped(membership) && !hasWaited) return false;
-  return holdsLease || confirmedBy.some((other) => other !== id && membership.ids.includes(other));
-}
-
-/**
- * The number of other servers of which one surely knows each lease that server `id` has forgotten. The lease may have
- * been won under the set before. Infinity if there is no such number, as for two servers, one of which may have been
- * alone.
- */
-export function witnessesNeeded(membership: Membership, id: string): number {
-  const others = membership.ids.length - 1;
-  if (others < 2 || !membership.ids.includes(id)) return Infinity;
-  const before = membership.previous.at(-1);
-  const won = before?.ids.includes(id) === true ? [membership, before] : [membership];
-  const needed = won.map(({ ids, quorum }) => {
-    const left = ids.filter((each) => !membership.ids.includes(each)).length;
-    const knowing = quorum - 1 - left;
-    return knowing < 1 ? Infinity : others - knowing + 1;
-  });
-  return Math.max(...needed);
 }

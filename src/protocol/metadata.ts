@@ -1,28 +1,38 @@
 /**
- * The metadata record: what a backend stores about its own memory. It names the memory and the deployment, and
- * says until when the backend does not vote. Every store keeps the same text.
+ * The metadata record: what a backend stores about itself. Every store keeps it in the same text format.
+ *
+ * The record is how a client notices that a server has lost data. Suppose A and B grant a lock, and B restarts
+ * empty. B and C could then grant the same key to a second client. So a server whose record is missing, or was
+ * written by an earlier incarnation, is quarantined: it doesn't vote until every lock that it may have lost has
+ * expired.
+ *
+ * This is the "delayed restart" of Redlock (Sanfilippo, "Distributed Locks with Redis"), enforced by the clients
+ * instead of by the operator. Incarnations are borrowed from SWIM (Das, Gupta and Motivala, 2002).
  */
 import { isSameMembership, parseMembership, afterInstall } from "./membership.js";
 import { maxAttemptMs } from "./timing.js";
 
-/** The kind of memory, by the options of the clients. "off": it never forgets, so nobody watches it. */
+/** Whether the store survives a restart, according to the clients' options. "off" disables the quarantine. */
 export type Durability = "volatile" | "durable" | "off";
 
 export interface Metadata {
-  /** All clients of a deployment must agree on it. */
+  /**
+   * All clients must agree on this, because the length of a quarantine depends on it. A client with a smaller value
+   * would end a quarantine while another client's lost lock is still in use.
+   */
   readonly maxTtlMs: number;
-  /** Names the memory: its kind, its origin, and a random part, with dots between. */
+  /** Identifies one lifetime of the server's data: durability, origin, loss count and a random id, joined by dots. */
   readonly incarnation: string;
-  /** Milliseconds of the backend's clock; 0 for none. */
+  /** When the quarantine ends, in milliseconds on the backend's clock. 0 if there is none. */
   readonly quarantinedUntil: number;
   /**
-   * The set of servers that decide, as `protocol/membership.ts` writes it. Undefined until somebody has told it; {@link
-   * WAS_IN_USE} after a quarantine by hand.
+   * The membership, in the format of `membership.ts`. Undefined until a client installs one, and {@link WAS_IN_USE}
+   * after a manual quarantine.
    */
   readonly membership: string | undefined;
-  /** The next set, which a command has noted and nobody uses yet. See `protocol/reconfiguration.ts`. */
+  /** A reconfiguration step that is prepared but not yet in effect. See `reconfiguration.ts`. */
   readonly pending: string | undefined;
-  /** The highest token of a command that changes the set; 0 for none. */
+  /** The highest ballot of any command that changes the membership, or 0. */
   readonly ballot: bigint;
   /**
    * Since this time, the server has lost no data, and every quorum that recorded a job run overlaps the current
@@ -39,17 +49,18 @@ export interface Metadata {
 export interface MetadataExpectation {
   readonly maxTtlMs: number;
   readonly durability: Durability;
-  /** Names the process or store, where it can be told. Another origin is another memory. No blanks. */
+  /** Identifies the server process or the data set, if the store reports one. A change means data loss. No spaces. */
   readonly origin: string;
-  /** Counts partial losses, such as evictions; undefined where they cannot happen or do not show. */
+  /** Counts partial data losses, such as evictions. Undefined if the store has none, or doesn't report them. */
   readonly losses?: number | undefined;
   readonly quarantineMs: number;
-  /** The longest quarantine, where the store itself may lengthen one. Default `quarantineMs`. */
+  /** The longest valid quarantine, for a store that may lengthen one itself. Default `quarantineMs`. */
   readonly maxQuarantineMs?: number | undefined;
 }
 
+/** The inputs for a new record. */
 export interface FreshMetadata {
-  /** The random part of its name. */
+  /** The random part of the incarnation. */
   readonly id: string;
   /** The backend's clock. */
   readonly nowMs: number;
@@ -59,7 +70,10 @@ export interface FreshMetadata {
 
 const TEXT = /^ql1 (\S+) (\d+) (\d+) (\S+) (\S+) (\d+) (\d+)$/;
 const NOTHING = "-";
-/** In the place of a set: no bootstrap ends this quarantine. */
+/**
+ * Replaces the membership after a manual quarantine, so that clients don't take the server for new and bootstrap
+ * it.
+ */
 const WAS_IN_USE = "?";
 
 export function formatMetadata(metadata: Metadata): string {
@@ -69,7 +83,7 @@ export function formatMetadata(metadata: Metadata): string {
   return `ql1 ${incarnation} ${maxTtlMs} ${until} ${membership ?? NOTHING} ${pending ?? NOTHING} ${ballot} ${Math.ceil(since)}`;
 }
 
-/** Reads a stored text; undefined when it is no metadata record of this format. */
+/** Returns undefined if the text isn't a metadata record in this format. */
 export function parseMetadata(text: string): Metadata | undefined {
   const [, incarnation, maxTtlMs, quarantinedUntil, membership, pending, ballot, since] =
     TEXT.exec(text) ?? [];
@@ -85,12 +99,12 @@ export function parseMetadata(text: string): Metadata | undefined {
   };
 }
 
-/** True when the metadata record was written by clients with the same settings and kind of memory. */
+/** True if the record was written by clients with the same `maxTtlMs` and durability. */
 export function metadataFits(metadata: Metadata, { maxTtlMs, durability }: MetadataExpectation): boolean {
   return durabilityOf(metadata) === durability && metadata.maxTtlMs === maxTtlMs;
 }
 
-/** The kind of memory in a metadata record; undefined for an unknown kind. */
+/** The durability that a record was written with, or undefined if it is unknown to this version. */
 export function durabilityOf({ incarnation }: Metadata): Durability | undefined {
   return DURABILITIES.find((kind) => incarnation.startsWith(`${kind[0]}.`));
 }
@@ -98,29 +112,31 @@ export function durabilityOf({ incarnation }: Metadata): Durability | undefined 
 const DURABILITIES: readonly Durability[] = ["volatile", "durable", "off"];
 
 /**
- * The metadata record that the present memory must have: the one found if it belongs to this memory, else a new
- * one in quarantine, with the set that was found.
+ * The record that the server should have now. That is `found` if the server has lost nothing since it was written.
+ * Otherwise it is a new incarnation in quarantine, which keeps the membership of `found`.
  *
- * Any loss may have been a lock, so each loss makes another memory. A store that evicts all the time would
- * get a new record at every look. Therefore a loss in the first half of a quarantine waits for the second
- * half.
+ * Any eviction may have removed a lock, so each one starts a new incarnation. But a store that evicts constantly
+ * would then get a new record with every request. So an eviction in the first half of a quarantine is only recorded
+ * in the second half. That is safe, because the server doesn't vote in between.
  */
 export function metadataOf(
   found: Metadata | undefined,
   expected: MetadataExpectation,
   fresh: FreshMetadata,
 ): Metadata {
-  const { source, name } = namesOf(expected);
-  const isSame =
-    found?.incarnation.startsWith(name) === true ||
-    (found?.incarnation.startsWith(source) === true &&
-      quarantineLeftMs(found, fresh.nowMs) > expected.quarantineMs / 2);
+  const prefixes = incarnationPrefixes(expected);
+  const hasLostNothing = found?.incarnation.startsWith(prefixes.sameLosses) === true;
+  const mayDeferEviction =
+    found?.incarnation.startsWith(prefixes.sameOrigin) === true &&
+    quarantineLeftMs(found, fresh.nowMs) > expected.quarantineMs / 2;
+
+  const isSame = hasLostNothing || mayDeferEviction;
   return isSame ? withinOneQuarantine(found, expected, fresh) : newMetadata(expected, fresh, found);
 }
 
 /** How long ago {@link Metadata.since} was. Returns 0 if the server has lost data that its record doesn't reflect yet. */
 export function intactForMs(metadata: Metadata, expected: MetadataExpectation, wallMs: number): number {
-  const isCurrent = metadata.incarnation.startsWith(namesOf(expected).name);
+  const isCurrent = metadata.incarnation.startsWith(incarnationPrefixes(expected).sameLosses);
   return isCurrent ? Math.max(0, wallMs - metadata.since) : 0;
 }
 
@@ -150,7 +166,10 @@ export function withMembershipChangeDated(
   return { ...next, since: Math.max(before.since, changedMs) };
 }
 
-/** A quarantine that ends later was written before the clock was set back. It begins anew. */
+/**
+ * Restarts a quarantine that would end more than one quarantine from now. It was written before the server's clock
+ * was set back. If the clock went back by a day, the server would otherwise not vote for a day.
+ */
 function withinOneQuarantine(
   metadata: Metadata,
   { quarantineMs, maxQuarantineMs = quarantineMs }: MetadataExpectation,
@@ -170,7 +189,7 @@ function newMetadata(
 ): Metadata {
   const { maxTtlMs, durability, quarantineMs } = expected;
   return {
-    incarnation: namesOf(expected).name + id,
+    incarnation: incarnationPrefixes(expected).sameLosses + id,
     maxTtlMs,
     quarantinedUntil: durability === "off" ? 0 : nowMs + quarantineMs,
     membership,
@@ -180,38 +199,45 @@ function newMetadata(
   };
 }
 
-/** Prefixes of incarnations: `source` for the same origin, `name` for the same origin and losses. */
-function namesOf({ durability, origin, losses }: MetadataExpectation): {
-  readonly source: string;
-  readonly name: string;
+function incarnationPrefixes({ durability, origin, losses }: MetadataExpectation): {
+  readonly sameOrigin: string;
+  readonly sameLosses: string;
 } {
-  const source = origin === "" ? `${durability[0]}.` : `${durability[0]}.${origin}.`;
-  return { source, name: losses === undefined ? source : `${source}${losses}.` };
+  const sameOrigin = origin === "" ? `${durability[0]}.` : `${durability[0]}.${origin}.`;
+  return { sameOrigin, sameLosses: losses === undefined ? sameOrigin : `${sameOrigin}${losses}.` };
 }
 
 /**
- * The record that votes from `atMs` on; undefined where nothing changes. No quarantine gets longer. `membership`: that
- * of a bootstrap. If it arrives late, the server may have been taken back, and waits for the locks of that first
- * start.
+ * Shortens the quarantine so that it ends at `atMs`, and stores the `membership` of a bootstrap if there is none
+ * yet. Returns undefined if nothing changes.
  */
 export function metadataBootstrapped(
   metadata: Metadata,
   incarnation: string,
   { membership, atMs = 0 }: { readonly membership?: string | undefined; readonly atMs?: number } = {},
 ): Metadata | undefined {
+  // The caller's decision was about one incarnation. If the server has restarted again, it may have lost newer
+  // locks.
   if (metadata.incarnation !== incarnation || metadata.quarantinedUntil <= atMs) return undefined;
+
+  // A bootstrap request can arrive late, after another deployment has reclaimed the server. The current quarantine
+  // then protects the locks that the bootstrapping client took there, and must run its course.
   const { membership: before = membership } = metadata;
   if (
     membership !== undefined &&
     parseMembership(before)?.deploymentId !== parseMembership(membership)?.deploymentId
   )
     return undefined;
+
   return { ...metadata, quarantinedUntil: atMs, membership: before };
 }
 
 /**
- * The record with the set that was told, if it is still that memory; undefined where nothing changes. A server that
- * is taken back begins a quarantine that lasts until `untilMs`, since programs with an old list may hold locks there.
+ * The record after a client installs a membership, or undefined if nothing changes.
+ *
+ * A reclaimed server is quarantined until `untilMs`. Suppose a client with a stale list has bootstrapped A alone
+ * and holds a lock there. If A voted at once, or were ignored, A's deployment could grant that key to a second
+ * holder.
  */
 export function metadataAfterInstall(
   metadata: Metadata,
@@ -220,27 +246,36 @@ export function metadataAfterInstall(
 ): Metadata | undefined {
   const { membership, isReclaimed } = afterInstall(metadata.membership, incoming);
   if (metadata.incarnation !== incarnation || membership === metadata.membership) return undefined;
-  const isWaiting = isReclaimed && durabilityOf(metadata) !== "off";
-  // A set that programs use was decided, and so is the step that led to it.
+
+  const needsQuarantine = isReclaimed && durabilityOf(metadata) !== "off";
+  // Clients only install a membership that has taken effect, so the step that was pending here is over.
   return {
     ...metadata,
-    quarantinedUntil: isWaiting ? untilMs : metadata.quarantinedUntil,
+    quarantinedUntil: needsQuarantine ? untilMs : metadata.quarantinedUntil,
     membership,
     pending: undefined,
   };
 }
 
-/** What a command has the server store, if it has still what the command has seen. */
+/**
+ * A compare-and-swap on the membership, which only an operator's command sends. Without `expected` and `next`, it
+ * only registers the ballot, like the prepare phase of Paxos.
+ */
 export interface MembershipUpdate {
-  /** The token of the command. The server refuses it once it has seen a higher one. */
+  /**
+   * The server rejects the update once it has seen a higher ballot. Otherwise, a command that was paused could wake
+   * up and overwrite the work of the command that took over from it.
+   */
   readonly ballot: bigint;
   readonly expected?: Pick<Metadata, "incarnation" | "membership" | "pending">;
   readonly next?: Pick<Metadata, "membership" | "pending">;
 }
 
 /**
- * "promised": nothing but the token was to be written. "conflict": the server has something else than the command has seen.
- * "preempted": another command has begun since.
+ * - "promised": the server has registered the ballot, and nothing else was requested.
+ * - "written": the server has stored `next`.
+ * - "conflict": the server's record differs from `expected`.
+ * - "preempted": the server has seen a higher ballot.
  */
 export type MembershipUpdateResult = "promised" | "written" | "conflict" | "preempted";
 
@@ -249,10 +284,12 @@ export function metadataAfterUpdate(
   { ballot, expected, next: change }: MembershipUpdate,
 ): { readonly result: MembershipUpdateResult; readonly next: Metadata | undefined } {
   if (metadata.ballot > ballot) return { result: "preempted", next: undefined };
+
   const next = { ...metadata, ballot };
   if (expected === undefined || change === undefined) {
     return { result: "promised", next: metadata.ballot === ballot ? undefined : next };
   }
+
   const isSame =
     metadata.incarnation === expected.incarnation &&
     metadata.membership === expected.membership &&
@@ -262,21 +299,27 @@ export function metadataAfterUpdate(
 }
 
 /**
- * The record of a quarantine by hand: as if the memory were new, maybe with new settings. It forgets the set, since a
- * backup may have brought back an old one.
+ * The record for a manual quarantine, which an operator starts after restoring a backup or to change the settings.
+ * It drops the membership, because the backup may contain an outdated one.
  */
 export function metadataQuarantined(expected: MetadataExpectation, fresh: FreshMetadata): Metadata {
   return newMetadata(expected, fresh, { membership: WAS_IN_USE });
 }
 
-/** By the clock of a backend, which may run fast and the clock of the client slow, by {@link MAX_DRIFT}. */
+/** The longest that an attempt can take on a backend's clock, if that runs fast and the client's clock runs slow. */
 export function longestAttemptMs(maxTtlMs: number): number {
   return Math.ceil((maxAttemptMs(maxTtlMs) * (1 + MAX_DRIFT)) / (1 - MAX_DRIFT)) + 2;
 }
 
 const MAX_DRIFT = 0.1;
 
-/** True when no attempt can win any more with a grant that the quarantined backend forgot. */
+/**
+ * True if a quarantined backend may recreate the lock of a lease that is being extended.
+ *
+ * Suppose A grants a key to an attempt X and then restarts. X can still win with that vote. If A at once confirmed
+ * the extension of another lease on the same key, A would count towards two quorums. So A waits until every attempt
+ * that began before the restart has won or timed out.
+ */
 export function mayRestoreLocks(
   remainingMs: number,
   { quarantineMs, maxTtlMs }: { readonly quarantineMs: number; readonly maxTtlMs: number },
@@ -284,7 +327,7 @@ export function mayRestoreLocks(
   return quarantineMs - remainingMs >= longestAttemptMs(maxTtlMs);
 }
 
-/** The rest of the quarantine in milliseconds; 0 when the backend votes. */
+/** The remaining quarantine in milliseconds, or 0 if the backend may vote. */
 export function quarantineLeftMs(metadata: Metadata, nowMs: number): number {
   return Math.max(0, metadata.quarantinedUntil - nowMs);
 }

@@ -1,16 +1,19 @@
-/** Everything rests on this: two quorums of one deployment always share a backend. */
+/**
+ * Majority quorums (Thomas 1979; Gifford 1979). Mutual exclusion rests on one fact: any two quorums of a membership
+ * share a backend, and that backend holds at most one lock per key.
+ */
 
-/** The smallest quorum of `n` backends of which any two share a backend: more than half. */
+/** The smallest valid quorum for `n` backends: more than half. */
 export function majority(n: number): number {
   return Math.floor(n / 2) + 1;
 }
 
-/** True when any two sets of `quorum` backends out of `n` share one. */
+/** True if any two groups of `quorum` backends out of `n` overlap. */
 export function isQuorum(quorum: number, n: number): boolean {
   return Number.isInteger(quorum) && quorum >= majority(n) && quorum <= n;
 }
 
-/** The backends that two quorums share at least; one fewer may forget everything without harm. */
+/** The minimum number of backends that two quorums share. All but one of them may lose data without harm. */
 export function overlap(quorum: number, n: number): number {
   return 2 * quorum - n;
 }

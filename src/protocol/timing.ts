@@ -1,14 +1,18 @@
-/** Pauses, deadlines and the time for an extension. All durations in milliseconds. */
+/**
+ * Retry delays, deadlines and renewal times. All durations are in milliseconds.
+ *
+ * Retries use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).
+ */
 
-/** Bounds of the pause between two attempts. */
+/** The bounds of the delay between two attempts. */
 export interface RetryBounds {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
 }
 
 /**
- * The pause before the next attempt: uniform between the lower bound and one that doubles each time, so that
- * one of several contenders wins after a split vote. `random` is uniform in [0, 1).
+ * The delay before the next attempt. It is uniform between the minimum and a ceiling that doubles each time, so
+ * that contenders who have split the votes don't keep colliding. `random` is uniform in [0, 1).
  */
 export function retryDelayMs(attempts: number, bounds: RetryBounds, random: number): number {
   const doublings = Math.min(attempts, 30);
@@ -16,9 +20,9 @@ export function retryDelayMs(attempts: number, bounds: RetryBounds, random: numb
   return bounds.minDelayMs + random * Math.max(0, ceiling - bounds.minDelayMs);
 }
 
-/** The longest wait for one answer, however long the TTL, unless the backends are known to be slower. */
+/** The longest wait for a reply, regardless of the TTL, unless the backends are known to be slower. */
 export const MAX_REQUEST_DEADLINE_MS = 2_000;
-/** The largest part of a TTL that waiting for answers may take. The holder needs the rest. */
+/** The largest fraction of a TTL that may be spent waiting for replies. The holder needs the rest. */
 const MAX_ANSWERS_PART = 3 / 4;
 
 /**
@@ -30,9 +34,9 @@ export function requestDeadlineMs(ttlMs: number): number {
 }
 
 /**
- * The deadline for backends that are far away: twice the peak latency of the slowest one in a quorum,
- * `slowMs`, as long as a quarter of the TTL is left to the holder. Pass Infinity where no latency is known;
- * this allows {@link MAX_REQUEST_DEADLINE_MS}.
+ * The deadline for distant backends: twice `slowMs`, the peak latency of the slowest backend in a quorum, provided
+ * that a quarter of the TTL remains for the holder. Pass Infinity if no latency is known yet, which allows
+ * {@link MAX_REQUEST_DEADLINE_MS}.
  */
 export function adaptiveDeadlineMs(ttlMs: number, slowMs: number): number {
   const wantedMs = slowMs === Infinity ? MAX_REQUEST_DEADLINE_MS : 2 * slowMs;
@@ -40,24 +44,29 @@ export function adaptiveDeadlineMs(ttlMs: number, slowMs: number): number {
 }
 
 /**
- * The longest time from the first request of an attempt to its win, however long its TTL: 2 seconds, or half
- * of `maxTtlMs`, the longest TTL of the deployment. So a grant that a backend forgot wins nothing after that
- * time, and the backend may take back the lock of another lease.
+ * The longest time from an attempt's first request to its win, regardless of its TTL.
+ *
+ * Recovery from data loss depends on this bound. A grant that a backend has lost can't contribute to a win after
+ * this time, so the backend may then restore other leases' locks (`mayRestoreLocks` in `metadata.ts`).
  */
 export function maxAttemptMs(maxTtlMs: number): number {
   return Math.min(MAX_REQUEST_DEADLINE_MS, maxTtlMs / 2);
 }
 
-/** The interval at which a process with a lease looks at every backend, in milliseconds. */
+/** How often a process that holds a lease checks for backends that it hasn't heard from. */
 export function heartbeatIntervalMs(maxTtlMs: number): number {
   return Math.min(500, maxTtlMs / 20);
 }
 
 /**
- * The pause before a bootstrap, in milliseconds by the local clock. Whoever holds a lease needs that time to
- * notice that all backends forgot it: up to two intervals between looks, as much for a new connection, and half
- * of it for the round trips. All attempts that began before the loss end meanwhile, and the wall clocks of all
- * clients pass the tokens of the past.
+ * How long servers must have been empty before a client bootstraps them, on the local clock.
+ *
+ * New servers are indistinguishable from servers that have all lost their data under a lease. Without a pause, a
+ * new client would bootstrap them at once and get a key that is still held. The pause lets three things happen:
+ * - A lease holder notices the loss and reinstalls the membership. That takes up to two heartbeat intervals, two
+ *   more for a new connection, and one for the round trips.
+ * - Every attempt that began before the loss finishes.
+ * - The wall clocks of all clients pass the tokens that were issued before the loss.
  */
 export function bootstrapPauseMs(
   { maxTtlMs, clockSkewMs }: { readonly maxTtlMs: number; readonly clockSkewMs: number },
@@ -69,7 +78,7 @@ export function bootstrapPauseMs(
 }
 
 export interface RenewalState {
-  /** Until the end of validity, by the local clock. */
+  /** The time until the lease expires, on the local clock. */
   readonly remainingMs: number;
   /** The whole validity that a successful extension gives. */
   readonly validityMs: number;
@@ -79,23 +88,23 @@ export interface RenewalState {
   readonly failoverMs?: number;
 }
 
-/** The part of the validity after which a lease is extended. */
+/** The fraction of its validity after which a lease is extended. */
 const EXTEND_AFTER = 1 / 3;
-/** The same part where a failover calls for earlier extensions, at the least. */
+/** The lower limit for that fraction when a long failover calls for earlier extensions. */
 const MIN_EXTEND_AFTER = 1 / 10;
 const JITTER = 1 / 20;
-/** The most extensions in one validity, also when all of them fail. */
+/** The most extensions per validity period, even if all of them fail. */
 const MAX_EXTENSIONS = 20;
 /** A lease that barely outlasts a failover is retried this many times as often. */
 const FAILOVER_URGENCY = 4;
 
 /**
- * The pause before the next extension: a third of the validity, a little less at random so that many leases
- * spread out. After a failure it is a quarter of the time that remains. It is never less than a twentieth of
- * the validity, so that a failing backend gets a bounded number of requests. `random` is uniform in [0, 1).
+ * The delay before the next extension: a third of the validity, minus jitter that spreads out many leases. After a
+ * failure it is a quarter of the remaining time. It is never less than a twentieth of the validity, which bounds
+ * the requests to a failing backend. `random` is uniform in [0, 1).
  *
- * If a failover takes longer than the two thirds that are left then, the lease is extended earlier. It is also retried
- * more often, because only its last few seconds remain when the backend answers again.
+ * If a failover takes longer than the two thirds that are left then, the lease is extended earlier. It is also
+ * retried more often, because only its last few seconds remain when the backend responds again.
  */
 export function renewalDelayMs(state: RenewalState, random: number): number {
   const { remainingMs, validityMs, failures, failoverMs = 0 } = state;

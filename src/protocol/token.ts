@@ -1,10 +1,13 @@
 /**
- * The arithmetic of fencing tokens. A backend mints `max(F + 1, P')`, where F is its counter of the key and
- * P' the client's proposal, clamped into the backend's own view of the time. Equal proposals make backends
- * mint the same number in one round trip; counters make it right when clocks are wrong.
+ * The arithmetic of fencing tokens (Kleppmann, "How to do distributed locking", 2016).
+ *
+ * A backend grants the fence `max(counter + 1, proposal)`. The proposal is the client's hybrid time, a wall clock
+ * in microseconds that never repeats (after Kulkarni et al., "Logical Physical Clocks", 2014). It has two purposes.
+ * All backends usually grant the same fence, so an acquire takes one round trip. And if the backends lose their
+ * counters, new tokens are still higher than old ones. The counters keep tokens increasing when clocks are wrong.
  */
 
-/** Doubles cannot count further: 2^53 + 1 = 2^53, and the same token could be issued twice. */
+/** Lua counts in doubles, where 2^53 + 1 equals 2^53. Beyond this limit the same token could be issued twice. */
 export const MAX_FENCE: bigint = 2n ** 53n - 2n;
 
 /** Half-width of the window around a backend's clock into which proposals are clamped, in microseconds. */
@@ -13,15 +16,20 @@ export function skewMicros(clockSkewMs: number): bigint {
 }
 
 /**
- * The next proposal of a process: a hybrid of wall time in microseconds and a counter, strictly increasing.
- * Undefined when the clock is so far off that it would leave the range in which doubles count.
+ * A process's next proposal: its wall time in microseconds, or one more than the last proposal if that is higher.
+ * Undefined if the clock is so far ahead that the proposal would reach {@link MAX_FENCE}.
  */
 export function nextProposal(last: bigint, wallMicros: bigint): bigint | undefined {
   const next = wallMicros > last ? wallMicros : last + 1n;
   return next < MAX_FENCE ? next : undefined;
 }
 
-/** `proposal`, moved to the nearer end of [now - skew, now + skew] when it lies outside. */
+/**
+ * Clamps a proposal to [now - skew, now + skew] on the backend's clock.
+ *
+ * Suppose one client's clock is a year ahead. Its token would raise every guard's high-water mark by a year, and
+ * once the backends lost or purged their counters, the guards would reject every other client.
+ */
 export function clampProposal(proposal: bigint, nowMicros: bigint, skew: bigint): bigint {
   const lowest = nowMicros - skew;
   const highest = nowMicros + skew;
@@ -29,10 +37,9 @@ export function clampProposal(proposal: bigint, nowMicros: bigint, skew: bigint)
   return proposal > highest ? highest : proposal;
 }
 
-/** The fence of a new grant, which is also the new counter; undefined when the counter is at its end. */
+/** The fence of a new grant, which is also the new counter. Undefined if it would exceed {@link MAX_FENCE}. */
 export function mintFence(counter: bigint, proposal: bigint): bigint | undefined {
   const fence = proposal > counter ? proposal : counter + 1n;
-  // It is above the counter in any case: a full one ends here too.
   return fence <= MAX_FENCE ? fence : undefined;
 }
 
@@ -40,12 +47,12 @@ export function higherFence(a: bigint, b: bigint): bigint {
   return a > b ? a : b;
 }
 
-/** A token that is further ahead of the clock does not tell the time. */
+/** A token that is further ahead of the clock than this says nothing about when it was granted. */
 const MAX_AHEAD_MS = 60_000;
 
 /**
- * About when a token was granted, in milliseconds since 1970, as far as the clocks of holder and backends
- * agree. Undefined for a token from the future, which follows a counter that somebody raised by hand.
+ * Roughly when a token was granted, in milliseconds since 1970. Undefined for a token from the future, which
+ * follows a counter that an operator has raised.
  */
 export function grantedAtMs(token: bigint, wallMs: number): number | undefined {
   const atMs = Number(token / 1000n);

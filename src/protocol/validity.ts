@@ -1,25 +1,29 @@
 /**
- * The validity of a lease. It counts from before the first request was sent, shortened by what clocks may
- * disagree on, so that while it lasts every backend that granted still holds the lock.
+ * How long a lease is valid, and how long a quarantine lasts. Both allow for clock drift, as the leases of Gray and
+ * Cheriton (1989) do. Only the rates of the clocks matter here, not the times that they show.
+ *
+ * Validity counts from just before the first request was sent. Suppose it counted from the reply, and the reply was
+ * delayed by five seconds. The backends' locks would expire five seconds before the client stopped trusting them.
  */
 
-/** The limits of the clocks of one deployment. */
+/** The assumptions about the clocks of one deployment. */
 export interface ClockBounds {
   /** The largest drift of any clock from true time, to either side, in parts per million. */
   readonly driftPpm: number;
-  /** A record may end this early by its backend's clock, in milliseconds; the worst of the set. */
+  /** How early a lock may expire on its backend's clock, in milliseconds. The worst value of all backends. */
   readonly earlyByMs: number;
-  /** The grain of the local clock in milliseconds. */
+  /** The resolution of the local clock in milliseconds. */
   readonly grainMs: number;
 }
 
 const MILLION = 1e6;
 
 /**
- * The validity of a lease of `ttlMs` from the instant before its first request, by the local clock:
- * `(ttl - earlyBy) * (1 - rho) / (1 + rho) - grain`. Never negative. A backend's clock that runs fast by rho
- * ends the record after `(ttl - earlyBy) / (1 + rho)` of true time, in which a local clock that runs slow by
- * rho shows `(1 - rho)` of it.
+ * The validity of a lease on the local clock: `(ttl - earlyBy) * (1 - rho) / (1 + rho) - grain`, and never
+ * negative.
+ *
+ * A backend whose clock runs fast by rho expires the lock after `(ttl - earlyBy) / (1 + rho)` of real time. A local
+ * clock that runs slow by rho advances by `(1 - rho)` times that.
  */
 export function validityMs(ttlMs: number, bounds: ClockBounds): number {
   const rho = bounds.driftPpm / MILLION;
@@ -33,7 +37,7 @@ export function ttlMsFor(forMs: number, bounds: ClockBounds): number {
   return Math.ceil(((forMs + bounds.grainMs) * (1 + rho)) / (1 - rho) + bounds.earlyByMs);
 }
 
-/** The settings that decide how long a quarantine lasts. */
+/** The settings that determine the length of a quarantine. */
 export interface QuarantineBounds {
   /** The longest TTL that any client of the deployment may ask for. */
   readonly maxTtlMs: number;
@@ -41,13 +45,16 @@ export interface QuarantineBounds {
   readonly clockSkewMs: number;
   /** As in {@link ClockBounds}. */
   readonly driftPpm: number;
-  /** A backend's record may end this late by its own clock, in milliseconds; the worst of the set. */
+  /** How late a lock may expire on its backend's clock, in milliseconds. The worst value of all backends. */
   readonly lateByMs: number;
 }
 
 /**
- * The quarantine of a backend with a new memory, by its own clock: the longest lock that it may have
- * forgotten, stretched by the drift of both sides, two clock skews for the order of tokens, and the grains.
+ * How long a backend that may have lost its data must not vote, on its own clock.
+ *
+ * It covers the longest lease that it may have granted, stretched by the drift of both clocks and by their
+ * resolution. Two clock skews are added for the lost counters. An old token may have come from a clock that is
+ * ahead, and the next proposal from a clock that is behind, and the new token must still be the higher one.
  */
 export function quarantineMs(bounds: QuarantineBounds): number {
   const rho = bounds.driftPpm / MILLION;

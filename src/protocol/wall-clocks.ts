@@ -1,21 +1,25 @@
-/** Finds out whose wall clock is wrong: that of a server, or that of this host. */
+/**
+ * Works out whose wall clock is wrong, a server's or this host's. The results only feed warnings. An offset is
+ * measured with an error of half the round trip, as in Cristian's algorithm (1989).
+ */
 import { majority } from "./quorum.js";
 
-/** The lead of a backend's wall clock over this process's; negative when it is behind. */
+/** How far a backend's wall clock is ahead of this process's. Negative if it is behind. */
 export interface ClockOffset {
   readonly offsetMs: number;
-  /** The largest error of `offsetMs`: half the round trip, and the precision of the clocks. */
+  /** The maximum error of `offsetMs`: half the round trip, plus the resolution of the clocks. */
   readonly uncertaintyMs: number;
 }
 
-/** The lead beyond doubt, if it is more than `allowedMs`; else 0. */
+/** Returns the offset if it certainly exceeds `allowedMs`, and 0 otherwise. */
 export function wrongByMs({ offsetMs, uncertaintyMs }: ClockOffset, allowedMs: number): number {
   return Math.abs(offsetMs) - uncertaintyMs > allowedMs ? offsetMs : 0;
 }
 
 /**
- * The least lead of the servers over this host, if most of them say that the host is wrong, and in the same direction;
- * else 0. `leads` has one element for each server; undefined for a clock that is not known.
+ * If a majority of the servers differ from this host in the same direction, the host's clock is the wrong one.
+ * Returns the smallest of their offsets then, and 0 otherwise. `leads` has undefined for a server whose clock is
+ * unknown.
  */
 export function hostWrongByMs(leads: readonly (ClockOffset | undefined)[], allowedMs: number): number {
   const wrong = leads.map((lead) => (lead === undefined ? 0 : wrongByMs(lead, allowedMs)));
