@@ -15,6 +15,7 @@ interface BugWithHistory extends Bug {
 const MEMBERSHIP_RULES = "src/protocol/membership";
 const VIEW = "src/protocol/membership-view";
 const SPLIT_BRAIN_CHECK = "src/locker/vote/split-brain-check";
+const RECONFIGURATION = "src/protocol/reconfiguration";
 const CHANGE_SERVERS = "src/admin/change-servers";
 
 const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
@@ -24,9 +25,13 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "all servers note a step before one of them stores it",
     edits: [
-      edit(CHANGE_SERVERS, "next: { membership, pending }", "next: { membership, pending: undefined }"),
-      edit(CHANGE_SERVERS, "pending: wasIn ? pending : undefined", "pending: undefined"),
-      edit(CHANGE_SERVERS, 'if (noted.some((reply) => reply?.result !== "written")) return;', ""),
+      edit(
+        CHANGE_SERVERS,
+        "member.stored.membership, pending }",
+        "member.stored.membership, pending: undefined }",
+      ),
+      edit(CHANGE_SERVERS, "wasMember ? pending : undefined", "undefined"),
+      edit(CHANGE_SERVERS, 'if (prepared.some((reply) => reply?.result !== "written")) return;', ""),
     ],
     history: "is finished before the operator goes back, since a program may have heard of it",
   },
@@ -34,7 +39,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     without: "the quorums of a set meet those of the next one",
     edits: [
       edit(
-        "src/protocol/reconfiguration",
+        RECONFIGURATION,
         "if (minVotes + goal.quorum > union.length) return step(goal);",
         "if (union.length > 0) return step(goal);",
       ),
@@ -43,7 +48,9 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "locks from before a step are over at the next one",
-    edits: [edit(CHANGE_SERVERS, "Math.ceil(Math.max(neededMs, this.#newcomerMs(next, records)))", "0")],
+    edits: [
+      edit(RECONFIGURATION, "Math.ceil(Math.max(quarantineMs - stableForMs, nextQuarantinedForMs))", "0"),
+    ],
     history: "replaces the only server, and a lock from before has no second holder",
   },
   {
@@ -65,7 +72,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a step waits again after a restart",
-    edits: [edit(CHANGE_SERVERS, "if (memories !== known)", "if (!known.startsWith(set.changeId))")],
+    edits: [edit(CHANGE_SERVERS, "|| !haveSameItems(this.#stable.incarnations, incarnations)", "")],
     history: "waits a whole quarantine again for a server of the set that restarts before a step",
   },
   {
