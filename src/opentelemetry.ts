@@ -15,21 +15,21 @@ import { traceWith } from "./telemetry/trace-with.js";
 /** Options of {@link instrumentLocker}. */
 export interface InstrumentationOptions {
   /**
-   * The group of a key, such as `invoice` for `invoice:42`, as the attribute `dlock.group` of metrics. After
-   * 100 groups the rest is "other". Without it, all keys are counted together.
+   * Maps a key to its group, such as `invoice:42` to `invoice`, for the metric attribute `dlock.group`. Groups
+   * beyond the first 100 count as "other". By default, all keys are counted together.
    */
   readonly groupKey?: ((key: string) => string) | undefined;
-  /** Default: that of the process. */
+  /** Default: the global provider. */
   readonly meterProvider?: MeterProvider | undefined;
-  /** Default: that of the process. */
+  /** Default: the global provider. */
   readonly tracerProvider?: TracerProvider | undefined;
 }
 
 const SCOPE = "quorum-lock";
 
 /**
- * Gives the metrics and spans of one or several lockers to OpenTelemetry. Start the SDK first: without one,
- * this does nothing and costs nothing. See `docs/metrics.md` for the names. Returns a function that stops.
+ * Reports the metrics and spans of one or more lockers to OpenTelemetry. Start the SDK first: without one, this does
+ * nothing. `docs/metrics.md` lists the names. Returns a function that stops the reporting.
  *
  * @example
  * ```ts
@@ -59,7 +59,7 @@ export function instrumentLocker(
   };
 }
 
-/** The API stands in for an SDK that may come later. */
+/** Until an SDK is registered, the API hands out a proxy that delegates to a no-op provider. */
 function isWithoutSdk(provider: TracerProvider): boolean {
   return (
     provider instanceof ProxyTracerProvider &&

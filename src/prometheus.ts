@@ -1,4 +1,4 @@
-/** `quorum-lock/prometheus`: the metrics of locks as a page for Prometheus. Needs no package. */
+/** `quorum-lock/prometheus`: lock metrics in the Prometheus text format. Needs no other package. */
 import type { Locker } from "./api/locker.js";
 import {
   BUCKETS,
@@ -15,25 +15,25 @@ import { checkArguments, countLocks, readGauges, type Reading } from "./telemetr
 /** Options of {@link createMetricsExporter}. */
 export interface MetricsExporterOptions {
   /**
-   * The group of a key, such as `invoice` for `invoice:42`, as the label `dlock_group`. After 100 groups the
-   * rest is "other". Without it, all keys are counted together.
+   * Maps a key to its group, such as `invoice:42` to `invoice`, for the label `dlock_group`. Groups beyond the
+   * first 100 count as "other". By default, all keys are counted together.
    */
   readonly groupKey?: ((key: string) => string) | undefined;
 }
 
-/** The metrics of some lockers. */
+/** The metrics of one or more lockers. */
 export interface MetricsExporter {
   /** For the HTTP header `content-type`. */
   readonly contentType: string;
-  /** The page as it is now. Asks no backend, and never throws. */
+  /** The current metrics. It sends no requests and never throws. */
   text(): string;
-  /** Stops counting. The page keeps its last counts. */
+  /** Stops counting. The counters keep their last values. */
   stop(): void;
 }
 
 /**
- * Counts the locks of one or several lockers from now on, and writes them as a page that Prometheus reads.
- * See `docs/metrics.md` for the metrics.
+ * Starts counting the locks of one or more lockers, and renders the metrics in the Prometheus text format.
+ * `docs/metrics.md` lists them.
  *
  * @example
  * ```ts
@@ -43,10 +43,10 @@ export interface MetricsExporter {
  * import { createMetricsExporter } from "quorum-lock/prometheus";
  *
  * const locker = createLocker({ backends: [memory(), memory(), memory()] });
- * const page = createMetricsExporter(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
+ * const exporter = createMetricsExporter(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
  * createServer((_request, response) => {
- *   response.setHeader("content-type", page.contentType);
- *   response.end(page.text());
+ *   response.setHeader("content-type", exporter.contentType);
+ *   response.end(exporter.text());
  * }).listen(9464);
  * ```
  *
@@ -57,6 +57,7 @@ export function createMetricsExporter(
   options: MetricsExporterOptions = {},
 ): MetricsExporter {
   const all = checkArguments(lockers, options, ["groupKey"]);
+
   const durations: Readonly<Record<DurationName, Map<Labels, Histogram>>> = {
     hold: new Map(),
     wait: new Map(),
@@ -69,15 +70,17 @@ export function createMetricsExporter(
     histogram.counts[i] = (histogram.counts[i] ?? 0) + 1;
     histogram.sum += seconds;
   });
-  /** The number of counters on the last page. */
+
+  /** The number of counters in the last scrape. */
   let shown = Infinity;
   const readCounters = (): readonly Reading<string>[] => {
     const before = shown;
     const readings = counts.read();
     shown = readings.length;
-    // Prometheus sees no increase from a series that is not there to one that is 1, so a new one begins with 0.
+    // Prometheus doesn't count a series that first appears as 1 as an increase, so a new series starts at 0.
     return readings.map((each, i) => (i < before ? each : { ...each, value: 0 }));
   };
+
   return {
     contentType: "text/plain; version=0.0.4; charset=utf-8",
     text: () =>
@@ -94,7 +97,7 @@ export function createMetricsExporter(
 }
 
 interface Histogram {
-  /** One for each bound, and one for what is above all of them. */
+  /** One per bucket, and one for values above the last bound. */
   readonly counts: number[];
   sum: number;
 }

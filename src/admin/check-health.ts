@@ -1,4 +1,4 @@
-/** Examines the servers behind the backends, for people on call. */
+/** Checks the health and configuration of every backend's server, for `quorum-lock check`. */
 import type { LockerCore } from "../locker/core.js";
 import type { Capabilities, HealthCheck, PeekReply } from "../store/backend.js";
 import { elapsedMs } from "../protocol/time.js";
@@ -12,33 +12,33 @@ export interface BackendHealth {
   readonly backend: string;
   readonly kind: string;
   readonly capabilities: Capabilities;
-  /** "unused": the backend has no metadata record. It was never used for locks, or it lost everything. */
+  /** "unused" means that the backend has no metadata record: it is new, or has lost all of its data. */
   readonly status: Answer<PeekReply>;
-  /** The round trip on a connection in use; undefined without an answer. */
+  /** The round-trip time on an open connection, in milliseconds. Undefined if the backend didn't respond. */
   readonly latencyMs: number | undefined;
   readonly health: Answer<HealthCheck>;
-  /** Undefined where the store shows no clock. */
+  /** Undefined if the store doesn't report its clock. */
   readonly clock: ClockOffset | undefined;
-  /** Other backends of the locker that are the same server. */
+  /** The locker's other backends that are the same server. */
   readonly sameServerAs: readonly string[];
-  /** Programs with another list of servers have started it, and it has no vote here. */
+  /** The backend belongs to another deployment, so it has no vote in this one. */
   readonly isForeign: boolean;
-  /** It is one of the servers that decide. One that is not, and is apart, keeps new programs from all locks. */
+  /** The backend is in the membership. A foreign backend that isn't prevents new clients from taking any lock. */
   readonly isMember: boolean;
 }
 
-/** Faults after which further questions are pointless. */
+/** After these errors, further requests would only add to the wait. */
 const ABSENT: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_TIMEOUT",
   "BACKEND_NOT_CONNECTED",
   "BACKEND_UNRESPONSIVE",
 ]);
 
-/** The precision of a wall clock, unless the backend says otherwise. */
+/** The resolution of a wall clock, unless the backend reports its own. */
 const GRAIN_MS = 1;
 const NO_CLOCK: Pick<HealthCheck, "wallMs" | "wallGrainMs"> = { wallMs: undefined };
 
-/** Examines all backends, and changes nothing. Resolves within three deadlines. @internal */
+/** Checks all backends without changing anything. Resolves within three request deadlines. @internal */
 export async function checkAllBackends(core: LockerCore): Promise<readonly BackendHealth[]> {
   const { endpoints, membership } = core;
   const found = await Promise.all(endpoints.map((endpoint) => checkHealth(core, endpoint)));
@@ -47,10 +47,12 @@ export async function checkAllBackends(core: LockerCore): Promise<readonly Backe
     endpoints,
     found.map(({ status }) => status),
   );
+
   const servers = found.map(({ health }, i) => {
     const seen = health.kind === "reply" ? health.reply.serverId : undefined;
     return endpoints[i]?.identity?.serverId ?? seen;
   });
+
   return found.map((one, i) => {
     const same = found.filter((_, j) => j !== i && servers[i] !== undefined && servers[j] === servers[i]);
     const status = statuses[i] as Answer<PeekReply>;
@@ -71,20 +73,24 @@ async function checkHealth(
   const { system } = core;
   const { name: backend, kind, capabilities } = endpoint.backend;
   const ask = (): Promise<Answer<HealthCheck>> => query(core, endpoint, (session) => session.checkHealth());
-  // The first question may have to wait for the connection, so its time is no latency.
+
+  // The first request may have to wait for a connection, so it isn't used to measure latency.
   const first = await ask();
   if (first.kind === "fault" && ABSENT.has(first.error.code)) {
     const absent = { status: first, health: first, latencyMs: undefined, clock: undefined };
     return { backend, kind, capabilities, ...absent };
   }
+
   const sentAt = system.now();
   const sentWallMs = system.wallMs();
   const health = await ask();
   const tripMs = elapsedMs(sentAt, system.now());
+
   const statusAt = system.now();
   const status = await peekAt(core, endpoint);
   const statusMs = elapsedMs(statusAt, system.now());
   const latencyMs = latencyOf(status, statusMs) ?? latencyOf(health, tripMs);
+
   const { wallMs, wallGrainMs = GRAIN_MS } = health.kind === "reply" ? health.reply : NO_CLOCK;
   // The backend read its clock at some time during the round trip.
   const clock =
@@ -94,7 +100,7 @@ async function checkHealth(
   return { backend, kind, capabilities, status, latencyMs, health, clock };
 }
 
-/** A refusal is an answer too. */
+/** An error reply also measures the round trip. */
 function latencyOf(answer: Answer<unknown>, tripMs: number): number | undefined {
   if (answer.kind === "fault" && ABSENT.has(answer.error.code)) return undefined;
   return tripMs;

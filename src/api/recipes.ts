@@ -1,13 +1,13 @@
-/** The kinds of lock that are made of exclusive locks, as a part of the locker. */
+/** The part of `Locker` that builds other primitives from exclusive locks. */
 import type { LeaderFunction, LeaderOptions } from "../recipes/leader.js";
 import type { ReadWriteLock } from "../recipes/read-write.js";
 import type { Semaphore, SemaphoreOptions } from "../recipes/semaphore.js";
 
-/** Other kinds of lock on the same backends. `docs/which-lock.md` says what each costs and promises. */
+/** Semaphores, leader election and read/write locks. `docs/which-lock.md` compares their costs and guarantees. */
 export interface Recipes {
   /**
-   * Lets at most `permits` holders in at once, on all hosts. Keep the semaphore: it remembers which permit
-   * was free. Its locks are the keys `name#permit-1` and so on. Throws `INVALID_KEY` or `INVALID_OPTION`.
+   * Creates a semaphore that admits at most `permits` holders across all hosts. Reuse the object, because it remembers
+   * which permit was free. Its locks have the keys `name#permit-1` and so on. Throws `INVALID_KEY` or `INVALID_OPTION`.
    *
    * @example
    * ```ts
@@ -22,13 +22,13 @@ export interface Recipes {
    */
   semaphore(name: string, options: SemaphoreOptions): Semaphore;
   /**
-   * Waits until this process leads, however long that takes, and runs `work` while it does. After a loss it
-   * waits for `work` to settle, and then for the lead again. No other process leads before `work` has settled
-   * or the validity of its lease has ended. The leader holds the lock of the key `name`.
+   * Waits until this process becomes the leader, however long that takes, and then runs `work`. The leader holds the
+   * lock on the key `name`. No other process becomes leader before `work` has settled or its lease has expired. If
+   * leadership is lost, the call waits for `work` to settle and then campaigns again.
    *
-   * Resolves when `work` ends as the leader, or when the signal aborts and `work` has settled. Rejects with
-   * the error of `work`; an error after a loss is a `warning` instead. Rejects with `CLOSED`,
-   * `CONFIG_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
+   * Resolves when `work` finishes while this process is the leader, or when the signal aborts and `work` has settled.
+   * Rejects with the error of `work`, except that an error after losing leadership becomes a `warning` event. Also
+   * rejects with `CLOSED`, `CONFIG_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
    *
    * @example
    * ```ts
@@ -42,7 +42,7 @@ export interface Recipes {
    *
    * await locker.runAsLeader("scheduler", { signal: shutdown.signal }, async (lease) => {
    *   while (!lease.signal.aborted) {
-   *     console.log(`leads with token ${lease.token}`);
+   *     console.log(`leading with token ${lease.token}`);
    *     await sleep(1_000, undefined, { signal: lease.signal });
    *   }
    * });
@@ -51,9 +51,9 @@ export interface Recipes {
    */
   runAsLeader(name: string, options: LeaderOptions, work: LeaderFunction): Promise<void>;
   /**
-   * Lets many read or one write, on all hosts. Its locks are the keys `name#slot-1` to `name#slot-16`. A
-   * write costs all of them, so it is for data that is read far more often than written. Throws
-   * `INVALID_KEY`.
+   * Creates a lock that admits many readers or one writer across all hosts. Its locks have the keys `name#slot-1` to
+   * `name#slot-16`. A writer must acquire all of them, so it suits data that is read far more often than it is
+   * written. Throws `INVALID_KEY`.
    *
    * @example
    * ```ts
@@ -62,8 +62,8 @@ export interface Recipes {
    *
    * const locker = createLocker({ backends: [memory(), memory(), memory()] });
    * const catalogue = locker.readWriteLock("catalogue");
-   * await catalogue.withRead(async () => console.log("reads"));
-   * await catalogue.withWrite(async (lease) => console.log(`writes with token ${lease.token}`));
+   * await catalogue.withRead(async () => console.log("reading"));
+   * await catalogue.withWrite(async (lease) => console.log(`writing with token ${lease.token}`));
    * await locker.close();
    * ```
    */

@@ -24,7 +24,7 @@ export function layersOf(error: unknown): readonly ServerError[] {
   }));
 }
 
-/** The first property that is a text or a number. */
+/** The first of these properties that is a string or a number. */
 function textIn(layer: object, ...names: readonly string[]): string {
   for (const name of names) {
     const value: unknown = Reflect.get(layer, name);

@@ -53,7 +53,7 @@ export type RunOutcome<T> =
       /**
        * - "paused": an operator has paused the job.
        * - "still-running": the job's lock was held for the whole wait.
-       * - "no-quorum": too few backends answered, or too many are quarantined.
+       * - "no-quorum": too few backends responded, or too many are quarantined.
        * - "unknown": the servers cannot know whether the run has started, and `ifUnknown` is "skip".
        * - "clock-ahead": by the servers' clocks, the scheduled time has not come yet.
        * - "lock-lost": this process was frozen or lost the quorum just before it would have started the job.
@@ -226,7 +226,8 @@ async function claimRun(run: Run, lease: HeldLease): Promise<RunTracker | NotRun
   const tracker = new RunTracker({ lease, snapshot, scheduledMs, hooks });
   const isClaimed = await tracker.start(untilAt, lock.signal);
 
-  // Host A is frozen here until its lock expires. Host B then reads before A's claim has arrived, and starts the run.
+  // Suppose host A freezes while its claim is in flight, and its lock expires. Host B then reads before the claim
+  // arrives, and starts the run. When A resumes, it sees its claim confirmed, and only this check stops it.
   const loss = lossOf(lease);
   if (isClaimed && loss === undefined && !tracker.isPaused) return tracker;
 
@@ -270,7 +271,10 @@ function obstacleOf(run: Run, lease: HeldLease, { verdict, record }: JobSnapshot
   return { ran: false, reason: verdict === "unknown" ? "unknown" : "no-quorum" };
 }
 
-/** A claim that is made too early would keep every host from the scheduled times before it. */
+/**
+ * True if the scheduled time hasn't come yet. Suppose a host whose clock is a day ahead claimed tomorrow's run.
+ * Every other host would then treat today's run as superseded.
+ */
 function isAhead({ identity, core }: Run, token: bigint): boolean {
   if (identity.kind !== "scheduled") return false;
   const { clockSkewMs } = core.resolved.deployment;

@@ -12,14 +12,8 @@ import { shortHash } from "../locker/report/events.js";
 import type { JobReport } from "../locker/report/job.js";
 import { calendarOf } from "../locker/time/system.js";
 import { anyOf, createInterruption, either, sleep, type Interruption } from "../locker/time/waiting.js";
-import {
-  attemptsStarted,
-  isPaused,
-  latestStarted,
-  runFor,
-  type JobRecord,
-  type RunEntry,
-} from "../protocol/job-record.js";
+import { decideStart, hasStarted, isPausedAt } from "../protocol/catch-up.js";
+import { isPaused, latestStarted, type JobRecord, type RunEntry } from "../protocol/job-record.js";
 import { mayHoldLock } from "../protocol/job-status.js";
 import { mayStartAgain } from "../protocol/last-run.js";
 import { elapsedMs } from "../protocol/time.js";
@@ -32,7 +26,7 @@ import { doneOutcome, tryStart, type JobContext, type NotRun, type Run } from ".
 import { RunTracker, startManualRun, type ScheduleHooks } from "./run-tracker.js";
 import type { ResolvedSchedule, ScheduledJob } from "./schedule-options.js";
 import type { ServerProbe } from "./server-probe.js";
-import { countMissed, hasSchedule, isPausedAt } from "./stored-schedule.js";
+import { countMissed, hasSchedule } from "./stored-schedule.js";
 import { formatTime, missedText, warnAboutJob } from "./warn.js";
 
 export interface ScheduleContext extends JobContext {
@@ -62,11 +56,12 @@ const FREQUENT_MS = 60_000;
 const MAX_BOOTSTRAP_MS = 10_000;
 
 const REASONS = {
-  "still-running": "an earlier run had not ended, or another client held its lock",
-  "no-quorum": "too few backends answered",
+  "still-running": "the previous run was still in progress, or another client held the job's lock",
+  "no-quorum": "too few backends responded",
   "lock-lost": "this host was frozen or lost the quorum just before the start",
-  "clock-ahead": "the clock of this host is ahead of the servers",
-  unknown: "the servers lost data or were changed around that time, so it may already have run",
+  "clock-ahead": "this host's clock is ahead of the backends' clocks",
+  unknown:
+    "can't confirm that it hasn't already run, because the backends restarted or were replaced around that time",
   superseded: "a later run had already started",
   late: "no host started it within catchUpMs",
   queued: "this host was still starting other jobs when the next run was due",
@@ -159,7 +154,7 @@ export class Schedule implements ScheduledJob {
       this.#retryAbandonedRun();
     } else if (!this.#hasWarnedOfNoQuorum && !this.#stopped.interrupted()) {
       this.#hasWarnedOfNoQuorum = true;
-      this.#warn("cannot run while too few backends answer; run quorum-lock check");
+      this.#warn("can't run because too few backends are responding; run quorum-lock check");
     }
   }
 
@@ -183,12 +178,13 @@ export class Schedule implements ScheduledJob {
     }
   }
 
-  /** Sees to it that a scheduled time is run, here or on another host, or else reported as skipped. */
+  /** Ensures that a scheduled time is either run, here or on another host, or reported as skipped. */
   async #pursue(scheduledMs: number): Promise<void> {
     if (this.#pursued.has(scheduledMs)) return;
     this.#pursued.add(scheduledMs);
     try {
       const step = await this.#tryUntilSettled(scheduledMs, anyOf(this.#stopped, this.#superseded));
+      // The run was skipped, or it was still blocked when its window closed.
       if (step.kind !== "settled" && !this.#stopped.interrupted())
         await this.#reportSkip(scheduledMs, step.reason);
 
@@ -241,9 +237,9 @@ export class Schedule implements ScheduledJob {
   async #tryOnce(scheduledMs: number, { slot, isLate }: { slot: Slot; isLate: boolean }): Promise<Step> {
     const run = this.#runFor(scheduledMs);
     try {
-      // Most hosts come second, and a read is cheaper than a lock.
-      const step = this.#decideWithoutLock(run, await this.#view.sync(run), { scheduledMs, isLate });
-      if (step !== undefined) return step;
+      // Most hosts find that another one was faster, and a read is cheaper than a lock.
+      const step = this.#stepWithoutLock(run, await this.#view.sync(run), { scheduledMs, isLate });
+      if (step.kind !== "start") return step;
 
       const started = await tryStart(run, slot);
       if (!(started instanceof RunTracker)) return this.#stepAfter(started, scheduledMs);
@@ -251,51 +247,59 @@ export class Schedule implements ScheduledJob {
       const end = await this.#runAttempts(started, scheduledMs);
       return end === "finished" ? SETTLED : { kind: "blocked", reason: REASONS["lock-lost"] };
     } catch (error) {
-      // Settings that differ from the servers', for example. An operator may fix that in time.
+      // For example, the settings differ from those stored on the backends. An operator may fix that in time.
       return { kind: "blocked", reason: describeError(error) };
     } finally {
       slot.leave();
     }
   }
 
-  /** Returns undefined if this host should try to start the run. */
-  #decideWithoutLock(
+  /** Turns the decision of `protocol/catch-up.ts` into a step, and reports what needs reporting. */
+  #stepWithoutLock(
     run: Run,
     snapshot: JobSnapshot,
     { scheduledMs, isLate }: { readonly scheduledMs: number; readonly isLate: boolean },
-  ): Step | undefined {
-    const { verdict, hasQuorum } = snapshot;
+  ): Step | { readonly kind: "start" } {
     const { record } = this.#view;
-    const latestMs = this.#nowMs() + 2 * this.#core.resolved.deployment.clockSkewMs;
-    // The servers have just shown that the clock of this host is ahead.
-    if (scheduledMs > latestMs) return SETTLED;
-    if (!hasQuorum) return this.#stepAfter({ ran: false, reason: "no-quorum" }, scheduledMs);
+    const decision = decideStart({
+      scheduledMs,
+      latestMs: this.#nowMs() + 2 * this.#core.resolved.deployment.clockSkewMs,
+      record,
+      hasQuorum: snapshot.hasQuorum,
+      isDone: snapshot.verdict === "done",
+      isExpected: this.#isExpected(scheduledMs),
+      isLate,
+    });
 
-    // Ignoring such a claim is not an option: to a host whose clock is behind, every real claim is in the future.
-    const claimedMs = record.claim?.scheduledMs ?? -Infinity;
-    if (claimedMs > latestMs) {
-      this.#warn(
-        `did not run for ${formatTime(scheduledMs)}: a run for ${formatTime(claimedMs)} is recorded, so a clock is ` +
-          "or was wrong. Fix the clock; if that time has not come yet, then run quorum-lock jobs --forget",
-      );
-      return SETTLED;
+    switch (decision) {
+      case "start":
+        return { kind: "start" };
+      case "not-yet":
+        return SETTLED;
+      case "no-quorum":
+      case "paused":
+        return this.#stepAfter({ ran: false, reason: decision }, scheduledMs);
+      case "done":
+        return this.#stepAfter(doneOutcome(record, run.identity), scheduledMs);
+      case "claimed-in-future":
+        this.#warnOfFutureClaim(scheduledMs, record.claim?.scheduledMs ?? Infinity);
+        return SETTLED;
+      case "predates-schedule":
+        if (!isLate) this.#explainNoCatchUp(scheduledMs, snapshot);
+        return SETTLED;
+      case "too-late":
+        return { kind: "skipped", reason: REASONS.late };
     }
-
-    if (verdict === "done") return this.#stepAfter(doneOutcome(record, run.identity), scheduledMs);
-
-    const isRetry = this.#hasStarted(scheduledMs);
-    const isHeldBack = isRetry ? isPaused(record) : isPausedAt(record, scheduledMs, latestMs);
-    if (isHeldBack) return this.#stepAfter({ ran: false, reason: "paused" }, scheduledMs);
-    if (isRetry) return undefined;
-
-    if (!this.#isExpected(scheduledMs)) {
-      if (!isLate) this.#explainNoCatchUp(scheduledMs, snapshot);
-      return SETTLED;
-    }
-    return isLate ? { kind: "skipped", reason: REASONS.late } : undefined;
   }
 
-  /** False for a time before this schedule existed. A rollout must not start a job that is new, or has been moved. */
+  #warnOfFutureClaim(scheduledMs: number, claimedMs: number): void {
+    this.#warn(
+      `did not run for ${formatTime(scheduledMs)}: a run for ${formatTime(claimedMs)} is recorded, so a clock is ` +
+        "or was wrong. Fix the clock. If that time is still in the future, also run quorum-lock jobs --forget",
+    );
+  }
+
+  /** False for a time before this schedule existed. Otherwise a rollout would start every new or rescheduled job. */
   #isExpected(scheduledMs: number): boolean {
     const { record, startedMs } = this.#view;
     if (scheduledMs > startedMs) return true;
@@ -355,7 +359,7 @@ export class Schedule implements ScheduledJob {
   }
 
   #hasStarted(scheduledMs: number): boolean {
-    return attemptsStarted(runFor(this.#view.record, scheduledMs)) > 0;
+    return hasStarted(this.#view.record, scheduledMs);
   }
 
   /** Picks up a run that has retries left, even if it was started under another schedule. */

@@ -51,13 +51,6 @@ export function countMissed(record: JobRecord, times: CronSchedule, scheduledMs:
   return times.countBetween(accountedUntilMs(record), scheduledMs, MAX_MISSED);
 }
 
-/** True for a scheduled time that must not start, or be caught up, because of a pause. */
-export function isPausedAt(record: JobRecord, scheduledMs: number, nowMs: number): boolean {
-  const resumedMs = record.pause?.resumedMs ?? -Infinity;
-  // An operator whose clock is ahead must not prolong the pause.
-  return isPaused(record) || (scheduledMs <= resumedMs && resumedMs <= nowMs);
-}
-
 /** The warning for a host whose schedule is not the stored one. */
 export function otherScheduleText(stored: CronText & { readonly label: string }, own: CronText): string {
   const textOf = ({ cron, timeZone }: CronText): string => `${formatValue(cron)} (${timeZone})`;

@@ -1,4 +1,4 @@
-/** Groups of keys. A key is never a label by itself, since each new key would be a new series for ever. */
+/** Groups keys for metric labels. A key is never a label itself, because that would make cardinality unbounded. */
 import type { LossReason } from "../errors/errors.js";
 import { LABEL, type CounterName, type Labels } from "./instruments.js";
 
@@ -7,7 +7,7 @@ export const MAX_GROUPS = 100;
 /** The group of keys that have none. */
 export const OTHER = "other";
 
-/** The codes of the errors with which an acquire ends, and the word of OpenTelemetry for all others. */
+/** The error codes with which an acquire can fail, and OpenTelemetry's name for all other errors. */
 const FAILURES = [
   "LOCK_HELD",
   "NO_QUORUM",
@@ -41,8 +41,8 @@ export interface Group {
 }
 
 /**
- * Makes the function that finds the group of a key. Adds the counters of each new group to `counters`. A
- * `groupKey` that throws, or gives no text, puts the key into {@link OTHER}, so that no lock is left out.
+ * Returns a function that finds a key's group, and adds the counters of each new group to `counters`. If `groupKey`
+ * throws or returns no string, the key counts as {@link OTHER}, so that no lock goes uncounted.
  */
 export function createGroups(
   groupKey: ((key: string) => string) | undefined,
@@ -77,7 +77,7 @@ function createGroup(name: string | undefined, counters: Counter[]): Group {
   const labels: Labels = name === undefined ? {} : { [LABEL.group]: name };
   const counter = (of: CounterName, reason?: string): Counter => {
     const because = reason === undefined ? labels : { ...labels, [LABEL.reason]: reason };
-    // From 0 on, since an increase shows only from one value of a series to the next.
+    // Every series starts at 0, because an increase only shows between two samples.
     const made = { name: of, labels: because, value: 0 };
     counters.push(made);
     return made;

@@ -1,6 +1,7 @@
 /** One bug for each rule of scheduled jobs. `simulation/nightly/schedule-rules.test.ts` must find them all. */
 import type { Edit } from "./edit.ts";
 
+const CATCH_UP = "src/protocol/catch-up";
 const SCHEDULE = "src/jobs/schedule";
 const RUN_ONCE = "src/jobs/run-once";
 const JOB_VIEW = "src/jobs/job-view";
@@ -33,12 +34,12 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "the lock is checked after the claim": [
     { file: RUN_ONCE, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
   ],
-  "a run in the future is reported": [{ file: SCHEDULE, find: "claimedMs > latestMs", put: "false" }],
+  "a run in the future is reported": [{ file: CATCH_UP, find: "claimedMs > latestMs", put: "false" }],
   "a job without history warns if the servers may have lost it": [
     { file: SCHEDULE, find: "!isNew && ", put: "false && " },
   ],
   "a started run is retried after the catch-up window": [
-    { file: SCHEDULE, find: "if (isRetry) return undefined;", put: "" },
+    { file: CATCH_UP, find: 'if (isRetry) return "start";', put: "" },
     { file: SCHEDULE, find: "retry.maxAttempts === 1 ||", put: "true ||" },
   ],
   "retries are limited across hosts": [
@@ -67,7 +68,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: "src/jobs/job-store", find: "mergeCopies(replies, known)", put: "mergeCopies(replies, NO_JOB)" },
   ],
   "paused times are not caught up": [
-    { file: "src/jobs/stored-schedule", find: "scheduledMs <= resumedMs &&", put: "false &&" },
+    { file: CATCH_UP, find: "scheduledMs <= resumedMs &&", put: "false &&" },
   ],
   "forgetting a job keeps its claim": [
     { file: JOB_RECORD, find: "isVoid ? undefined : claim", put: "kept(claim)" },

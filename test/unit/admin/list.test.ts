@@ -26,7 +26,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
     expect(outcomes(listing)).toEqual(["unfinished", "unfinished", "unfinished"]);
     expect(told(await stage.wait(all(listing)))).toEqual(["a:1 held", "a:2 held", "a:4 orphan"]);
-    expect(listing.coverage).toMatchObject({ keys: 3, cutOff: false, complete: true });
+    expect(listing.coverage).toMatchObject({ keys: 3, truncated: false, complete: true });
     expect(outcomes(listing)).toEqual(["listed", "listed", "listed"]);
     expect(told(await stage.wait(all(locker.list())))).toHaveLength(4);
   });
@@ -37,13 +37,13 @@ describe("list", () => {
     await stage.wait(Promise.all(keys.map((key) => locker.acquire(key, { ttlMs: 60_000 }))));
     const whole = locker.list();
     expect(new Set((await stage.wait(all(whole))).map(({ key }) => key))).toEqual(new Set(keys));
-    expect(whole.coverage).toMatchObject({ keys: 1_203, cutOff: false, complete: true });
+    expect(whole.coverage).toMatchObject({ keys: 1_203, truncated: false, complete: true });
     const exact = locker.list({ limit: 1_203 });
     expect(await stage.wait(all(exact))).toHaveLength(1_203);
-    expect(exact.coverage).toMatchObject({ cutOff: false, complete: true });
+    expect(exact.coverage).toMatchObject({ truncated: false, complete: true });
     const cut = locker.list({ limit: 700 });
     expect(await stage.wait(all(cut))).toHaveLength(700);
-    expect(cut.coverage).toMatchObject({ keys: 700, cutOff: true, complete: false });
+    expect(cut.coverage).toMatchObject({ keys: 700, truncated: true, complete: false });
   });
 
   it("is complete with one of three silent, and not with two; each costs one deadline, not one for every key", async () => {
