@@ -1,6 +1,6 @@
 /**
- * Plays the stories of this folder. Programs and servers do what a line says, by the shipped code in virtual time,
- * and the indented lines below it tell what followed. `npm test -- test/simulation/stories -u` writes those anew.
+ * Plays the stories of this folder. Each line is a command to a client or a server, which the production code runs in
+ * virtual time. The indented lines are the results, and `npm test -- test/simulation/stories -u` regenerates them.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -14,7 +14,7 @@ import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/locker/stage.js";
 
 const SERVERS = ["red", "blue", "white"];
-/** For the last command of a paragraph, unless a `wait` or a `look` ends it. */
+/** For the last command of a paragraph, unless a `wait` or a `show` ends it. */
 const ANSWERED_MS = 100;
 
 const VOTES: Readonly<Record<VoteReport["vote"], string>> = {
@@ -39,7 +39,7 @@ const NEWS: { readonly [Name in LockerEventName]?: (event: LockerEvents[Name]) =
 const seconds = (ms: number): string => `${Number((ms / 1_000).toFixed(1))}s`;
 const msOf = (text: string): number => Number.parseFloat(text) * (text.endsWith("ms") ? 1 : 1_000);
 
-/** Returns a function that runs the commands of a paragraph, and resolves to what was said meanwhile. */
+/** Returns a function that runs the commands of a paragraph, and resolves to their output. */
 function createWorld(): (commands: readonly string[]) => Promise<readonly string[]> {
   const time = createVirtualTime({ seed: 1, drain });
   const marks = createHighWaterMarks();
@@ -53,21 +53,21 @@ function createWorld(): (commands: readonly string[]) => Promise<readonly string
   const servers = SERVERS.map((name) => {
     const clock = time.backendClock();
     const store = memory({ name, clock, newIncarnation: () => `${name}-${clock.nowMs()}` });
-    return { name, store, line: faulty(store, { sleep: time.sleep }) };
+    return { name, store, link: faulty(store, { sleep: time.sleep }) };
   });
   const faults: Readonly<Record<string, (server: (typeof servers)[number]) => void>> = {
-    hangs: ({ line }) => line.hang(),
-    dies: ({ line }) => line.kill(),
-    returns: ({ line }) => line.revive(),
-    forgets: ({ store }) => store.restart("lost"),
+    hangs: ({ link }) => link.hang(),
+    dies: ({ link }) => link.kill(),
+    returns: ({ link }) => link.revive(),
+    wiped: ({ store }) => store.restart("lost"),
   };
 
   function start(name: string, known: readonly string[]) {
     const process = time.process();
-    const links = servers.map(({ line }) => faulty(line, { sleep: time.sleep, receive: process.awake }));
+    const links = servers.map(({ link }) => faulty(link, { sleep: time.sleep, receive: process.awake }));
     const reach = (i: number, ms: number): void => links[i]?.setDelay({ toMs: [ms, ms], backMs: [ms, ms] });
-    // Each program is nearest to another server.
-    for (const i of links.keys()) reach(i, 1 + ((i + 2 * programs.size) % links.length));
+    // Each client is nearest to a different server.
+    for (const i of links.keys()) reach(i, 1 + ((i + 2 * clients.size) % links.length));
     const backends = links.filter((link) => known.includes(link.name));
     const locker = createLocker({ backends, system: process, label: name, fanOut: "all" });
     for (const [event, textOf] of Object.entries(NEWS)) {
@@ -80,9 +80,9 @@ function createWorld(): (commands: readonly string[]) => Promise<readonly string
     }
     return { name, process, reach, locker, leases: new Map<string, Lease>() };
   }
-  type Program = ReturnType<typeof start>;
-  const programs = new Map<string, Program>();
-  const acts: Readonly<Record<string, (by: Program, what: string, how: string) => Promise<unknown>>> = {
+  type Client = ReturnType<typeof start>;
+  const clients = new Map<string, Client>();
+  const acts: Readonly<Record<string, (by: Client, what: string, ...how: string[]) => Promise<unknown>>> = {
     locks: async ({ locker, leases }, key) => leases.set(key, await locker.acquire(key)),
     tries: async ({ locker }, key) => locker.tryAcquire(key),
     extends: async ({ leases }, key) => leases.get(key)?.extend(),
@@ -93,29 +93,34 @@ function createWorld(): (commands: readonly string[]) => Promise<readonly string
       say(`${name} has written with token ${token}`);
     },
     knows: async () => undefined,
-    // Above all clocks, so that each server counts on from it.
+    // Higher than any clock, so that every server counts up from it.
     raises: async ({ locker }, key) => locker.raiseToken(key, 5_000_000_000_000_000n),
-    async runs({ name, locker }, job, planned) {
-      const options = { scheduledAt: new Date(`2027-01-15T${planned}Z`) };
-      const outcome = await locker.runOnce(job, options, () => say(`${name} runs the ${job} of ${planned}`));
-      if (!outcome.ran) say(`${name} skips the ${job} of ${planned}: ${outcome.reason}`);
+    async runs({ name, locker }, job, timeOfDay, ifUnknown) {
+      const options = {
+        scheduledAt: new Date(`2027-01-15T${timeOfDay}Z`),
+        ifUnknown: ifUnknown === "skip-if-unknown" ? ("skip" as const) : undefined,
+      };
+      const outcome = await locker.runOnce(job, options, () =>
+        say(`${name} runs the ${job} of ${timeOfDay}`),
+      );
+      if (!outcome.ran) say(`${name} skips the ${job} of ${timeOfDay}: ${outcome.reason}`);
     },
     changes: async ({ locker }) => locker.changeServers(),
-    reaches: async ({ reach }, server, delay) => reach(SERVERS.indexOf(server), msOf(delay)),
+    reaches: async ({ reach }, server, delay = "") => reach(SERVERS.indexOf(server), msOf(delay)),
     sleeps: async ({ process }, duration) => process.suspend(msOf(duration)),
     crashes: async ({ process }) => process.crash(),
   };
 
-  /** Says what each server has stored: the holder of a key, its highest token, or the servers that decide. */
-  async function look(what: string, key = what): Promise<void> {
+  /** Prints what each server stores: the holder of a key, its counter, or the membership. */
+  async function show(what: string, key = what): Promise<void> {
     const states = servers.map(async ({ name, store }) => {
       const session = openSession(store, { ...ANY_DEPLOYMENT, maxTtlMs: 30_000 });
       const { lock, counter } = await session.inspect(key);
       if (what === "tokens") return `${name}: token ${counter}`;
       if (what !== "servers") return `${name}: ${lock === undefined ? "free" : labelOf(lock.owner)}`;
       const status = await session.peek();
-      const set = "identity" in status ? parseMembership(status.identity.membership ?? "") : undefined;
-      return `${name}: ${set ? `${set.quorum} of ${set.ids.length}` : "new"}`;
+      const membership = "identity" in status ? parseMembership(status.identity.membership ?? "") : undefined;
+      return `${name}: ${membership ? `${membership.quorum} of ${membership.ids.length}` : "new"}`;
     });
     said.push(`  ${(await Promise.all(states)).join(", ")}`);
   }
@@ -123,20 +128,20 @@ function createWorld(): (commands: readonly string[]) => Promise<readonly string
   async function run(command: string): Promise<void> {
     const [who = "", does = "", what = "", ...more] = command.split(" ");
     if (who === "wait") return time.advance(msOf(does));
-    if (who === "look") return look(what, more[1]);
+    if (who === "show") return show(does, more[0]);
     commandAtMs = time.trueMs();
     const server = servers.find(({ name }) => name === who);
-    if (server !== undefined) return (faults[does] ?? expect.fail(command))(server);
-    const program = programs.get(who) ?? start(who, does === "knows" ? [what, ...more] : SERVERS);
-    programs.set(who, program);
+    if (server !== undefined) return (faults[does === "is" ? what : does] ?? expect.fail(command))(server);
+    const client = clients.get(who) ?? start(who, does === "knows" ? [what, ...more] : SERVERS);
+    clients.set(who, client);
     const act = acts[does] ?? expect.fail(command);
-    act(program, what, more[0] ?? "").catch(({ code }: QuorumLockError) => say(`${who} fails: ${code}`));
+    act(client, what, ...more).catch(({ code }: QuorumLockError) => say(`${who} fails: ${code}`));
   }
 
   return async (commands) => {
     said = [];
     for (const command of commands) await run(command);
-    if (!/^(wait|look) /.test(commands.at(-1) ?? "wait ")) await time.advance(ANSWERED_MS);
+    if (!/^(wait|show) /.test(commands.at(-1) ?? "wait ")) await time.advance(ANSWERED_MS);
     return said;
   };
 }
@@ -144,12 +149,12 @@ function createWorld(): (commands: readonly string[]) => Promise<readonly string
 test.each(readdirSync(import.meta.dirname).filter((name) => name.endsWith(".txt")))("%s", async (name) => {
   const play = createWorld();
   const story = readFileSync(`${import.meta.dirname}/${name}`, "utf8").trimEnd();
-  const told: string[] = [];
+  const played: string[] = [];
   for (const paragraph of story.split("\n\n")) {
-    const lines = paragraph.split("\n").filter((line) => !line.startsWith(" "));
-    told.push([...lines, ...(await play(lines.filter((line) => !line.startsWith("#"))))].join("\n"));
+    const lines = paragraph.split("\n").filter((link) => !link.startsWith(" "));
+    played.push([...lines, ...(await play(lines.filter((link) => !link.startsWith("#"))))].join("\n"));
   }
-  const text = `${told.join("\n\n")}\n`;
+  const text = `${played.join("\n\n")}\n`;
   // Tokens are microseconds since 1970. Here the lowest is 1.
   const tokens = [...new Set(text.match(/(?<=token )\d{16}/g))].sort();
   const readable = text.replace(/(?<=token )\d{16}/g, (token) => `${tokens.indexOf(token) + 1}`);
