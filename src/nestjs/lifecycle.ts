@@ -62,8 +62,8 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
   /** The last shutdown hook. By now the HTTP server has closed. */
   async onApplicationShutdown(): Promise<void> {
     const { locker, logger } = this.#context;
-    const { unreleased: left } = await locker.close({ drainMs: this.#drainLeftMs });
-    for (const { key } of left)
+    const { unreleased } = await locker.close({ drainMs: this.#drainLeftMs });
+    for (const { key } of unreleased)
       logger.warn(`lock ${formatValue(key)} was not released, and stays held until it expires`);
   }
 

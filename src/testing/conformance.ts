@@ -1,6 +1,6 @@
 /**
- * The conformance list: the promises of the contract in `backend.ts`, as cases for any adapter and any test
- * runner. A case resolves, or rejects with a {@link ConformanceFailure}.
+ * The conformance suite: the contract of `store/backend.ts` as test cases, for any adapter and any test runner. A
+ * case resolves, or rejects with a {@link ConformanceFailure}.
  */
 import { acquireCases } from "./conformance/acquire-cases.js";
 import type { ConformanceCase } from "./conformance/case.js";
@@ -22,7 +22,7 @@ export type { ConformanceCase, ConformanceContext, Need, Restarts } from "./conf
 export { ConformanceFailure } from "./conformance/check.js";
 
 /**
- * All cases. Run each in a context of its own, except those with {@link missingNeeds}.
+ * All cases. Run each one in a fresh context, and skip those for which {@link missingNeeds} reports something.
  *
  * @example
  * ```ts

@@ -1,4 +1,4 @@
-/** The events of virtual time, those of the same instant in the order in which they were planned. */
+/** The pending events of virtual time. Simultaneous events run in the order in which they were scheduled. */
 
 export interface Happening {
   /** True time, in milliseconds from 0. */
@@ -29,7 +29,7 @@ export class EventQueue {
     return this.#events.at(-1);
   }
 
-  /** Takes the next event out, unless it is later than `endMs`. */
+  /** Removes and returns the next event, unless it is later than `endMs`. */
   takeUntil(endMs: number): Happening | undefined {
     return (this.next()?.atMs ?? Infinity) > endMs ? undefined : this.#events.pop();
   }

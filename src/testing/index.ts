@@ -1,4 +1,4 @@
-/** `quorum-lock/testing`: virtual time, faulty backends and the conformance list. Needs no test runner. */
+/** `quorum-lock/testing`: virtual time, faulty backends and the conformance suite. Needs no test runner. */
 export { createVirtualTime } from "./virtual-time.js";
 export type { VirtualClock, VirtualTime, VirtualTimeOptions } from "./virtual-time.js";
 export type { VirtualProcess } from "./virtual-process.js";

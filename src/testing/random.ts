@@ -5,7 +5,7 @@ export type Random = () => number;
 
 const WARM_UP = 12;
 
-/** The generator sfc32 with a whole number as its seed. For simulations, never for owners of real locks. */
+/** An sfc32 generator with an integer seed. It is for simulations, never for the owners of real locks. */
 export function seededRandom(seed: number): Random {
   let a = seed | 0;
   let b = Math.floor(seed / 2 ** 32) | 0;

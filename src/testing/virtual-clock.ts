@@ -1,16 +1,16 @@
-/** Clocks that follow the true time of a simulation, each with its own rate, zero and wall time. */
+/** Simulated clocks, each with its own rate, origin and wall-clock offset. */
 import type { Happening } from "./event-queue.js";
 import type { Random } from "./random.js";
 
-/** The errors of one clock. */
+/** How one clock deviates from true time. */
 export interface VirtualClockOptions {
   /** The drift of its monotonic clock, in parts per million; positive is faster. Default 0. */
   readonly ratePpm?: number | undefined;
-  /** The lead of its wall clock, in milliseconds. The wall clock runs at the true rate. Default 0. */
+  /** How far its wall clock is ahead, in milliseconds. The wall clock runs at the true rate. Default 0. */
   readonly wallOffsetMs?: number | undefined;
 }
 
-/** Thrown when a simulation cannot go on as asked. */
+/** Thrown when a simulation can't proceed as requested. */
 export class VirtualTimeError extends Error {
   readonly code = "VIRTUAL_TIME";
   override readonly name: string = "VirtualTimeError";
@@ -28,10 +28,10 @@ export interface World {
 /** Wall time at true time 0: a day in 2027. */
 const START_MICROS = 1_800_000_000_000_000n;
 
-/** Clocks start at random below this, so that no test compares instants of two processes. */
+/** Each clock starts at a random value below this, which exposes code that compares instants of two processes. */
 const MAX_ZERO_MS = 1_000_000;
 
-/** The two clocks of one machine. Each reading counts as activity. */
+/** The two clocks of one host. Each reading counts as activity. */
 interface Clocks {
   /** Local milliseconds in one true millisecond. */
   readonly ratio: number;
@@ -41,7 +41,7 @@ interface Clocks {
   jumpWall(ms: number): void;
 }
 
-/** The monotonic clock starts now, at a random whole number of milliseconds. */
+/** The monotonic clock starts now, at a random integer number of milliseconds. */
 export function createClocks(world: World, options: VirtualClockOptions): Clocks {
   const ratio = 1 + (options.ratePpm ?? 0) / 1e6;
   if (!(ratio > 0)) throw new VirtualTimeError(`ratePpm must be above -1,000,000; got ${options.ratePpm}`);

@@ -8,23 +8,21 @@ import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } 
 /** A simulated process, for a locker's option `system`. Its clocks and timers run at its own rate. */
 export interface VirtualProcess extends System {
   /**
-   * Suspends the machine for `ms` of true time. Its monotonic clock and its timers stand still meanwhile.
-   * `preciseNow()` shows the time that passed, and so does `now()` after the next `preciseNow()`.
+   * Suspends the host for `ms` of true time, which stops its monotonic clock and its timers. `preciseNow()`
+   * includes the suspended time, and so does `now()` after the next `preciseNow()`.
    */
   suspend(ms: number): void;
   /** Blocks the event loop for `ms` of true time. Timers that were due fire at the end. */
   stall(ms: number): void;
   /** Sets the wall clock forward or back. Proposals never go back. */
   jumpWall(ms: number): void;
-  /**
-   * Ends the process like `kill -9`: no timer fires, and {@link VirtualProcess.awake} never resolves again.
-   */
+  /** Kills the process like `kill -9`: no timer fires, and {@link VirtualProcess.awake} never resolves again. */
   crash(): void;
   /** Resolves when the process runs. Pass it to `faulty` as `receive`. */
   awake(): Promise<void>;
 }
 
-/** As in Node. It also keeps a loop of empty timers from stopping the time. */
+/** As in Node. It also keeps a loop of zero-delay timers from stopping virtual time. */
 const MIN_TIMER_MS = 1;
 
 export function createProcess(world: World, options: VirtualClockOptions): VirtualProcess {

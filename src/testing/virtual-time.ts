@@ -6,13 +6,12 @@ import { createProcess, type VirtualProcess } from "./virtual-process.js";
 
 /** Options of {@link createVirtualTime}. */
 export interface VirtualTimeOptions {
-  /** A whole number. */
+  /** An integer. */
   readonly seed: number;
   /**
-   * Lets promises settle between two events. The default awaits 100 turns of the microtask queue in a row
-   * without activity in this virtual time. In Node `() => new Promise((done) => setImmediate(done))` is
-   * faster, has no limit for the length of a promise chain, and reports unhandled rejections as in
-   * production.
+   * Lets promises settle between two events. The default waits for 100 consecutive microtask turns without
+   * simulated activity. In Node, `() => new Promise((done) => setImmediate(done))` is faster, handles promise
+   * chains of any length, and reports unhandled rejections as in production.
    */
   readonly drain?: (() => Promise<void>) | undefined;
 }
@@ -125,10 +124,11 @@ class TimeLine {
 
   async until<T>(promise: Promise<T>, limitMs: number): Promise<T> {
     let isSettled = false;
-    const note = (): void => {
+    const markSettled = (): void => {
       isSettled = true;
     };
-    promise.then(note, note);
+    promise.then(markSettled, markSettled);
+
     const endMs = this.nowMs + limitMs;
     while (!isSettled) {
       await this.#run(endMs, () => isSettled);
@@ -137,7 +137,7 @@ class TimeLine {
         this.nowMs = endMs;
         throw new VirtualTimeError(`the promise did not settle within ${limitMs} ms of virtual time`);
       }
-      // A chain of promises that is longer than the drain may still plan an event.
+      // A promise chain that outlasts the drain may still schedule an event.
       await this.#quiet(QUIET_TURNS_AT_THE_END);
       if (!isSettled && this.queue.next() === undefined) {
         throw new VirtualTimeError("the promise did not settle, and no event is left that could settle it");
@@ -169,7 +169,7 @@ class TimeLine {
     }
   }
 
-  /** Lets promises settle until nothing has touched this time line for `turns` turns. */
+  /** Lets promises settle until there has been no simulated activity for `turns` turns. */
   async #quiet(turns: number): Promise<void> {
     let untouched = 0;
     for (let turn = 0; untouched < turns; turn++) {

@@ -1,11 +1,11 @@
-/** `docs/internals/guarantees.md` says which checker watches over which sentence. */
+/** `docs/internals/guarantees.md` lists the checker for each claim. */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { CHECKERS } from "./checkers/all.js";
 
 it("every checker watches over a sentence of the guarantees, and there is no other", () => {
   const page = readFileSync(new URL("../../docs/internals/guarantees.md", import.meta.url), "utf8");
-  const [, section = ""] = page.split("## What guards each sentence");
+  const [, section = ""] = page.split("## What tests each claim");
   const rows = section.split("\n").filter((line) => line.startsWith("|"));
   const named = rows.slice(2).map((row) => row.split("|")[2]?.trim());
   expect([...new Set(named)].sort()).toEqual(Object.keys(CHECKERS).sort());

@@ -13,10 +13,10 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
   async function send(path: string, init: RequestInit = {}): Promise<Response> {
     const signal = AbortSignal.timeout(DEADLINE_MS);
     const response = await fetch(`${bucket}/${path}`, { ...init, signal }).catch((error: unknown) => {
-      throw fault("BACKEND_TIMEOUT", `no answer to ${path} (it may still act on the request)`, error);
+      throw fault("BACKEND_TIMEOUT", `no response to ${path} (it may still act on the request)`, error);
     });
     if (response.ok || response.status === 404 || response.status === 412) return response;
-    throw fault("BACKEND_REFUSED", `it answered ${response.status} to ${path}`);
+    throw fault("BACKEND_REFUSED", `it responded with ${response.status} to ${path}`);
   }
 
   async function get(path: string): Promise<{ object?: { value: string; version: string }; nowMs: number }> {
@@ -43,17 +43,17 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
   const store: Store<string> = {
     async read(key) {
       if (key === undefined) return readMetadata();
-      // The record first, so that it is never of a later memory than the metadata record.
+      // Read the record first, so it can never belong to a later incarnation than the metadata record.
       const { object } = await get(pathOf(key));
-      const kept = object && { ...object, value: parseRecord(object.value, { backend: name, key }) };
-      return { ...(await readMetadata()), key: kept };
+      const record = object && { ...object, value: parseRecord(object.value, { backend: name, key }) };
+      return { ...(await readMetadata()), key: record };
     },
     async swap(key, next, { seen, underMetadata }) {
       const text = formatRecord(key, next);
       const written = await write(pathOf(key), text, seen.key?.version);
       if (written === "conflict" || !underMetadata) return written;
       if ((await readMetadata()).metadata?.version === seen.metadata?.version) return "written";
-      // "conflict" promises that nothing was written, so the record gets its former lock again.
+      // "conflict" promises that nothing was written, so the previous lock is restored.
       const { object } = await get(pathOf(key));
       const before = formatRecord(key, seen.key?.value ?? { ...next, lock: undefined });
       if (object?.value === text) await write(pathOf(key), before, object.version);
@@ -61,7 +61,7 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     },
     swapMetadata: (text, seen) => write("meta", text, seen),
     async list() {
-      throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it lists no keys" });
+      throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it can't list keys" });
     },
     async readJob(job) {
       const { object } = await get(jobPathOf(job));
@@ -69,7 +69,7 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     },
     swapJob: (job, text, seen) => write(jobPathOf(job), text, seen.job?.version),
     async listJobs() {
-      throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it lists no jobs" });
+      throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what: "it can't list jobs" });
     },
     checkHealth: async () => ({
       server: "object store",
@@ -77,7 +77,7 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
       findings: [],
     }),
     close: async () => undefined,
-    metadataLocation: { metadata: "the object mark" },
+    metadataLocation: { metadata: "the object meta" },
   };
 
   return {
@@ -85,7 +85,7 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     name,
     capabilities: {
       earlyByMs: 0,
-      lateByMs: 2_001, // written from the latest that it may be, and over when it is at least that late
+      lateByMs: 2_001, // up to a second when the expiry is written, and another when it is checked
       expiryClock: "wall",
       durable: true,
       lists: false,

@@ -134,7 +134,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_name, sta
       type: "about:blank",
       status: 412,
       title: "Stale fencing token",
-      detail: "a newer holder of the lock has written; this one must stop",
+      detail: "a newer holder of the lock has already written; stop writing",
       code: "STALE_TOKEN",
       key: "account:7",
       token: "33",

@@ -141,7 +141,7 @@ describe("changeServers()", () => {
       }),
     );
     expect(done).toMatchObject({ quorum: 2 });
-    expect(seen).toContain("deciding 3");
+    expect(seen).toContain("current 3");
     expect(await sets(stage)).toEqual(["012", "012", "012"]);
     expect(lease.remainingMs).toBeGreaterThan(0);
     const refused = await stage.error(old.locker.acquire("other"));

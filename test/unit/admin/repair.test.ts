@@ -81,7 +81,7 @@ describe("forceRelease", () => {
     const error = (await stage.error(forced)) as NoQuorumError;
     expect(error).toBeInstanceOf(NoQuorumError);
     expect(error.votes.map(({ vote }) => vote)).toEqual(["fault", "fault", "confirmed"]);
-    expect(error.message).toMatch(/repeat it when they answer.*b3 confirmed/);
+    expect(error.message).toMatch(/retry once they respond.*b3 confirmed/);
   });
 
   it("is not confirmed by servers that do not decide", async () => {

@@ -235,7 +235,7 @@ describe("a scheduled job", () => {
     await only.schedule({ cron: "* * * * *" }, () => new Promise(() => undefined));
     await time.advance(3.8 * 60_000);
     expect(only.warnings).toEqual([
-      expect.stringContaining("did not run for 2027-01-20T03:01:00Z: an earlier run had not ended"),
+      expect.stringContaining("did not run for 2027-01-20T03:01:00Z: the previous run was still in progress"),
       expect.stringContaining("for 2027-01-20T03:02:00Z"),
     ]);
   });
@@ -445,7 +445,7 @@ describe("a scheduled job", () => {
     const only = host();
     await only.schedule({ cron: "0 3 * * *" });
     await time.advance(HOUR / 4);
-    expect(only.warnings).toEqual([expect.stringContaining("too few backends answer")]);
+    expect(only.warnings).toEqual([expect.stringContaining("too few backends are responding")]);
   });
 
   it("ends its run before a locker that drains is closed", async () => {

@@ -122,7 +122,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       return client;
     },
     call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
-    says: "or leave it out of the list",
+    says: "otherwise remove it from the list",
     follow: (stage) => Promise.resolve(stage.client({ ...QUICK, of: [0, 1] })),
   },
   {
@@ -223,7 +223,7 @@ const REFUSALS: readonly AcquireFailure[] = [
     says: "run quorum-lock init",
     follow: async (stage, refused) => {
       const error = await stage.error(refused.locker.bootstrap());
-      expect(error.message).toContain("leave those out that are stopped for good");
+      expect(error.message).toContain("remove permanently stopped ones from the list");
       return stage.client({ ...QUICK, of: [1] });
     },
   },
@@ -231,7 +231,7 @@ const REFUSALS: readonly AcquireFailure[] = [
     name: "a change of servers that forgot",
     arrange: forgottenByTwo,
     call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
-    says: "run quorum-lock init with the options of your programs, and then this command again",
+    says: "run quorum-lock init with your application's options, and then run this command again",
     follow: async (stage, refused) => {
       await init(stage, refused);
       await stage.wait(refused.locker.changeServers({ without: ["b3"], othersAreStopped: true }));
