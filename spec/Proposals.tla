@@ -1,5 +1,5 @@
 ------------------------------ MODULE Proposals ------------------------------
-(* A lease that was won later has the larger token, also after every counter was forgotten: by the clocks of the servers.
+(* A lease that was won later has the higher token, even after every counter was lost.  This relies on the servers' clocks.
 
    One server stands for all that two quorums share.  Its wall clock is `now`.  Those of others are up to Skew ahead or
    behind.  The clock of a client may say anything.  A tick has Grain numbers, and a key is granted less often in a tick. *)
@@ -26,13 +26,13 @@ Win(proposal) ==
   /\ UNCHANGED <<now, quarantine>>
 \* World: the holder releases the lock.
 Release == lock > 0 /\ lock' = 0 /\ UNCHANGED <<now, counter, newest, isOrdered, quarantine, minted>>
-\* World: the servers forget their counters.
-Forget == /\ counter > 0 /\ counter' = 0 /\ lock' = 0 /\ quarantine' = QuarantineTicks
+\* World: the servers lose their counters.
+LoseData == /\ counter > 0 /\ counter' = 0 /\ lock' = 0 /\ quarantine' = QuarantineTicks
           /\ UNCHANGED <<now, newest, isOrdered, minted>>
 \* World: time passes.
 Tick == /\ now < End /\ now' = now + 1 /\ lock' = Less(lock) /\ quarantine' = Less(quarantine) /\ minted' = 0
         /\ UNCHANGED <<counter, newest, isOrdered>>
-Next == Release \/ Forget \/ Tick \/ \E proposal \in {0, Grain * now, Grain * End * 8} : Win(proposal)
+Next == Release \/ LoseData \/ Tick \/ \E proposal \in {0, Grain * now, Grain * End * 8} : Win(proposal)
 Spec == Init /\ [][Next]_vars
 
 Order == isOrdered

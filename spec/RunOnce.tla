@@ -6,7 +6,7 @@ EXTENDS Protocol, TLC
 CONSTANTS Server, Host,
           Scheduled,    \* scheduled times, all above 1, which is the run before them
           IfUnknown,    \* "run" or "skip"
-          Forgets       \* TRUE: servers lose data at any time
+          LosesData       \* TRUE: servers lose data at any time
 VARIABLES claim,        \* the claim in each server's copy of the job record; 0 for none
           intact,       \* the servers that have lost nothing
           holder,
@@ -26,7 +26,7 @@ Init == /\ claim = [s \in Server |-> 1] /\ intact = Server /\ holder = Nobody /\
 Win(h) == /\ holder = Nobody /\ step[h] = "waits" /\ holder' = h /\ step' = [step EXCEPT ![h] = "reads"]
           /\ answers' = IF Rule("the last run is read under the lock") THEN [answers EXCEPT ![h] = Nothing] ELSE answers
           /\ UNCHANGED <<claim, intact, at, acks, merges, starts>>
-\* World: the lock ends, is released, or is deleted by an operator.
+\* World: the lock expires, is released, or is deleted by an operator.
 LockEnds == holder # Nobody /\ holder' = Nobody /\ UNCHANGED <<claim, intact, at, step, answers, acks, merges, starts>>
 
 \* src/protocol/last-run.ts lastRunAnswer
@@ -64,7 +64,7 @@ MergeJobs(time, s) ==
 
 (* Any host may copy a claim to the other servers at any time, without the lock. *)
 \* src/jobs/job-store.ts writeBack
-WriteBack(from, to) == /\ Forgets /\ claim[from] > claim[to] /\ claim' = [claim EXCEPT ![to] = claim[from]]
+WriteBack(from, to) == /\ LosesData /\ claim[from] > claim[to] /\ claim' = [claim EXCEPT ![to] = claim[from]]
                        /\ UNCHANGED <<intact, holder, at, step, answers, acks, merges, starts>>
 
 \* src/jobs/run-once.ts runOnce
@@ -75,14 +75,14 @@ StartJob(h) == /\ step[h] = "claims" /\ Cardinality(acks[h]) >= Majority(Server)
                /\ UNCHANGED <<claim, intact, holder, at, answers, merges>>
 
 \* World: a server restarts empty, or from an old snapshot.
-Forget(s) == /\ Forgets /\ (\E older \in {0, 1} : claim' = [claim EXCEPT ![s] = older]) /\ intact' = intact \ {s}
+LoseData(s) == /\ LosesData /\ (\E older \in {0, 1} : claim' = [claim EXCEPT ![s] = older]) /\ intact' = intact \ {s}
              /\ UNCHANGED <<holder, at, step, answers, acks, merges, starts>>
 
 Next == \/ \E h \in Host : Win(h) \/ ClaimRun(h) \/ StartJob(h)
         \/ \E h \in Host, s \in Server : ReadJob(h, s)
         \/ \E m \in merges : MergeJobs(m[1], m[2])
         \/ \E s, other \in Server : WriteBack(s, other)
-        \/ \E s \in Server : Forget(s)
+        \/ \E s \in Server : LoseData(s)
         \/ LockEnds
 Spec == Init /\ [][Next]_vars
 

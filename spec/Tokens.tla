@@ -1,20 +1,20 @@
 ------------------------------- MODULE Tokens -------------------------------
-(* No token is issued twice, a later attempt has the larger one, and a guard refuses stale writes: without any clock.
-   A lock may vanish at any moment, and a holder may write long after its lease has ended.  No server forgets.
+(* No token is issued twice, a later attempt has the higher one, and a guard rejects stale writes, all without any clock.
+   A lock may vanish at any moment, and a holder may write long after its lease has ended.  No server loses data.
 
-   A message stays on its way for ever.  So it may be lost, late, executed twice, or overtaken.  An attempt begins when the
-   first server grants to it, and is won as soon as it can be: that is when the promises are hardest to keep.         *)
+   A message stays in flight forever, so it may be lost, delayed, duplicated or reordered.  An attempt begins when the
+   first server grants to it, and is won as soon as it can be: that is when the guarantees are hardest to keep.         *)
 EXTENDS Protocol, TLC
 CONSTANTS Server, Attempt, Quorum,
           MaxFence,
           Happens       \* of "proposals" from any clock, and "extensions"
-VARIABLES kept,         \* the record of each server
+VARIABLES record,         \* the record of each server
           grants, raised, \* what servers have answered
           token, got,   \* what an attempt knows: its token, and the first grant of each server
           before        \* who had won when an attempt began
-vars == <<kept, grants, raised, token, got, before>>
+vars == <<record, grants, raised, token, got, before>>
 
-Init == /\ kept = [s \in Server |-> EmptyRecord] /\ grants = {} /\ raised = {}
+Init == /\ record = [s \in Server |-> EmptyRecord] /\ grants = {} /\ raised = {}
         /\ token = [a \in Attempt |-> 0] /\ got = [a \in Attempt |-> [s \in Server |-> 0]]
         /\ before = [a \in Attempt |-> {}]
 
@@ -33,39 +33,39 @@ FixToken(a) ==
        /\ Cardinality(G) = Quorum /\ Cardinality({g[2] : g \in G}) = Quorum
        /\ got' = [got EXCEPT ![a] = [s \in Server |-> MaxOf({0} \cup {g[3] : g \in {h \in G : h[2] = s}})]]
        /\ token' = [token EXCEPT ![a] = MaxOf({g[3] : g \in G})]
-  /\ UNCHANGED <<kept, grants, raised, before>>
+  /\ UNCHANGED <<record, grants, raised, before>>
 
 (* A later grant.  The first one of a server is final. *)
 \* src/protocol/tally.ts countVote
 CountVote(a, s) ==
   /\ token[a] > 0 /\ got[a][s] = 0
   /\ \E g \in grants : g[1] = a /\ g[2] = s /\ got' = [got EXCEPT ![a][s] = g[3]]
-  /\ UNCHANGED <<kept, grants, raised, token, before>>
+  /\ UNCHANGED <<record, grants, raised, token, before>>
 
 \* src/store/session.ts acquire
 Acquire(a, s) ==
   /\ \E proposal \in IF "proposals" \in Happens THEN 0..MaxFence ELSE {0} :
-       LET step == AcquireKey(kept[s], a, 1, proposal) IN
+       LET step == AcquireKey(record[s], a, 1, proposal) IN
        /\ step.answer = "granted" /\ step.next.fence <= MaxFence
-       /\ kept' = [kept EXCEPT ![s] = step.next] /\ grants' = grants \cup {<<a, s, step.next.fence>>}
+       /\ record' = [record EXCEPT ![s] = step.next] /\ grants' = grants \cup {<<a, s, step.next.fence>>}
   /\ before' = IF \E g \in grants : g[1] = a THEN before ELSE [before EXCEPT ![a] = Won]
-  /\ <<kept', grants'>> # <<kept, grants>> /\ UNCHANGED <<raised, token, got>>
+  /\ <<record', grants'>> # <<record, grants>> /\ UNCHANGED <<raised, token, got>>
 
 \* src/protocol/tally.ts dueRaises
 DueRaises(a, s) ==
-  LET step == ExtendKey(kept[s], a, Raise(got[a][s], token[a])) IN
+  LET step == ExtendKey(record[s], a, Raise(got[a][s], token[a])) IN
   /\ got[a][s] > 0 /\ StateAfter(got[a][s], token[a]) = "behind" /\ step.answer = "extended"
-  /\ kept' = [kept EXCEPT ![s] = step.next] /\ raised' = raised \cup {<<a, s>>}
-  /\ <<kept', raised'>> # <<kept, raised>> /\ UNCHANGED <<grants, token, got, before>>
+  /\ record' = [record EXCEPT ![s] = step.next] /\ raised' = raised \cup {<<a, s>>}
+  /\ <<record', raised'>> # <<record, raised>> /\ UNCHANGED <<grants, token, got, before>>
 
 \* src/locker/vote/extend.ts extendEverywhere
 Extend(a, s) ==
-  LET step == ExtendKey(kept[s], a, Extension(1, token[a], TRUE)) IN
-  /\ "extensions" \in Happens /\ a \in Won /\ step.next # kept[s] /\ kept' = [kept EXCEPT ![s] = step.next]
+  LET step == ExtendKey(record[s], a, Extension(1, token[a], TRUE)) IN
+  /\ "extensions" \in Happens /\ a \in Won /\ step.next # record[s] /\ record' = [record EXCEPT ![s] = step.next]
   /\ UNCHANGED <<grants, raised, token, got, before>>
 
-\* World: a lock ends, is released, or is deleted by an operator.
-LockEnds(s) == /\ kept[s].owner # Nobody /\ kept' = [kept EXCEPT ![s] = Ended(@)]
+\* World: a lock expires, is released, or is deleted by an operator.
+LockEnds(s) == /\ record[s].owner # Nobody /\ record' = [record EXCEPT ![s] = Expired(@)]
                /\ UNCHANGED <<grants, raised, token, got, before>>
 
 Next == \/ \E a \in Attempt : FixToken(a)
@@ -77,7 +77,7 @@ Uniqueness == \A a, b \in Won : a # b => token[a] # token[b]
 
 (* A resource has seen `highest`. *)
 \* src/guard/postgres.ts guardPostgres
-Passes(highest, shown) == shown >= highest \/ ~Rule("the guard refuses smaller tokens")
+Passes(highest, shown) == shown >= highest \/ ~Rule("the guard rejects lower tokens")
 NoStaleWrite == \A b \in Won : \A a \in before[b] : ~Passes(token[b], token[a])
 Symmetry == Permutations(Server) \cup Permutations(Attempt)
 =============================================================================

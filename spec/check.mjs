@@ -1,6 +1,6 @@
 /**
  * `npm run spec`: compares the specification with the built library, and has TLC check it. Prints one line for each check,
- * and ends with 0 only if all are right: the promises hold in all states, and break without each rule.
+ * and ends with 0 only if all are right: the properties hold in all states, and fail without each rule.
  *
  *   npm run spec -- --quick              what CI runs
  *   npm run spec -- leases "no raise"    the checks with these words in their names, or the one with this name
@@ -70,7 +70,7 @@ function sameAnswers() {
   return { isRight, said: `${compared} answers, ${said}` };
 }
 
-/** All states, or the shortest history that breaks a promise. */
+/** All states, or the shortest history that violates a property. */
 function statesOf({ module, constants, promises, without, breaks, isQuick }) {
   const all = { Nobody: "Nobody", Without: texts(without === undefined ? [] : [without]), ...constants };
   const lines = Object.entries(all).map(([name, value]) => `CONSTANT ${name} = ${value}`);
