@@ -18,7 +18,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     const winners = replies.flatMap((reply, i) => (reply.kind === "granted" ? [ownerOf(i)] : []));
     checkSame("the number of grants", winners.length, 1);
     const held = replies.filter((reply) => reply.kind === "held").length;
-    checkSame("the number of contenders that were told it is held", held, CONTENDERS - 1);
+    checkSame("the number of contenders that found the key held", held, CONTENDERS - 1);
     await first.shows({ owner: winners[0] });
   },
   async "contenders that take turns get strictly increasing fences"(stage, context) {
@@ -39,7 +39,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the number of different fences", new Set(fences).size, fences.length);
     checkSame("the order of the fences", fences, sorted);
   },
-  async "a refused acquire changes nothing"(stage, context) {
+  async "a rejected acquire changes nothing"(stage, context) {
     await stage.grant(ALICE);
     const before = await stage.inspect();
     await context.waitMs(10);
@@ -49,10 +49,10 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the owner", after.lock?.owner, ALICE);
     checkSame("the fence of the lock", after.lock?.fence, before.lock?.fence);
     const [was, is] = [before.lock?.remainingMs ?? 0, after.lock?.remainingMs ?? 0];
-    check(is <= was, `a refused acquire must not lengthen the lock: ${was} ms were left, now ${is} ms`);
+    check(is <= was, `a rejected acquire must not lengthen the lock: ${was} ms were left, now ${is} ms`);
     check(
       is > was - stage.longMs / 2,
-      `a refused acquire must not shorten the lock from ${was} ms to ${is} ms`,
+      `a rejected acquire must not shorten the lock from ${was} ms to ${is} ms`,
     );
   },
   async "closing a session keeps its locks and does not disturb other sessions"(stage, context) {
@@ -62,7 +62,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply in another session", (await other.acquire(BOB)).kind, "held");
     await stageWith(context, other.session).grant(BOB);
   },
-  async "duplicates of an acquire get the same fence and leave the counter alone, also after a raise"(stage) {
+  async "duplicates of an acquire get the same fence and leave the counter alone, even after a raise"(stage) {
     const fence = await stage.grant(ALICE);
     await stage.raise({ owner: ALICE, fence, token: fence + 7n });
     const fences = await Promise.all(Array.from({ length: 16 }, () => stage.grant(ALICE)));

@@ -1,4 +1,4 @@
-/** A conformance case, and the place in which it runs. */
+/** A conformance case, and the context in which it runs. */
 import type { Backend, BackendSession, Capabilities, Deployment } from "../../store/backend.js";
 
 /** A condition that not every backend or test environment meets. */
@@ -7,26 +7,26 @@ export type Need =
   | "restart-lost"
   /** `context.restart.kept` */
   | "restart-kept"
-  /** a restart begins a new memory, even if it kept everything */
+  /** A restart starts a new incarnation, even if no data was lost. */
   | "volatile"
-  /** a plain restart keeps the memory */
+  /** A plain restart keeps the incarnation. */
   | "durable"
-  /** it clamps proposals to a window around its own clock */
+  /** The backend clamps proposals to a window around its own clock. */
   | "clamps"
-  /** it ends quarantines by a clock that can be set */
+  /** The backend times quarantines by a clock that can be set. */
   | "wall-clock"
-  /** its keys can be listed */
+  /** The backend can list its keys. */
   | "lists"
-  /** it wakes waiters */
+  /** The backend wakes waiters. */
   | "wakes"
   /** `context.backend` */
   | "store";
 
-/** Restarts the server behind the backend; each resolves when the server answers again. */
+/** Restarts the backend's server. Each method resolves when the server responds again. */
 export interface Restarts {
-  /** With an empty memory, as after a flush: also the metadata record is gone. */
+  /** Without any data, as after a flush. The metadata record is gone too. */
   readonly lost?: (() => Promise<void>) | undefined;
-  /** With all that it had. */
+  /** With all of its data. */
   readonly kept?: (() => Promise<void>) | undefined;
 }
 
@@ -55,16 +55,16 @@ export interface ConformanceContext {
   waitMs(ms: number): Promise<void>;
 }
 
-/** One promise of the contract in `backend.ts`, and its test. */
+/** One requirement of the contract in `store/backend.ts`, and its test. */
 export interface ConformanceCase {
-  /** A sentence; unique in the list. */
+  /** A sentence that is unique within the suite. */
   readonly name: string;
   readonly needs?: readonly Need[];
-  /** Rejects with a {@link ConformanceFailure} when the promise is broken. */
+  /** Rejects with a {@link ConformanceFailure} if the requirement is violated. */
   run(context: ConformanceContext): Promise<void>;
 }
 
-/** Makes one case of each entry: the promise as a sentence, and its test. */
+/** Turns each entry, a requirement and its test, into a case. */
 export type Cases<On> = (
   needs: readonly Need[],
   tests: Readonly<Record<string, (on: On, context: ConformanceContext) => Promise<void>>>,

@@ -1,6 +1,6 @@
 /** Assertions for conformance cases, without a test runner. */
 
-/** A backend broke a promise of the contract. The message has the actual and the expected value. */
+/** A backend has violated the contract. The message gives the actual and the expected value. */
 export class ConformanceFailure extends Error {
   readonly code = "CONFORMANCE";
   override readonly name: string = "ConformanceFailure";

@@ -1,23 +1,23 @@
-/** Conformance: the end of a lock. A slow machine can hide a fault, but never cause one. */
+/** Conformance: lock expiry. A slow host can hide a violation here, but never cause a false one. */
 import { check, checkBetween, checkSame } from "./check.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
 import { ALICE, BOB, casesOnStage } from "./stage.js";
 
-/** It looks every millisecond from this long before the first instant that is not too early. */
+/** Polling runs every millisecond, starting this long before the earliest permitted expiry. */
 const WATCH_FROM_MS = 15;
-/** Later, only an end that is much too late is a fault. */
+/** After that, only an expiry that is far too late counts as a violation. */
 const LATER_EVERY_MS = 25;
 /** Sums of fractions of milliseconds are not exact. */
 const ROUNDING_MS = 0.001;
 
 export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
-  async "another owner's lock is reported as held, with the right time left if the backend tells one"(
+  async "another owner's lock is reported as held, with the correct remaining time if the backend reports one"(
     stage,
     context,
   ) {
     await tellsTimeLeft(context, {
       ttlMs: stage.longMs,
-      // A waiter must not try before the lock can have ended.
+      // A waiter must not retry before the lock can have expired.
       lessByMs: 0,
       begin: () => stage.grant(ALICE),
       left: async () => {
@@ -35,7 +35,7 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     await context.waitMs(stage.shortMs / 3);
     await tellsTimeLeft(context, {
       ttlMs: stage.longMs,
-      // With a coarse clock an inspect tells the least that may be left.
+      // With a coarse clock, inspect reports a lower bound.
       lessByMs: context.capabilities.lateByMs,
       begin: async () => checkSame("the reply", await stage.extend(ALICE, { token }), "extended"),
       left: async () => (await stage.inspect()).lock?.remainingMs ?? Number.NaN,
@@ -44,10 +44,7 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.outlive(stage.shortMs);
     checkSame("the reply to another after the first TTL", (await stage.acquire(BOB)).kind, "held");
   },
-  async "a lock that would outlast one quarantine is cut to it by an acquire that it refuses"(
-    stage,
-    context,
-  ) {
+  async "a rejected acquire shortens a lock that would outlast one quarantine"(stage, context) {
     const { key, longMs } = stage;
     const fence = await stage.grant(ALICE, { ttlMs: longMs });
     const quarantineMs = longMs / 2;
@@ -56,11 +53,11 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply to another owner", (await other.acquire(request)).kind, "held");
     const { lock, counterLeftMs } = await other.inspect(key);
     checkSame("the lock", lock?.fence, fence);
-    // Nobody sets back the clock of a store that shows none.
+    // A store without a wall clock can't have its clock set back.
     const maxRestMs = counterLeftMs === undefined ? longMs : quarantineMs;
     check((lock?.remainingMs ?? 0) <= maxRestMs + 2, `it lasts for another ${String(lock?.remainingMs)} ms`);
   },
-  async "an extended lock ends with the TTL of the extension"(stage, context) {
+  async "an extended lock expires after the TTL of the extension"(stage, context) {
     const ttlMs = stage.shortMs;
     const token = await stage.grant(ALICE, { ttlMs });
     await context.waitMs(ttlMs / 3);
@@ -70,7 +67,7 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     const gone = async (): Promise<boolean> => (await stage.inspect()).lock === undefined;
     await endsAfter(context, { ttlMs, begin, gone });
   },
-  async "another owner gets the lock when its TTL has ended, and not before"(stage, context) {
+  async "another owner gets the lock once its TTL has passed, and not before"(stage, context) {
     const ttlMs = stage.shortMs;
     const gone = async (): Promise<boolean> => (await stage.acquire(BOB)).kind === "granted";
     await endsAfter(context, { ttlMs, begin: () => stage.grant(ALICE, { ttlMs }), gone });
@@ -90,12 +87,12 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
   },
 });
 
-/** Fails unless `left` tells the time that a lock has left shortly after `begin`. Undefined counts as right. */
+/** Fails unless `left` reports the lock's remaining time shortly after `begin`. Undefined is accepted. */
 async function tellsTimeLeft(
   context: ConformanceContext,
   of: {
     readonly ttlMs: number;
-    /** The answer may be too small by this. */
+    /** How much too small the reported time may be. */
     readonly lessByMs: number;
     readonly begin: () => Promise<unknown>;
     readonly left: () => Promise<number | undefined>;
@@ -122,7 +119,7 @@ interface Lasting {
   readonly gone: () => Promise<boolean>;
 }
 
-/** Fails when something certainly ended too early or too late. */
+/** Fails if something certainly expired too early or too late. */
 export async function endsAfter(context: ConformanceContext, lasting: Lasting): Promise<void> {
   const { earlyByMs, lateByMs } = context.capabilities;
   const earliest = lasting.ttlMs - earlyByMs - ROUNDING_MS;
@@ -136,12 +133,15 @@ export async function endsAfter(context: ConformanceContext, lasting: Lasting): 
     const gone = await lasting.gone();
     const atMost = context.nowMs() - sentAt;
     if (gone) {
-      check(atMost >= earliest, `of ${lasting.ttlMs} ms it lasted ${atMost} ms at most: it ended too early`);
+      check(
+        atMost >= earliest,
+        `of ${lasting.ttlMs} ms it lasted ${atMost} ms at most: it expired too early`,
+      );
       return;
     }
     const atLeast = askedAt - begunAt;
     const latest = lasting.ttlMs + lateByMs + context.toleranceMs + ROUNDING_MS;
-    check(atLeast <= latest, `of ${lasting.ttlMs} ms it lasted ${atLeast} ms at least: it ends too late`);
+    check(atLeast <= latest, `of ${lasting.ttlMs} ms it lasted ${atLeast} ms at least: it expires too late`);
     await context.waitMs(atMost < earliest ? 1 : LATER_EVERY_MS);
   }
 }

@@ -97,7 +97,7 @@ export const jobCases: readonly ConformanceCase[] = [
       await claim(session, key, 1_000);
 
       const { claimAgeMs } = await session.readJob(key);
-      // For a store without a clock, the locker goes by the clock of its host.
+      // For a store without a clock, the locker uses its host's clock.
       if (claimAgeMs === undefined) return;
       const max = ageMs + (context.nowMs() - startedMs) + CLOCK_GRAIN_MS;
       checkBetween("its age", { is: claimAgeMs, min: ageMs - CLOCK_GRAIN_MS, max });

@@ -1,11 +1,11 @@
-/** Conformance: clients with other settings are refused, since their quorums may not overlap. */
+/** Conformance: clients with other settings are rejected, because their quarantines may be too short. */
 import { checkRejects, checkSame } from "./check.js";
 import { casesOf, type ConformanceCase } from "./case.js";
 import { ALICE, answer, BOB, casesOnStage, stageOn, stageWith } from "./stage.js";
 
 export const metadataCases: readonly ConformanceCase[] = [
   ...casesOnStage([], {
-    async "a client with another maxTtlMs is refused, also for a look, and nothing is granted"(
+    async "a client with another maxTtlMs is rejected, even for a peek, and nothing is granted"(
       stage,
       context,
     ) {
@@ -17,7 +17,7 @@ export const metadataCases: readonly ConformanceCase[] = [
         const heal = foreign.extend(BOB, { token: context.proposal(), mayHeal: true });
         await checkRejects("an extend that may heal", "BACKEND_METADATA_MISMATCH", heal);
         await checkRejects("a request for the status", "BACKEND_METADATA_MISMATCH", session.status());
-        await checkRejects("a look", "BACKEND_METADATA_MISMATCH", session.peek());
+        await checkRejects("a peek", "BACKEND_METADATA_MISMATCH", session.peek());
       }
       await stage.shows({ owner: undefined, counter: 0n });
       await stage.grant(ALICE);
@@ -41,20 +41,20 @@ export const metadataCases: readonly ConformanceCase[] = [
     },
   }),
   ...casesOf(["restart-lost"], {
-    async "the first client fixes the settings of a new memory"(context) {
+    async "the first client determines the settings of an empty backend"(context) {
       await context.restart?.lost?.();
       const stage = await stageOn(context);
       const foreign = await context.open({ maxTtlMs: context.deployment.maxTtlMs + 1 });
       await checkRejects("a request for the status", "BACKEND_METADATA_MISMATCH", foreign.status());
       checkSame("the status for the first", (await stage.session.status()).kind, "in-service");
     },
-    async "a look reports a new memory as unused and does not fix its settings"(context) {
+    async "a peek reports an empty backend as unused, and doesn't determine its settings"(context) {
       await context.restart?.lost?.();
       const foreign = await context.open({ maxTtlMs: context.deployment.maxTtlMs + 1 });
       const key = context.freshKey();
-      for (let looks = 0; looks < 2; looks++) {
-        const look = await answer(context, () => foreign.peek());
-        checkSame("the look", look, { kind: "unused" });
+      for (let peeks = 0; peeks < 2; peeks++) {
+        const peek = await answer(context, () => foreign.peek());
+        checkSame("the look", peek, { kind: "unused" });
         const { lock, counter } = await foreign.inspect(key);
         checkSame("the record", { lock, counter }, { lock: undefined, counter: 0n });
         await foreign.checkHealth();
@@ -67,15 +67,15 @@ export const metadataCases: readonly ConformanceCase[] = [
     },
   }),
   ...casesOnStage([], {
-    async "a look reports the same status and identity as a status request"({ session }) {
+    async "a peek reports the same status and identity as a status request"({ session }) {
       checkSame("the look", await session.peek(), await session.status());
       const { identity } = await session.quarantine();
-      const look = await session.peek();
-      checkSame("the look in a quarantine", look.kind, "quarantined");
-      checkSame("who answers", "identity" in look && look.identity, identity);
+      const peek = await session.peek();
+      checkSame("the peek during a quarantine", peek.kind, "quarantined");
+      checkSame("who answers", "identity" in peek && peek.identity, identity);
       await session.endQuarantine(identity.incarnation);
     },
-    async "a manual quarantine replaces the settings of other clients, which are refused from then on"(
+    async "a manual quarantine replaces the settings of other clients, which are rejected from then on"(
       stage,
       context,
     ) {

@@ -20,7 +20,7 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.outlive(stage.shortMs);
     await stage.shows({ owner: undefined });
   },
-  async "a raise needs the owner and the fence of a lock, or it is refused and changes nothing"(stage) {
+  async "a raise needs the owner and the fence of a lock, or it is rejected and changes nothing"(stage) {
     const refuses = async (owner: string, fence: bigint, counter: bigint): Promise<void> => {
       const reply = await stage.raise({ owner, fence, token: counter + 100n });
       checkSame("the reply", reply, "refused");
@@ -43,7 +43,7 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.outlive(stage.shortMs);
     checkSame("the reply to another", (await stage.acquire(BOB)).kind, "held");
   },
-  async "an extend of another owner's lock is refused and changes nothing, even if it may heal"(stage) {
+  async "an extend of another owner's lock is rejected and changes nothing, even if it may heal"(stage) {
     const fence = await stage.grant(ALICE, { ttlMs: stage.shortMs });
     for (const mayHeal of [false, true]) {
       const reply = await stage.extend(BOB, { token: fence + 100n, mayHeal });
@@ -53,7 +53,7 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.outlive(stage.shortMs);
     await stage.shows({ owner: undefined });
   },
-  async "an extend that may not heal is refused when there is no lock, and stores nothing"(stage) {
+  async "an extend that may not heal is rejected when there is no lock, and stores nothing"(stage) {
     checkSame("the reply", await stage.extend(ALICE, { token: 9n }), "not-owner");
     await stage.shows({ owner: undefined, counter: 0n });
     const fence = await stage.grant(ALICE);
@@ -91,7 +91,9 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     const recreated = replies.filter((reply) => reply === "recreated").length;
     checkSame("the number of locks made", recreated, 1);
   },
-  async "a release by the owner frees the lock at once, and any other is refused and changes nothing"(stage) {
+  async "a release by the owner frees the lock at once, and any other is rejected and changes nothing"(
+    stage,
+  ) {
     checkSame("the reply for an unused key", await stage.release(ALICE), "not-owner");
     await stage.shows({ owner: undefined, counter: 0n });
     const fence = await stage.grant(ALICE);

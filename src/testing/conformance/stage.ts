@@ -1,4 +1,4 @@
-/** The start of most cases: a session in service, an unused key, and short forms of the requests. */
+/** The setup of most cases: a session on a voting backend, an unused key, and shorthands for the requests. */
 import type {
   AcquireReply,
   AcquireRequest,
@@ -34,14 +34,14 @@ export interface Stage {
   readonly key: string;
   /** A TTL that is worth waiting for. */
   readonly shortMs: number;
-  /** A TTL that does not end during a case. */
+  /** A TTL that outlasts any case. */
   readonly longMs: number;
   /** By default for the long TTL, with a fresh proposal. */
   acquire(owner: string, more?: Partial<AcquireRequest>): Promise<AcquireReply>;
   /** Acquires, and fails the case unless it was granted. */
   grant(owner: string, more?: Partial<AcquireRequest>): Promise<bigint>;
   raise(request: Omit<Raise, "key">): Promise<"raised" | "refused">;
-  /** By default for the long TTL and without the right to heal. */
+  /** By default with the long TTL, and without permission to heal. */
   extend(
     owner: string,
     more: Partial<ExtendRequest> & { readonly token: bigint },
@@ -50,7 +50,7 @@ export interface Stage {
   inspect(): Promise<KeyRecord>;
   /** Fails the case unless the backend stores these values for the key. `owner: undefined` means no lock. */
   shows(expected: Partial<Stored>): Promise<void>;
-  /** Waits until a lock that was granted before with this TTL has certainly ended. */
+  /** Waits until a lock that was granted earlier with this TTL has certainly expired. */
   outlive(ttlMs: number): Promise<void>;
 }
 
@@ -59,7 +59,7 @@ export const casesOnStage: Cases<Stage> = casesWith(async (context, test) => tes
 
 type Raise = Pick<ExtendRequest, "key" | "owner" | "token"> & { readonly fence: bigint };
 
-/** Tells a backend the token of an attempt in which it granted less. */
+/** Raises a backend's counter to the token of an attempt to which it granted less. */
 export async function raise(session: BackendSession, request: Raise): Promise<"raised" | "refused"> {
   const { kind } = await session.extend({ ...request, ttlMs: 0, mayHeal: false });
   return kind === "extended" ? "raised" : "refused";
@@ -147,8 +147,8 @@ export async function answer<T>(context: ConformanceContext, ask: () => Promise<
   }
 }
 
-/** A backend that has just lost its memory: a session, and its quarantine. */
-export async function newMemory(
+/** Wipes the backend, and returns a session and its quarantine. */
+export async function wipedBackend(
   context: ConformanceContext,
   overrides?: Partial<Deployment>,
 ): Promise<Quarantined & { readonly session: BackendSession }> {

@@ -4,7 +4,16 @@
  */
 import { checkSame } from "./check.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
-import { ALICE, answer, BOB, casesOnStage, newMemory, putInService, stageWith, type Stage } from "./stage.js";
+import {
+  ALICE,
+  answer,
+  BOB,
+  casesOnStage,
+  wipedBackend,
+  putInService,
+  stageWith,
+  type Stage,
+} from "./stage.js";
 
 export const staleReleaseCases: readonly ConformanceCase[] = [
   ...casesOnStage([], {
@@ -19,7 +28,7 @@ export const staleReleaseCases: readonly ConformanceCase[] = [
       await other.session.forceRelease(stage.key);
       await checkLateRelease(stage, other, context);
     },
-    async "a release after a forced release is refused, even if the key is still free"(stage, context) {
+    async "a release after a forced release is rejected, even if the key is still free"(stage, context) {
       await stage.grant(ALICE);
       await (await context.open()).forceRelease(stage.key);
       checkSame("the reply", await stage.release(ALICE), "not-owner");
@@ -39,7 +48,7 @@ export const staleReleaseCases: readonly ConformanceCase[] = [
       // Both locks are the first after a data loss, so a store that counts its writes gives them the same version.
       const key = context.freshKey();
       const afterLoss = async (): Promise<Stage> => {
-        const { session } = await newMemory(context);
+        const { session } = await wipedBackend(context);
         await putInService(context, session);
         return stageWith(context, session, key);
       };

@@ -57,7 +57,7 @@ export const tokenCases: readonly ConformanceCase[] = [
           else if (use === "raise") await stage.raise({ owner: ALICE, fence, token: fence });
           else await stage.release(ALICE);
           await context.waitMs(retentionMs * 0.6);
-          return (await stage.inspect()).counter === fence ? [] : [`forgotten after the ${use}`];
+          return (await stage.inspect()).counter === fence ? [] : [`purged after the ${use}`];
         }),
       );
       checkSame("the list of lost counters", kept.flat(), []);

@@ -32,12 +32,12 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "granted");
     },
-    async "the second waiter is told when it may try, in case the first is gone"(on) {
+    async "the second waiter learns when it may retry, in case the first is gone"(on) {
       await on.waits(BOB, FIRST);
       await on.waits(CAROL, SECOND);
       await on.release(ALICE);
       const inMs = await on.woken(SECOND);
-      check(inMs > 0 && inMs <= MAX_WAKE_MS, `it is told to try in ${inMs} ms`);
+      check(inMs > 0 && inMs <= MAX_WAKE_MS, `its wake-up is for ${inMs} ms from now`);
       await on.stage.outlive(inMs);
       checkSame("the second waiter", await on.waits(CAROL, SECOND), "granted");
     },
@@ -79,7 +79,7 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       checkSame("the release", await on.release(ALICE, FIRST), "released");
       checkSame("the wake-up", await on.woken(FIRST), 0);
       const inMs = await on.woken(SECOND);
-      check(inMs > 0 && inMs <= MAX_WAKE_MS, `the later waiter is told to try in ${inMs} ms`);
+      check(inMs > 0 && inMs <= MAX_WAKE_MS, `the later waiter's wake-up is for ${inMs} ms from now`);
       checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "granted");
     },
@@ -124,13 +124,13 @@ interface QueueStage extends Waiters {
   readonly stage: Stage;
   /** Waiters of another session, for the same key. */
   readonly other: Waiters;
-  /** With a ticket: as a lost attempt whose caller goes on waiting. */
+  /** With a ticket, it acts as a failed attempt whose caller keeps waiting. */
   release(owner: string, ticket?: Place): Promise<string>;
   forceRelease(): Promise<unknown>;
   leave(ticket: Place): Promise<void>;
 }
 
-/** Runs a case again if it was so slow that a reservation may have ended under it. */
+/** Reruns a case that was so slow that a reservation may have expired during it. */
 async function withQueue(context: ConformanceContext, run: (on: QueueStage) => Promise<void>): Promise<void> {
   for (let tries = 1; ; tries++) {
     const stage = await stageOn(context);
@@ -187,7 +187,7 @@ async function waitersOf(
   };
 }
 
-/** Wake-ups are lost until the session's connection for them is open, so keys of its own try it out first. */
+/** Wake-ups are lost until the session's subscription is open, so this first tries them out on separate keys. */
 async function untilListening(
   context: ConformanceContext,
   session: BackendSession,
