@@ -54,7 +54,7 @@ export const metadataCases: readonly ConformanceCase[] = [
       const key = context.freshKey();
       for (let peeks = 0; peeks < 2; peeks++) {
         const peek = await answer(context, () => foreign.peek());
-        checkSame("the look", peek, { kind: "unused" });
+        checkSame("the peek", peek, { kind: "unused" });
         const { lock, counter } = await foreign.inspect(key);
         checkSame("the record", { lock, counter }, { lock: undefined, counter: 0n });
         await foreign.checkHealth();
@@ -68,7 +68,7 @@ export const metadataCases: readonly ConformanceCase[] = [
   }),
   ...casesOnStage([], {
     async "a peek reports the same status and identity as a status request"({ session }) {
-      checkSame("the look", await session.peek(), await session.status());
+      checkSame("the peek", await session.peek(), await session.status());
       const { identity } = await session.quarantine();
       const peek = await session.peek();
       checkSame("the peek during a quarantine", peek.kind, "quarantined");
