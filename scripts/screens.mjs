@@ -3,8 +3,8 @@
  * servers, so they stay up to date.
  */
 import { reportText } from "../dist/cli/commands/inspect.js";
-import { judge } from "../dist/cli/check/diagnose.js";
-import { verdictText } from "../dist/cli/check/report.js";
+import { diagnose } from "../dist/cli/check/diagnose.js";
+import { checkReportText } from "../dist/cli/check/report.js";
 import { accessQuestions, health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
@@ -56,7 +56,7 @@ export function checkScreen() {
     examined("b.example:6379", { policy: "allkeys-lru" }),
     examined("c.example:6379", { offsetMs: -3_004 }),
   ];
-  return fence(verdictText(judge(backends, deployment, new Map())));
+  return fence(checkReportText(diagnose(backends, deployment, new Map())));
 }
 
 function view(backend, more) {

@@ -1,4 +1,4 @@
-/** The form of a command in the table, and of the arguments that it gets. */
+/** The types of the command table, and of the parsed arguments that a command receives. */
 import type { OptionSpec } from "../config/schema.js";
 import type { ExitCode } from "./exit-codes.js";
 
@@ -7,7 +7,7 @@ export interface Arguments {
   one(option: string): string | undefined;
   /** All values of a repeatable option. */
   all(option: string): readonly string[];
-  /** A number, or a duration in milliseconds, or its default. Throws a `ConfigError` if it is not allowed. */
+  /** The option's number, duration in milliseconds, or default. Throws a `ConfigError` for an invalid value. */
   number(option: string): number | undefined;
   /** An argument by its name in the table; "" if it is missing. */
   positional(name: string): string;
@@ -42,6 +42,6 @@ export interface CommandSpec {
   readonly details: string;
   readonly exits: readonly ExitCode[];
   readonly example?: readonly string[];
-  /** The code is loaded on demand, since help and completion do not need it. */
+  /** Commands are loaded on demand, because help and completion don't need their code. */
   readonly load: () => Promise<Run>;
 }

@@ -1,4 +1,4 @@
-/** Reads the options that all commands share, together with the variables and the file. */
+/** Reads the common options, and merges them with environment variables and the configuration file. */
 import { readEnvironment } from "../config/environment.js";
 import { type Entry, NOTHING, type RawConfig, urlList } from "../config/entry.js";
 import { readFile } from "../config/file.js";

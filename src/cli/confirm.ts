@@ -7,12 +7,13 @@ import { canAsk, writeStderr } from "./output/terminal.js";
 
 const ANSWER_WITHIN_MS = 300_000;
 
-/** Asks before a change, unless `--yes` was given. Throws a {@link CommandLineError} without a yes. */
+/** Asks for confirmation, unless `--yes` was given. Throws a {@link CommandLineError} if the user declines. */
 export async function confirm(command: string, args: Arguments, question: string): Promise<void> {
   if (args.has("yes")) return;
   if (!canAsk()) {
-    throw usage(command, `${command} asks first, and there is no terminal to ask on: add --yes to go ahead`);
+    throw usage(command, `${command} needs confirmation, but there is no terminal: add --yes to proceed`);
   }
+
   writeStderr(`${question} [y/N] `);
   const answer = await line();
   if (answer === undefined) writeStderr("\n");
@@ -21,7 +22,7 @@ export async function confirm(command: string, args: Arguments, question: string
   }
 }
 
-/** One line of input; undefined at its end, or after a time limit. */
+/** Reads one line. Resolves to undefined at the end of input, or after a timeout. */
 async function line(): Promise<string | undefined> {
   const reader = createInterface({ input: process.stdin, signal: AbortSignal.timeout(ANSWER_WITHIN_MS) });
   const [text] = (await Promise.race([once(reader, "line"), once(reader, "close")])) as [string?];

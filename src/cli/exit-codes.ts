@@ -1,4 +1,4 @@
-/** The exit codes of the command line. Help and docs are made from this table. */
+/** The CLI's exit codes. The help and the docs are generated from this table. */
 import { constants } from "node:os";
 
 export interface ExitCode {
@@ -9,7 +9,7 @@ export interface ExitCode {
 
 /** The numbers follow sysexits.h (64 to 78), timeout(1) (124) and shells (126, 127). */
 export const EXIT = {
-  ok: { code: 0, brief: "all went well", meaning: "all went well" },
+  ok: { code: 0, brief: "success", meaning: "success" },
   problem: {
     code: 1,
     brief: "a problem",
@@ -19,33 +19,33 @@ export const EXIT = {
   usage: {
     code: 64,
     brief: "usage",
-    meaning: "wrong options, a package that is not installed, or run on Windows; nothing was locked",
+    meaning: "invalid options, a missing package, or run on Windows; nothing was locked",
   },
   unavailable: {
     code: 69,
     brief: "no quorum",
-    meaning: "too few backends answered, or they are in quarantine; the command was not started",
+    meaning: "too few backends responded, or they are quarantined; the command was not started",
   },
   internal: { code: 70, brief: "failure", meaning: "quorum-lock itself or its watchdog failed" },
   held: {
     code: 75,
     brief: "held",
-    meaning: "another process held the lock for all of --wait; the command was not started",
+    meaning: "the lock was still held when --wait ran out; the command was not started",
   },
   lost: {
     code: 76,
     brief: "lock lost",
-    meaning: "the lock could not be renewed, and the command was ended before the lock was lost",
+    meaning: "the lock could not be renewed, so the command was terminated before it expired",
   },
   superseded: {
     code: 79,
     brief: "superseded",
-    meaning: "a run for a later time had started, and this one never did; the command was not started",
+    meaning: "a run for a later scheduled time had already started; the command was not started",
   },
   timedOut: {
     code: 124,
     brief: "timeout",
-    meaning: "the command ran longer than --timeout, and was ended",
+    meaning: "the command exceeded --timeout and was terminated",
   },
   cannotExecute: { code: 126, brief: "cannot run", meaning: "the command cannot be executed" },
   notFound: { code: 127, brief: "not found", meaning: "the command was not found" },
@@ -53,19 +53,22 @@ export const EXIT = {
 
 export const EXIT_RULES: readonly { readonly codes: string; readonly meaning: string }[] = [
   { codes: "0-255", meaning: "run: the exit code of the command" },
-  { codes: "128+n", meaning: "signal n ended the command, or quorum-lock while it waited (130: Ctrl-C)" },
+  {
+    codes: "128+n",
+    meaning: "signal n terminated the command, or quorum-lock while it was waiting (130: Ctrl-C)",
+  },
 ];
 
 export function listCodes(codes: readonly ExitCode[]): string {
   return codes.map(({ code, brief }) => `${code} ${brief}`).join(", ");
 }
 
-/** As in shells. */
+/** Follows the shell convention. */
 export function signalExitCode(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** Ends the process with an exit code and one line for the user. */
+/** Makes the CLI print one line and exit with the given code. */
 export class CommandLineError extends Error {
   override readonly name: string = "CommandLineError";
   readonly code = "COMMAND_LINE";

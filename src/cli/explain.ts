@@ -12,7 +12,7 @@ import {
 } from "../errors/errors.js";
 import { remedyFor } from "../errors/remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
-import { keyText, pastText } from "./output/terminal.js";
+import { elapsedText, keyText } from "./output/terminal.js";
 
 export function explain(error: unknown): { readonly exitCode: number; readonly line: string } {
   const line = (text: string): string => text.replace(/\s*\n\s*/g, " ");
@@ -20,6 +20,7 @@ export function explain(error: unknown): { readonly exitCode: number; readonly l
   if (error instanceof QuorumLockError) {
     return { exitCode: exitOf(error).code, line: line(textOf(error)) };
   }
+
   const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
   const start = what
     .split("\n")
@@ -46,7 +47,7 @@ function exitOf({ code }: QuorumLockError): { readonly code: number } {
   return USAGE.has(code) ? EXIT.usage : EXIT.unavailable;
 }
 
-/** Options of the library that a command has under a name of its own. */
+/** Library options that are not settings, but have a flag. */
 const OWN_OPTIONS: Readonly<Record<string, string>> = { scheduledAt: "--scheduled-at", without: "--without" };
 
 function textOf(error: QuorumLockError): string {
@@ -60,28 +61,27 @@ function textOf(error: QuorumLockError): string {
   if (error instanceof InvalidKeyError)
     return `option --key must be ${error.rule}; got ${formatValue(error.key)}`;
   if (error instanceof MissingPackageError) {
-    return `${message} (with -g if quorum-lock was installed with -g; with npx: npx -p quorum-lock -p ${error.packages[0] ?? ""} quorum-lock …)`;
+    return `${message} (add -g if quorum-lock is installed globally; with npx: npx -p quorum-lock -p ${error.packages[0] ?? ""} quorum-lock …)`;
   }
   return error instanceof BackendError ? withRemedy(message, [error]) : message;
 }
 
 function heldText({ key, retryAfterMs, holder }: LockHeldError): string {
-  const since = holder?.since === undefined ? "" : ` since about ${pastText(holder.since)},`;
-  const by = holder === undefined ? "another process" : `${keyText(holder.label)}${since}`;
-  const left =
-    retryAfterMs === undefined ? "" : ` for another ${formatMs(retryAfterMs)} unless it is renewed`;
-  return `lock ${formatValue(key)} is held by ${by}${left}; to wait longer, use --wait 5m`;
+  const heldFor = holder?.since === undefined ? "" : ` for ${elapsedText(holder.since)}`;
+  const by = holder === undefined ? "another process" : `${keyText(holder.label)}${heldFor}`;
+  const expiry = retryAfterMs === undefined ? "" : ` (expires in ${formatMs(retryAfterMs)} unless renewed)`;
+  return `lock ${formatValue(key)} is held by ${by}${expiry}; to wait longer, use --wait 5m`;
 }
 
-/** The refusal of a semaphore. Each of its permits has a holder of its own. */
+/** The error for a full semaphore. It names no holder, because each permit has its own. */
 export function noFreePermit({ key }: LockHeldError, permits: number): CommandLineError {
   const text =
-    `lock ${formatValue(key)} has no free permit of ${permits}; to wait longer, use --wait 5m; to see the holders, run ` +
+    `lock ${formatValue(key)} has no free permit (limit ${permits}); to wait longer, use --wait 5m; to see the holders, run ` +
     `quorum-lock list ${formatValue(`${key}#permit-`)}`;
   return new CommandLineError(EXIT.held, text);
 }
 
-/** Adds the next step after these faults, unless their messages say it. */
+/** Appends the advice for these faults, unless their messages already contain it. */
 export function withRemedy(text: string, faults: readonly BackendError[]): string {
   const remedy = remedyFor(faults);
   return remedy === undefined ? text : `${text}; ${remedy}`;

@@ -3,17 +3,20 @@ import { delimiter, join } from "node:path";
 import { formatValue } from "../errors/errors.js";
 import { CommandLineError, EXIT, type ExitCode } from "./exit-codes.js";
 
-/** Throws a {@link CommandLineError} if a command cannot be executed, before a lock is taken for it. */
+/**
+ * Throws a {@link CommandLineError} if the command cannot be executed. Called first, so that no lock is taken for
+ * it.
+ */
 export function checkCommand(name: string, path: string = process.env["PATH"] ?? "/usr/bin:/bin"): void {
   const byPath = !name.includes("/");
   const files = byPath ? path.split(delimiter).map((folder) => join(folder || ".", name)) : [name];
   const found = files.map(kindOf);
   if (found.includes("executable")) return;
   if (found.includes("denied")) {
-    throw refused(EXIT.cannotExecute, name, "has no permission to be executed (chmod +x)");
+    throw refused(EXIT.cannotExecute, name, "is not executable (chmod +x)");
   }
   if (!byPath && found.includes("no file")) throw refused(EXIT.cannotExecute, name, "is not a file");
-  throw refused(EXIT.notFound, name, byPath ? "was not found in any folder of PATH" : "was not found");
+  throw refused(EXIT.notFound, name, byPath ? "was not found in PATH" : "was not found");
 }
 
 function refused(exit: ExitCode, name: string, why: string): CommandLineError {

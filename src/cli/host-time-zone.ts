@@ -9,7 +9,7 @@ export function hostTimeZone(): string | undefined {
   try {
     return /\/zoneinfo\/(.+)$/.exec(realpathSync((process.env["TZ"] ?? "").replace(/^:/, "")))?.[1];
   } catch {
-    // TZ names no file.
+    // TZ is not a file path either.
     return undefined;
   }
 }

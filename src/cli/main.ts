@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The program `quorum-lock`. */
+/** The entry point of the `quorum-lock` CLI. */
 import { dispatch } from "./dispatch.js";
 import { explain } from "./explain.js";
 import { printError } from "./output/terminal.js";
@@ -7,13 +7,14 @@ import { printError } from "./output/terminal.js";
 function fail(error: unknown): never {
   const { exitCode, line } = explain(error);
   printError(line);
-  // The watchdog notices this end, and ends a running command.
+  // If a command is running, the watchdog notices this exit and terminates it.
   process.exit(exitCode);
 }
 
 process.on("uncaughtException", fail);
 process.on("unhandledRejection", fail);
-// Node's own listener adds the process id and an advice about Node. Deprecations are for those who write clients.
+// Node's default listener adds the process id and a hint about Node flags. Deprecation warnings are meant for the
+// authors of client libraries, so they are dropped.
 process.removeAllListeners("warning").on("warning", ({ name, message }) => {
   if (name !== "DeprecationWarning") printError(message);
 });

@@ -14,6 +14,7 @@ export function parseArguments(spec: CommandSpec, args: readonly string[]): Argu
     checkPositionals(spec, words);
     checkOptions(spec, values);
   }
+
   const all = (option: string): readonly string[] => values.get(option) ?? [];
   return {
     has: (option) => values.has(option),
@@ -44,7 +45,7 @@ function checkPositionals(
   const extra = words[positionals.length];
   if (extra !== undefined) {
     const takes = positionals.map(({ name }) => name).join(" and ");
-    const separated = runsCommand === true ? ": write -- before the command" : "";
+    const separated = runsCommand === true ? ": put -- before the command" : "";
     const hint =
       takes === "" ? separated : `: ${command} takes one ${takes}, in quotes if it contains spaces`;
     throw usage(command, `unexpected argument ${formatValue(extra)}${hint}`);
@@ -63,7 +64,7 @@ function checkOptions({ name: command, options }: CommandSpec, values: Values): 
     const count = values.get(name)?.length ?? 0;
     if (count === 0 && required === true) throw usage(command, `option --${name} is missing: ${about}`);
     if (count > 1 && repeatable !== true) {
-      throw usage(command, `option --${name} is given ${count} times; once is enough`);
+      throw usage(command, `option --${name} was given ${count} times, but is allowed only once`);
     }
   }
 }
@@ -76,6 +77,7 @@ function parsed(
   for (const [name, { type }] of Object.entries(options)) {
     types[name] = { type: type.kind === "flag" ? "boolean" : "string" };
   }
+
   const values = new Map<string, string[]>();
   const words: string[] = [];
   for (const token of parseArgs({ args: [...args], options: types, strict: false, tokens: true }).tokens) {

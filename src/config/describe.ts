@@ -11,7 +11,7 @@ export interface DescribedValue {
   readonly key: string;
   /** Null for a secret. */
   readonly value: string | null;
-  /** "default" where no source has it. */
+  /** "default" if no source sets it. */
   readonly source: "code" | "option" | "variable" | "file" | "default";
   /** Such as "QUORUM_LOCK_TTL", "--ttl" or "quorum-lock.yaml:3:6"; null for a default. */
   readonly from: string | null;

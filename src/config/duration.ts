@@ -1,4 +1,4 @@
-/** Durations as people write them: "500ms", "30s", "1m30s", "2h", "7d". */
+/** Human-readable durations: "500ms", "30s", "1m30s", "2h", "7d". */
 
 const UNITS_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 } as const;
 
@@ -12,14 +12,16 @@ export function readDurationMs(text: string): { readonly ms: number } | { readon
   const parts = DURATION.exec(text === "0" ? "0ms" : text);
   if (text === "" || parts === null)
     return { rule: "a duration with a unit, such as 500ms, 30s, 1m30s or 2h" };
+
   const [, ...counts] = parts;
   const sumMs = Object.values(UNITS_MS).reduce((sum, unitMs, i) => sum + Number(counts[i] ?? 0) * unitMs, 0);
-  // Sums of decimals are inexact, by far less than a microsecond.
+  // Floating-point sums are off by far less than a microsecond, so a larger error is a fraction that the user
+  // wrote.
   const wholeMs = Math.round(sumMs);
   return Math.abs(sumMs - wholeMs) > 1e-3 ? { rule: "a whole number of milliseconds" } : { ms: wholeMs };
 }
 
-/** Milliseconds for people, rounded to three digits below a minute: "250ms", "7.42s", "1m30s". */
+/** Formats milliseconds, rounded to three significant digits below a minute: "250ms", "7.42s", "1m30s". */
 export function formatMs(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)}ms`;
   if (ms < 60_000) return `${Number((ms / 1000).toPrecision(3))}s`;

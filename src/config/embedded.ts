@@ -1,4 +1,4 @@
-/** The embedded default: without a configured backend, a SQLite file of this user on this host. */
+/** The local fallback: without a configured backend, locks live in a per-user SQLite file on this host. */
 import { accessSync, constants, existsSync, mkdirSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
@@ -10,7 +10,7 @@ const FOLDER = "quorum-lock";
 const FILE = "locks.db";
 const OTHERS_MAY_WRITE = 0o022;
 
-/** In `$XDG_STATE_HOME` or `~/.local/state`. Throws a `ConfigError` without a home folder. */
+/** The file's path, in `$XDG_STATE_HOME` or `~/.local/state`. Throws a `ConfigError` if there is no home directory. */
 export function embeddedPath(env: Environment): string {
   const { XDG_STATE_HOME: state = "", HOME: home = "" } = env;
   // A relative path is ignored, because the lock would depend on the working directory.
@@ -18,19 +18,19 @@ export function embeddedPath(env: Environment): string {
   return join(isAbsolute(home) ? home : homeOfUser(env), ".local", "state", FOLDER, FILE);
 }
 
-/** The user of a container may be missing in the list of users. */
+/** In a container, the user may have no entry in /etc/passwd. */
 function homeOfUser(env: Environment): string {
   try {
     return userInfo().homedir;
   } catch {
     throw unusable(
       env,
-      `${env["HOME"] ? formatValue(env["HOME"]) : "nothing"}, and this user has no home folder`,
+      `${env["HOME"] ? formatValue(env["HOME"]) : "nothing"}, and this user has no home directory`,
     );
   }
 }
 
-/** Makes the folder if it is missing. Throws a `ConfigError`. */
+/** Creates the directory if necessary. Throws a `ConfigError`. */
 export function embeddedBackend(env: Environment): BackendSettings {
   const path = embeddedPath(env);
   makeFolder(join(path, ".."), env);
@@ -49,7 +49,7 @@ export function embeddedBackend(env: Environment): BackendSettings {
   };
 }
 
-/** Anyone who may write to the folder can take any lock, so it must be for this user alone. */
+/** Anyone who can write to the directory can steal any lock, so only this user may. */
 function makeFolder(folder: string, env: Environment): void {
   let mode: number;
   let uid: number;
@@ -61,22 +61,23 @@ function makeFolder(folder: string, env: Environment): void {
     const [reason] = (error as Error).message.split(",");
     throw unusable(env, `${formatValue(folder)} (${reason})`);
   }
+
   const me = process.getuid?.();
-  // On Windows every folder has the mode 777, and no user id.
+  // Windows has no user ids, and reports mode 777 for every directory.
   if (me !== undefined && ((mode & OTHERS_MAY_WRITE) !== 0 || uid !== me)) {
-    const rule = "such that only this user may write to the folder for locks of this host (chmod 700)";
+    const rule = "a path where only this user can write to the lock directory (chmod 700)";
     throw new ConfigError(placeOf(env), rule, formatValue(folder));
   }
 }
 
-/** Without `recursive`, which reports a missing folder where the file system is read-only. */
+/** Avoids `recursive`, which reports a read-only file system as a missing directory. */
 function makeFolders(folder: string): void {
   if (existsSync(folder)) return;
   makeFolders(dirname(folder));
   try {
     mkdirSync(folder, { mode: 0o700 });
   } catch (error) {
-    // Another process may have made it meanwhile.
+    // Another process may have created it in the meantime.
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
   }
 }
@@ -85,8 +86,8 @@ function unusable(env: Environment, value: string): ConfigError {
   const place = placeOf(env);
   const orState = place.name === "HOME" ? "set XDG_STATE_HOME, or " : "";
   const rule =
-    `a folder in which this user can write, for the file with the locks of this host ` +
-    `(or ${orState}name a backend with --backend or QUORUM_LOCK_BACKENDS)`;
+    `a writable directory, for the local lock file ` +
+    `(or ${orState}configure a backend with --backend or QUORUM_LOCK_BACKENDS)`;
   return new ConfigError(place, rule, value);
 }
 

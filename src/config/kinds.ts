@@ -4,7 +4,7 @@ import { consulKind } from "./kinds/consul.js";
 import { dynamodbKind } from "./kinds/dynamodb.js";
 import { etcdKind } from "./kinds/etcd.js";
 import { memcachedKind } from "./kinds/memcached.js";
-import { durabilityFor } from "./kinds/memory.js";
+import { memoryKind } from "./kinds/memory.js";
 import { mongodbKind } from "./kinds/mongodb.js";
 import { mysqlKind } from "./kinds/mysql.js";
 import { noopKind } from "./kinds/noop.js";
@@ -25,7 +25,7 @@ export const KINDS: readonly Kind[] = [
   zookeeperKind,
   memcachedKind,
   sqliteKind,
-  durabilityFor,
+  memoryKind,
   noopKind,
 ];
 

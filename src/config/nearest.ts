@@ -1,11 +1,16 @@
-/** Suggestions for misspelt words. */
-import { ConfigError, formatValue, type ConfigPlace } from "../errors/errors.js";
+/** "Did you mean" suggestions for misspelled names. */
+import { ConfigError, formatValue, placeText, type ConfigPlace } from "../errors/errors.js";
 import { FIELD_NAMES, type FieldName } from "./schema.js";
 
 export function unknownName(place: ConfigPlace, name: string, known: readonly string[]): ConfigError {
   const near = nearest(name, known);
-  const rule = near === undefined ? `one of ${known.join(", ")}` : `spelt ${near}, if that is meant`;
-  return new ConfigError(place, rule, formatValue(name));
+  if (near !== undefined) return misspelled(place, name, near);
+  return new ConfigError(place, `one of ${known.join(", ")}`, formatValue(name));
+}
+
+export function misspelled(place: ConfigPlace, name: string, meant: string): ConfigError {
+  const message = `${placeText(place)}: unknown name ${formatValue(name)} (did you mean ${meant}?)`;
+  return new ConfigError(place, `spelled ${meant}`, formatValue(name), message);
 }
 
 /** The property of a backend with this name. Throws a `ConfigError` for an unknown one. */
@@ -15,7 +20,7 @@ export function fieldNamed(name: string, place: ConfigPlace): FieldName {
   return field;
 }
 
-/** The known word with at most two wrong letters, and at most one in `share`. */
+/** The closest known word that is at most two edits away, with at most one edit per `share` letters. */
 export function nearest(word: string, known: readonly string[], share = 2): string | undefined {
   const [best] = known
     .map((candidate) => ({ candidate, edits: editsBetween(word, candidate, 2) }))
@@ -24,7 +29,7 @@ export function nearest(word: string, known: readonly string[], share = 2): stri
   return best?.candidate;
 }
 
-/** Wrong, missing, added and swapped letters; Infinity if there are more than `max`. */
+/** The edit distance, counting a transposition as one edit. Infinity if it exceeds `max`. */
 function editsBetween(a: string, b: string, max: number): number {
   if (a === b) return 0;
   if (max === 0) return Infinity;

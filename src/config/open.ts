@@ -1,4 +1,4 @@
-/** Opens the backends of a configuration, with clients of their own. */
+/** Opens the configured backends, each with its own client. */
 import type { Backend, BackendData } from "../store/backend.js";
 import { ConfigError, InvalidOptionError, QuorumLockError, formatValue } from "../errors/errors.js";
 import { NOT_SHOWN } from "./entry.js";
@@ -33,7 +33,7 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   const kind = kindOf(settings.scheme) as Kind;
   try {
     const opened = await kind.open(settings, index);
-    // Another thread would open an empty memory of its own, and renew nothing.
+    // Another thread would get its own empty in-memory backend, so this one must not offer `asData`.
     if (settings.kind === "memory") return opened;
 
     // Printing a backend must not show the password in its client.
@@ -46,14 +46,14 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   }
 }
 
-/** Properties whose name differs from the option of the adapter. */
+/** Maps an adapter's option to our property, where the names differ. */
 const PROPERTIES: Readonly<Record<string, string>> = {
   token: "password",
   requestTimeoutMs: "requestTimeout",
   callTimeoutMs: "requestTimeout",
 };
 
-/** Adds the place of the property that an adapter or a client refused. */
+/** Turns an adapter's or client's error into a `ConfigError` that says where the value was set. */
 function explained(settings: BackendSettings, error: unknown): unknown {
   if (error instanceof InvalidOptionError) {
     const option = /\{ (\w+) \}/.exec(error.option)?.[1] ?? "url";
@@ -64,7 +64,8 @@ function explained(settings: BackendSettings, error: unknown): unknown {
     return new ConfigError(place, rule, property === "password" ? NOT_SHOWN : formatValue(error.value));
   }
   if (error instanceof QuorumLockError) return error;
-  // Without the message of the client, which may show a password.
+
+  // The client's message is dropped, because it may quote a password.
   const code = (error as NodeJS.ErrnoException | undefined)?.code;
   const name = error instanceof Error ? error.name : "failure";
   const reason = typeof code === "string" ? code : name;

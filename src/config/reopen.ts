@@ -1,13 +1,13 @@
-/** Opens backends in another thread, from their data (`Backend.asData`). */
+/** Reopens a backend in another thread, from the output of `Backend.asData`. */
 import type { Backend, BackendData } from "../store/backend.js";
 import { databaseClass } from "./kinds/sqlite.js";
 import type { BackendSettings, OpenedBackend } from "./kind.js";
 import { openBackends } from "./open.js";
 
-/** Without `close`, the client was never connected: the adapter connects by itself. */
+/** `close` is absent if the client is only a template that never connects. */
 export type ReopenedBackend = Pick<OpenedBackend, "backend"> & Partial<OpenedBackend>;
 
-// Whatever the adapter of the same client has put there.
+// The shape depends on the adapter that produced the data.
 // eslint-disable-next-line @typescript-eslint/no-explicit-any
 type Data = any;
 type Open = (client: Data, options: object) => Promise<ReopenedBackend>;
@@ -47,7 +47,7 @@ const CLIENTS: Readonly<Record<string, Open>> = {
   async etcd3({ credentials, ...settings }, options) {
     const { etcd } = await import("../backends/etcd.js");
     const { Etcd3 } = await import("etcd3");
-    // Copies of buffers are arrays.
+    // Sending a Buffer to another thread turns it into a plain Uint8Array.
     const files = Object.entries<Uint8Array>(credentials ?? {}).map(([name, file]) => [
       name,
       Buffer.from(file),
@@ -80,7 +80,7 @@ const CLIENTS: Readonly<Record<string, Open>> = {
   },
 };
 
-/** Rejects with the error of the client, also if its package cannot be found from here. */
+/** Rejects with the client's error, including when its package cannot be resolved from here. */
 export async function reopen({ kind, client, options }: BackendData): Promise<ReopenedBackend> {
   const open = CLIENTS[kind] as Open;
   return open(client, options);

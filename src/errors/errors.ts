@@ -1,21 +1,29 @@
-/** Every error class of quorum-lock, with its code and its data. */
-
+/** The error classes of quorum-lock, with their codes and data. The longer texts are in messages.ts. */
+import { formatValue } from "./format.js";
 import {
-  causeWithoutPasswords,
-  sentenceWithoutPasswords,
-  withoutPasswords,
-  textWithoutPasswords,
-} from "./secrets.js";
+  attemptsText,
+  heldText,
+  leaseLostText,
+  missingPackageText,
+  placeText,
+  quarantinedText,
+  voteText,
+} from "./messages.js";
 import { adviceFor, CAN_RUN, remedyFor } from "./remedies.js";
+import { causeWithoutPasswords, sentenceWithoutPasswords, withoutPasswords } from "./secrets.js";
+import { formatForUncaught, setExplanation } from "./uncaught.js";
 
+export { causeChainOf, describeError, describeStack, formatValue, messageOf } from "./format.js";
+export { messageWithoutBackend, placeText } from "./messages.js";
 export { ALARM_OFF, CAN_RUN, DOCS } from "./remedies.js";
+export { formatForUncaught } from "./uncaught.js";
 
-/** The answer of one backend in an attempt. Part of every quorum error. */
+/** How one backend responded in an attempt. Every quorum error has one report per backend. */
 export interface VoteReport {
   readonly backend: string;
   /**
-   * "confirmed": it carried out an operator's request, such as a forced release. "not-asked": the other
-   * backends were enough so far (option `fanOut`).
+   * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the attempt
+   * did not need this backend (see the option `fanOut`).
    */
   readonly vote:
     | "granted"
@@ -26,9 +34,9 @@ export interface VoteReport {
     | "fault"
     | "no-answer"
     | "not-asked";
-  /** From the first request of the attempt to the answer, or to the end of the wait. */
+  /** Milliseconds from the attempt's first request to this backend's response, or until the attempt stopped waiting. */
   readonly elapsedMs: number;
-  /** The time that the other owner's lock or the quarantine has left, if the backend reported it. */
+  /** Milliseconds until the other owner's lock expires or the quarantine ends, if the backend reported it. */
   readonly remainingMs?: number;
   /** The code of {@link VoteReport.error}. */
   readonly code?: BackendErrorCode;
@@ -37,41 +45,41 @@ export interface VoteReport {
 
 /** Codes of {@link BackendError}. */
 export type BackendErrorCode =
-  /** no answer within the deadline; the effect is unknown */
+  /** The request timed out. It may or may not have been executed. */
   | "BACKEND_TIMEOUT"
-  /** no connection; nothing was sent */
+  /** There is no connection, so nothing was sent. */
   | "BACKEND_NOT_CONNECTED"
-  /** the connection broke before the answer; the effect is unknown */
+  /** The connection broke before the response. The request may or may not have been executed. */
   | "BACKEND_DISCONNECTED"
-  /** the circuit breaker is open: too many requests are unanswered, so no more are sent until it answers */
+  /** The circuit breaker is open: too many requests are unanswered, so no more are sent until the backend responds. */
   | "BACKEND_UNRESPONSIVE"
-  /** it needs a password, or refuses the given one */
+  /** The credentials are missing or wrong. */
   | "BACKEND_AUTH"
-  /** its access rules forbid what the lock needs */
+  /** The user lacks a permission that locking needs. */
   | "BACKEND_NO_PERMISSION"
-  /** it is a read-only replica */
+  /** The server is a read-only replica. */
   | "BACKEND_READONLY"
-  /** it is still loading its data */
+  /** The server is still loading its data. */
   | "BACKEND_LOADING"
-  /** another client's script or transaction blocks it */
+  /** Another client's script or transaction blocks the server. */
   | "BACKEND_BUSY"
-  /** it has no memory left for writes; releases still work */
+  /** The server is out of memory. Releases still work. */
   | "BACKEND_OUT_OF_MEMORY"
-  /** something else is stored under a key of the lock */
+  /** Unrelated data is stored under one of the lock's keys. */
   | "BACKEND_WRONG_TYPE"
-  /** a stored counter is not a number, or has reached its limit */
+  /** A stored counter is not a number, or has reached its limit. */
   | "BACKEND_COUNTER_CORRUPT"
-  /** its metadata record cannot be read, so it may have forgotten locks */
+  /** The metadata record cannot be read, so there is no telling whether the backend has lost locks. */
   | "BACKEND_METADATA_UNREADABLE"
-  /** its metadata record has the settings of other clients; it does not vote, the other backends do */
+  /** The metadata record was written by clients with different settings. Only this backend is kept from voting. */
   | "BACKEND_METADATA_MISMATCH"
-  /** it does not know the present set of servers: it is new, was taken out, or lost its data */
+  /** The backend lacks the current membership: it is new, was removed, or lost its data. */
   | "BACKEND_NOT_A_MEMBER"
-  /** another backend of the set is the same server; acquire rejects with SAME_BACKEND */
+  /** Two backends point to the same server. `acquire` rejects with `SAME_BACKEND`. */
   | "BACKEND_SAME_SERVER"
-  /** the server is too old, or lacks a feature that the adapter needs */
+  /** The server is too old, or lacks a feature that the adapter needs. */
   | "BACKEND_UNSUPPORTED"
-  /** any other refusal; the message has the server's text */
+  /** The server rejected the request for another reason, which the message quotes. */
   | "BACKEND_REFUSED";
 
 /** Every code that an error of quorum-lock can carry. */
@@ -132,10 +140,10 @@ type InstanceOf<Class extends { readonly prototype: unknown }> = QuorumLockError
   ? AnyQuorumLockError
   : Class["prototype"];
 
-/** A mark on the errors of every copy of this package. */
+/** Identifies our errors, even those from another copy of this package. */
 const OURS = Symbol.for("quorum-lock.error");
 
-/** The base class of the errors that quorum-lock throws on purpose. `code` tells them apart. */
+/** The base class of all operational errors. Use `code` to distinguish them. */
 export abstract class QuorumLockError extends Error {
   abstract readonly code: ErrorCode;
 
@@ -164,7 +172,7 @@ export abstract class QuorumLockError extends Error {
     return Object.is(this, QuorumLockError) || Object.is(this, classOf(Reflect.get(value, "code") as string));
   }
 
-  /** For logs. Tokens are text, since JSON has no bigint. */
+  /** The error's data for structured logs. Tokens become strings, because JSON has no bigint. */
   toJSON(): object {
     const fields: Record<string, unknown> = {};
     const inherited = Object.keys(Object.getPrototypeOf(this) as object);
@@ -186,8 +194,9 @@ export class InvalidOptionError extends QuorumLockError {
   readonly rule: string;
   readonly value: unknown;
 
-  constructor(option: string, rule: string, value: unknown) {
-    super(`option ${option} must be ${rule}; got ${formatValue(value)}`);
+  /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown option. */
+  constructor(option: string, rule: string, value: unknown, message?: string) {
+    super(message ?? `option ${option} must be ${rule}; got ${formatValue(value)}`);
     this.option = option;
     this.rule = rule;
     this.value = withoutSecret(value);
@@ -208,9 +217,9 @@ export class InvalidKeyError extends QuorumLockError {
   }
 }
 
-/** The source of a value of the configuration. */
+/** Where a configuration value came from. */
 export type ConfigPlace =
-  /** Lines and columns from 1; `key` is the way to the value, such as `backends[0].password`. */
+  /** Lines and columns start at 1. `key` is the path to the value, such as `backends[0].password`. */
   | {
       readonly kind: "file";
       readonly file: string;
@@ -219,32 +228,27 @@ export type ConfigPlace =
       readonly key: string;
     }
   | { readonly kind: "variable"; readonly name: string }
-  /** Of the command line, such as `--ttl`. */
+  /** A command-line flag, such as `--ttl`. */
   | { readonly kind: "option"; readonly name: string }
   /** An option of `loadConfig`, such as `ttlMs`. */
   | { readonly kind: "code"; readonly name: string };
 
-/** `INVALID_CONFIG`: a value in the configuration is not allowed. The message has no password. */
+/** `INVALID_CONFIG`: a configuration value is not allowed. The message never contains a password. */
 export class ConfigError extends QuorumLockError {
   override readonly name: string = "ConfigError";
   readonly code = "INVALID_CONFIG";
   readonly place: ConfigPlace;
   readonly rule: string;
-  /** Without secrets. */
+  /** The rejected value, with secrets redacted. */
   readonly value: string;
 
-  constructor(place: ConfigPlace, rule: string, value: string) {
-    super(`${placeText(place)} must be ${rule}; got ${value}`);
+  /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown name. */
+  constructor(place: ConfigPlace, rule: string, value: string, message?: string) {
+    super(message ?? `${placeText(place)} must be ${rule}; got ${value}`);
     this.place = place;
     this.rule = rule;
     this.value = value;
   }
-}
-
-/** The place as text: "variable QUORUM_LOCK_TTL", "quorum-lock.yaml:3:7: ttl". */
-export function placeText(place: ConfigPlace): string {
-  if (place.kind === "file") return `${place.file}:${place.line}:${place.column}: ${place.key}`;
-  return `${place.kind === "variable" ? "variable" : "option"} ${place.name}`;
 }
 
 /** `MISSING_PACKAGE`: the configuration needs an optional package that is not installed or does not load. */
@@ -256,14 +260,7 @@ export class MissingPackageError extends QuorumLockError {
 
   /** `what` is the beginning of the message, such as "this backend needs". */
   constructor(packages: readonly [string, ...string[]], what: string, options: { readonly cause: unknown }) {
-    const [first] = packages;
-    const which =
-      packages.length > 1
-        ? `one of the packages ${packages.join(", ")}, none of which is installed: npm install ${first}`
-        : /^(ERR_)?MODULE_NOT_FOUND$/.test(String(Reflect.get(Object(options.cause), "code")))
-          ? `the package ${first}, which is not installed: npm install ${first}`
-          : `the package ${first}, which does not load here: ${String(options.cause)}`;
-    super(`${what} ${which}`, options);
+    super(`${what} ${missingPackageText(packages, options.cause)}`, options);
     this.packages = packages;
   }
 }
@@ -277,15 +274,15 @@ export class SameBackendError extends QuorumLockError {
   constructor(backends: readonly [string, string], how: string) {
     super(
       `backends ${backends[0]} and ${backends[1]} are ${how}; every backend must be an independent server, ` +
-        `or one failure counts as two`,
+        `or one failure would count as two`,
     );
     this.backends = backends;
   }
 }
 
 /**
- * `CONFIG_MISMATCH`: too few backends vote, because some belong to clients with another number of backends,
- * quorum or maxTtlMs.
+ * `CONFIG_MISMATCH`: too few backends can vote, because some were set up by clients with a different membership or
+ * different settings, such as `maxTtlMs`.
  */
 export class ConfigMismatchError extends QuorumLockError {
   override readonly name: string = "ConfigMismatchError";
@@ -301,7 +298,10 @@ export class ConfigMismatchError extends QuorumLockError {
   }
 }
 
-/** Faults that last until somebody acts. A backend with one of them is reported again if it had failed before. */
+/**
+ * Faults that persist until an operator acts. They are reported even if the backend was already failing for another
+ * reason.
+ */
 export const LASTING_FAULTS: ReadonlySet<BackendErrorCode> = new Set<BackendErrorCode>([
   "BACKEND_AUTH",
   "BACKEND_NO_PERMISSION",
@@ -322,7 +322,7 @@ const WITHOUT_EFFECT: ReadonlySet<BackendErrorCode> = new Set<BackendErrorCode>(
   "BACKEND_METADATA_MISMATCH",
 ]);
 
-/** One backend failed or refused a request. Part of quorum errors and of the event `backendError`. */
+/** One backend failed or rejected a request. It appears in quorum errors and in the `backendError` event. */
 export class BackendError extends QuorumLockError {
   override readonly name: string = "BackendError";
   readonly code: BackendErrorCode;
@@ -333,7 +333,7 @@ export class BackendError extends QuorumLockError {
     where: { readonly backend: string; readonly what: string },
     cause?: unknown,
   ) {
-    // Those of OpenSSL end with a line break.
+    // OpenSSL's messages contain line breaks.
     const what = where.what.trim().replace(/\s*\n\s*/g, " ");
     const advice = adviceFor(what);
     const isKnown = advice === undefined || what.includes(advice);
@@ -348,142 +348,102 @@ export class BackendError extends QuorumLockError {
   }
 }
 
-/** The message of a {@link BackendError} without the name of its backend. */
-export function messageWithoutBackend({
-  message,
-  backend,
-}: Pick<BackendError, "message" | "backend">): string {
-  return message.replace(`backend ${backend}: `, "");
-}
-
-/** The data of an acquire that was refused. */
+/** The details of a failed acquire. */
 export interface AcquireFailureData {
   readonly key: string;
   readonly votes: readonly VoteReport[];
   readonly attempts: number;
   readonly waitedMs: number;
-  /** The time after which a new try may succeed; undefined if the backends gave no hint. */
+  /** Milliseconds after which a retry may succeed. Undefined if the backends gave no hint. */
   readonly retryAfterMs: number | undefined;
 }
 
-/** The messages of refusals with a line for each server. */
-const SCREENS = new WeakMap<QuorumLockError, string>();
-
-abstract class RefusedError extends QuorumLockError implements AcquireFailureData {
+abstract class AcquireFailureError extends QuorumLockError implements AcquireFailureData {
   readonly key: string;
   readonly votes: readonly VoteReport[];
   readonly attempts: number;
   readonly waitedMs: number;
   readonly retryAfterMs: number | undefined;
 
-  /** `todo`: the next step, if there is one. */
-  constructor(sentence: string, data: AcquireFailureData, todo?: string) {
+  constructor(sentence: string, data: AcquireFailureData, nextStep?: string) {
     const votes = data.votes.map(voteText);
     const start = `${sentence}${attemptsText(data)}`;
-    const end = todo === undefined ? "" : `; ${todo}`;
+    const end = nextStep === undefined ? "" : `; ${nextStep}`;
     super(`${start}${votes.length === 0 ? "" : `: ${votes.join("; ")}`}${end}`);
     this.key = data.key;
     this.votes = data.votes;
     this.attempts = data.attempts;
     this.waitedMs = data.waitedMs;
     this.retryAfterMs = data.retryAfterMs;
-    const lines = [`${start}:`, ...votes.map((vote) => `  ${vote}`), ...(todo === undefined ? [] : [todo])];
-    if (votes.length > 0) SCREENS.set(this, sentenceWithoutPasswords(lines.join("\n")));
+    if (votes.length === 0) return;
+    const lines = [
+      `${start}:`,
+      ...votes.map((vote) => `  ${vote}`),
+      ...(nextStep === undefined ? [] : [nextStep]),
+    ];
+    setExplanation(this, sentenceWithoutPasswords(lines.join("\n")));
   }
 }
-
-/**
- * For a refusal that leaves the locker. Node prints the stack of an uncaught error, and then the fields of the error
- * itself, but not inherited ones. So the reasons end the stack, and the fields move to the prototype. Loggers such as
- * pino read them there.
- */
-export function formatForUncaught(error: unknown): void {
-  const screen = error instanceof QuorumLockError ? SCREENS.get(error) : undefined;
-  if (screen === undefined) return;
-  const callers: { stack?: string } = {};
-  Error.captureStackTrace(callers, formatForUncaught);
-  const frames = callers.stack?.split("\n").slice(1) ?? [];
-  const inherited = Object.create(Object.getPrototypeOf(error) as object) as object;
-  for (const [name, value] of Object.entries(error as object)) {
-    Object.defineProperty(inherited, name, { value, enumerable: true });
-    Reflect.deleteProperty(error as object, name);
-  }
-  Object.setPrototypeOf(error, inherited);
-  (error as Error).stack = [(error as Error).name, ...frames, "", screen].join("\n");
-}
-
-/** The holder of a lock that another owner wanted. */
+/** The process that holds a lock. */
 export interface Holder {
-  /** Its option `label`; by default its host name and process id. */
+  /** The holder's `label` option. By default, its host name and process id. */
   readonly label: string;
-  /** About when it got the lock, as far as the clocks agree; undefined if the token does not tell. */
+  /** Roughly when it acquired the lock, subject to clock skew. Undefined if that cannot be derived from the token. */
   readonly since: Date | undefined;
 }
 
-/** `LOCK_HELD`: another owner holds the lock, or several owners share the votes. */
-export class LockHeldError extends RefusedError {
-  override readonly name: string = "LockHeldError";
-  readonly code = "LOCK_HELD";
-  /** Several owners share the votes, so perhaps nobody holds the lock. */
-  readonly contended: boolean;
-  /** Undefined in a refusal without a wait, and if the backends did not show it in time. */
-  readonly holder: Holder | undefined;
-
-  constructor(
-    data: AcquireFailureData,
-    by: keyof typeof HELD_TEXT | LocalLease | Holder = "another",
-    holder: Holder | undefined = typeof by === "object" && "label" in by ? by : undefined,
-  ) {
-    super(`lock ${formatValue(data.key)} ${heldText(by)}`, data);
-    this.contended = by === "contenders";
-    this.holder = holder;
-  }
-}
-
-function heldText(by: keyof typeof HELD_TEXT | LocalLease | Holder): string {
-  if (typeof by === "string") return HELD_TEXT[by];
-  if ("label" in by) {
-    const since = by.since?.toISOString().replace(/\.\d+/, "");
-    return `is held by ${by.label}${since === undefined ? "" : ` since about ${since}`}`;
-  }
-  return by.isOuter
-    ? `is held by the withLock around this call, with token ${by.token}: use its lease here, or pass reentrant: true here too`
-    : `is already held by this process, with token ${by.token}: release that lease first, or use it here too; if the ` +
-        `holder is a withLock around this call, pass reentrant: true to both`;
-}
-
-const HELD_TEXT = {
-  another: "is held by another owner",
-  contenders: "is contended: several owners share the votes, and perhaps nobody holds it",
-  "inner-call": "is in use by another call inside the same withLock",
-  permits: "has no free permit",
-  itself:
-    "is in use by the withRead or withWrite around this call, which would wait for itself: call it after that one",
-} as const;
-
-/** A lease that refuses another call of its own process. */
+/** A lease of this process that blocks another of its calls. */
 export interface LocalLease {
   readonly token: bigint;
-  /** It belongs to a `withLock` whose job made the refused call. */
+  /** True if the lease belongs to a `withLock` that encloses the blocked call. */
   readonly isOuter: boolean;
 }
 
-/** `NO_QUORUM`: too few backends answered in time. The lock may be free or held. */
-export class NoQuorumError extends RefusedError {
+/** What stands in the way of an acquire. It determines the message of a {@link LockHeldError}. */
+export type HeldReason =
+  | { readonly kind: "another-owner"; readonly holder?: Holder | undefined }
+  | { readonly kind: "this-process"; readonly lease: LocalLease; readonly holder?: Holder | undefined }
+  /** The votes are split between several owners. */
+  | { readonly kind: "contended" }
+  /** Another reentrant call inside the same `withLock` is using the lock. */
+  | { readonly kind: "sibling-call" }
+  /** An enclosing `withRead` or `withWrite` holds the lock, so waiting would deadlock. */
+  | { readonly kind: "enclosing-call" }
+  /** All permits of a semaphore are taken. */
+  | { readonly kind: "no-permit" };
+
+/** `LOCK_HELD`: another owner holds the lock, or the votes are split between several owners. */
+export class LockHeldError extends AcquireFailureError {
+  override readonly name: string = "LockHeldError";
+  readonly code = "LOCK_HELD";
+  /** True if the votes are split between several owners, so possibly nobody holds the lock. */
+  readonly contended: boolean;
+  /** Undefined if the call did not wait, or if the backends did not identify the holder in time. */
+  readonly holder: Holder | undefined;
+
+  constructor(data: AcquireFailureData, reason: HeldReason = { kind: "another-owner" }) {
+    super(`lock ${formatValue(data.key)} ${heldText(reason)}`, data);
+    this.contended = reason.kind === "contended";
+    this.holder = "holder" in reason ? reason.holder : undefined;
+  }
+}
+
+/** `NO_QUORUM`: too few backends responded in time. The lock may be free or held. */
+export class NoQuorumError extends AcquireFailureError {
   override readonly name: string = "NoQuorumError";
   readonly code = "NO_QUORUM";
 
-  /** `hint` is the remedy if the backends were never in service. */
+  /** `hint` says what to do if the backends have never been bootstrapped. */
   constructor(data: AcquireFailureData, hint?: string) {
     super(
-      `no quorum of backends answered for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
+      `no quorum of backends responded for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
       data,
       remedyAgainst(data),
     );
   }
 }
 
-/** For a single attempt that ends a call. */
+/** A {@link NoQuorumError} that goes straight to the caller, without a retry. */
 export function noQuorum(...of: ConstructorParameters<typeof NoQuorumError>): NoQuorumError {
   const error = new NoQuorumError(...of);
   formatForUncaught(error);
@@ -492,14 +452,14 @@ export function noQuorum(...of: ConstructorParameters<typeof NoQuorumError>): No
 
 function remedyAgainst({ votes }: AcquireFailureData): string | undefined {
   const faults = votes.flatMap(({ error }) => (error instanceof BackendError ? [error] : []));
-  // Statements come last, so that people can copy them up to the end of the line.
+  // Statements come last, so that the reader can copy them up to the end of the line.
   const statements = new Set(faults.flatMap(({ message }) => message.split(CAN_RUN).slice(1)));
   const toRun = statements.size === 0 ? undefined : `an administrator can run: ${[...statements].join("; ")}`;
   return [remedyFor(faults), toRun].filter(Boolean).join("; ") || undefined;
 }
 
-/** `QUARANTINED`: some backends do not vote yet, because they may have forgotten locks. */
-export class QuarantinedError extends RefusedError {
+/** `QUARANTINED`: some backends cannot vote yet, because they may have lost locks that are still held. */
+export class QuarantinedError extends AcquireFailureError {
   override readonly name: string = "QuarantinedError";
   readonly code = "QUARANTINED";
 
@@ -507,18 +467,11 @@ export class QuarantinedError extends RefusedError {
     data: AcquireFailureData,
     hint = "wait, or run quorum-lock init with the same options if no lock was in use",
   ) {
-    const wait = data.retryAfterMs === undefined ? "a while" : `another ${seconds(data.retryAfterMs)}`;
-    super(
-      `lock ${formatValue(data.key)} cannot be granted for ${wait}: backends have a new memory (restart, failover, eviction or ` +
-        `flush) and do not vote until all locks that they may have forgotten have ended` +
-        `; ${hint}; tests that flush their store should use memory() or restartGuard: "off"`,
-      data,
-      remedyAgainst(data),
-    );
+    super(quarantinedText(data, hint), data, remedyAgainst(data));
   }
 }
 
-/** `ABORTED`: the caller's AbortSignal ended the wait. `cause` is the reason of the signal. */
+/** `ABORTED`: the caller's AbortSignal aborted the wait. `cause` is the signal's reason. */
 export class AbortedError extends QuorumLockError {
   override readonly name: string = "AbortedError";
   readonly code = "ABORTED";
@@ -541,24 +494,25 @@ export class ClosedError extends QuorumLockError {
 }
 
 /**
- * The reason why a lease ended before its release. "expired": it was not extended in time. "revoked": the
- * lock was deleted on so many backends that no quorum is left, by a forced release or an eviction. "closed": its locker
- * was closed.
+ * Why a lease was lost before its release.
+ * - "expired": it was not extended in time.
+ * - "revoked": a forced release or an eviction deleted the lock on so many backends that no quorum is left.
+ * - "closed": its locker was closed.
  */
 export type LossReason = "expired" | "revoked" | "closed";
 
-/** `LEASE_LOST`: the lease has ended, or has less validity left than the caller needs. */
+/** `LEASE_LOST`: the lease is no longer valid, or has less validity left than the caller needs. */
 export class LeaseLostError extends QuorumLockError {
   override readonly name: string = "LeaseLostError";
   readonly code = "LEASE_LOST";
   readonly key: string;
   readonly token: bigint;
   readonly reason: LossReason | "released" | "too-short";
-  /** True if the job ran to its end, though its lock had ended before. Do not repeat it. */
+  /** True if the job ran to completion even though the lock was lost. Do not repeat it. */
   readonly finished: boolean;
-  /** The result of a job that has finished. */
+  /** The job's return value, if it finished. */
   readonly result: unknown;
-  /** For how long nothing had run in this process, in milliseconds, if the lock ended for that reason. */
+  /** How long this process was blocked or stopped, in milliseconds, if that is why the lease expired. */
   readonly blockedMs: number | undefined;
 
   constructor(
@@ -567,14 +521,13 @@ export class LeaseLostError extends QuorumLockError {
     more: {
       readonly what?: string;
       readonly blockedMs?: number | undefined;
-      /** Of a job that has finished. */
+      /** Set if the job finished. */
       readonly job?: { readonly result: unknown };
     } = {},
   ) {
+    const { key, token } = lease;
     const { what, blockedMs, job } = more;
-    const [why, todo] = blockedMs === undefined ? LOSS_TEXT[reason] : blockedText(blockedMs);
-    const text = `lease of ${formatValue(lease.key)} with token ${lease.token} has ended: ${why}`;
-    super(what ?? (job === undefined ? `${text}; ${todo}` : `${text}. ${finishedText(job)}`));
+    super(what ?? leaseLostText({ key, token, reason, blockedMs }, job));
     this.key = lease.key;
     this.token = lease.token;
     this.reason = reason;
@@ -584,41 +537,12 @@ export class LeaseLostError extends QuorumLockError {
   }
 }
 
-function finishedText({ result }: { readonly result: unknown }): string {
-  const where = result === undefined ? "" : ", and its result is in error.result";
-  return (
-    `But the job has finished${where}: do not repeat it. Another process may have begun the same work ` +
-    "meanwhile, so look for work that was done twice"
-  );
-}
-
-type LossText = readonly [why: string, todo: string];
-
-function blockedText(ms: number): LossText {
-  return [
-    `nothing ran in this process for ${(ms / 1_000).toFixed(1)} s, because a job blocked the event loop or the ` +
-      "process was stopped",
-    "stop its work, acquire the lock again, and run such work in a child process or a worker thread",
-  ];
-}
-
-const LOSS_TEXT: Readonly<Record<LeaseLostError["reason"], LossText>> = {
-  expired: ["it was not extended in time", "stop its work, and acquire the lock again"],
-  revoked: [
-    "the lock was taken away (released by force, evicted or deleted)",
-    "stop its work, and acquire the lock again",
-  ],
-  closed: ["its locker was closed", "release leases before you close the locker"],
-  released: ["it was released", "acquire the lock again"],
-  "too-short": ["it has too little validity left", "extend it first"],
-};
-
-/** `STALE_TOKEN`: a guard refused a write, because a newer holder has written before. */
+/** `STALE_TOKEN`: a guard rejected a write, because a newer holder has already written. */
 export class StaleTokenError extends QuorumLockError {
   override readonly name: string = "StaleTokenError";
   readonly code = "STALE_TOKEN";
   readonly key: string;
-  /** The token of the refused write. */
+  /** The token of the rejected write. */
   readonly token: bigint;
   /** The highest token that the resource has seen. */
   readonly highest: bigint;
@@ -673,19 +597,19 @@ export class FenceCorruptError extends QuorumLockError {
 
   constructor(key: string, where: string, cause?: unknown) {
     super(
-      `write refused: the high-water mark of ${formatValue(key)} in ${where} is not a token: another program writes there`,
+      `write refused: the high-water mark of ${formatValue(key)} in ${where} is not a token: another application is writing there`,
       { cause },
     );
     this.key = key;
   }
 }
 
-/** `GUARD_BLOCKED`: another transaction, perhaps of a suspended host, kept the mark of the key locked. */
+/** `GUARD_BLOCKED`: another transaction, possibly on a suspended host, kept the key's high-water mark locked. */
 export class GuardBlockedError extends QuorumLockError {
   override readonly name: string = "GuardBlockedError";
   readonly code = "GUARD_BLOCKED";
   readonly key: string;
-  /** The id of the blocking connection on the database server, if the database tells. */
+  /** The id of the blocking connection, if the database reports it. */
   readonly connection: string | undefined;
 
   constructor(key: string, blocker: Blocker, cause: unknown) {
@@ -705,7 +629,7 @@ export interface Blocker {
   readonly connection?: string | undefined;
   /** Its host, and how long it has been idle. */
   readonly about?: string | undefined;
-  /** How to end it. */
+  /** How to terminate it. */
   readonly todo: string;
 }
 
@@ -738,111 +662,4 @@ function classOf(code: string): object | undefined {
 function withoutSecret(value: unknown): unknown {
   if (typeof value === "string") return withoutPasswords(value);
   return typeof value === "object" && value !== null ? formatValue(value) : value;
-}
-
-/** The message of anything that was thrown. */
-export function messageOf(error: unknown): string {
-  try {
-    if (error instanceof AggregateError && error.message === "")
-      return error.errors.map(messageOf).join(", ");
-    // Some throw a reply with a message, or an error whose message is an object.
-    const { message = "" } = Object(error) as { readonly message?: unknown };
-    return String(message).trim() || (error instanceof Error ? error.name : String(error));
-  } catch {
-    return "something that cannot be printed";
-  }
-}
-
-const MAX_CAUSES = 8;
-/** Keeps the cost of redacting bounded. */
-const MAX_MESSAGE_LENGTH = 4_000;
-
-/** An error followed by its chain of causes. @internal */
-export function causeChainOf(error: unknown): readonly unknown[] {
-  const chain = [error];
-  try {
-    while (chain.length <= MAX_CAUSES) {
-      const { cause } = Object(chain.at(-1)) as { readonly cause?: unknown };
-      if (cause === undefined || cause === null || chain.includes(cause)) break;
-      chain.push(cause);
-    }
-  } catch {
-    // A getter threw. The chain so far is still worth reporting.
-  }
-  return chain;
-}
-
-/** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". @internal */
-export function describeError(error: unknown): string {
-  const text = causeChainOf(error)
-    .map(messageOf)
-    .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
-  return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
-}
-
-/** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. @internal */
-export function describeStack(error: unknown): string | undefined {
-  try {
-    if (!(error instanceof Error)) return undefined;
-    return causeChainOf(error)
-      .map((each) => {
-        const message = messageOf(each);
-        const stack = each instanceof Error ? String(each.stack) : message;
-        // An AggregateError has its details outside of its stack.
-        const text = stack.includes(message) ? stack : `${message}\n${stack}`;
-        return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
-      })
-      .join("\nCaused by: ");
-  } catch {
-    // A getter threw. `describeError` still has the message.
-    return undefined;
-  }
-}
-
-/** A value for an error message: one short line without passwords. */
-export function formatValue(value: unknown): string {
-  if (typeof value === "string") {
-    const text = JSON.stringify(withoutPasswords(value));
-    return text.length <= 80 ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
-  }
-  if (typeof value === "function") return "a function";
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? "Invalid Date" : value.toISOString();
-  if (Array.isArray(value)) return "an array";
-  if (typeof value === "object" && value !== null)
-    return "then" in value ? "a promise (await it first)" : "an object";
-  return typeof value === "bigint" ? `${value}n` : String(value);
-}
-
-function attemptsText({ attempts, waitedMs }: AcquireFailureData): string {
-  if (attempts === 0) {
-    return waitedMs === 0 ? "" : ` (${seconds(waitedMs)} behind other waiters of this process)`;
-  }
-  const text = attempts === 1 ? "one attempt" : `${attempts} attempts`;
-  return waitedMs < 1 ? ` (${text})` : ` (${text} in ${seconds(waitedMs)})`;
-}
-
-function voteText(vote: VoteReport): string {
-  const remaining = vote.remainingMs === undefined ? "" : ` for another ${seconds(vote.remainingMs)}`;
-  switch (vote.vote) {
-    case "granted":
-    case "held":
-    case "denied":
-    case "confirmed":
-      return `${vote.backend} ${vote.vote}${remaining}`;
-    case "quarantined":
-      return `${vote.backend} in quarantine${remaining}`;
-    case "no-answer":
-      return `${vote.backend} was not waited for`;
-    case "not-asked":
-      return `${vote.backend} was not asked`;
-    case "fault": {
-      const { backend, error } = vote;
-      const [message] = error?.message.split(CAN_RUN) ?? [];
-      return `${backend} failed${message === undefined ? "" : ` (${messageWithoutBackend({ backend, message })})`}`;
-    }
-  }
-}
-
-function seconds(ms: number): string {
-  return ms < 1000 ? `${Math.ceil(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
 }

@@ -1,76 +1,88 @@
-/** The next step after a fault, by its code, and by the words of OpenSSL and Node, which every client passes on. */
+/** What to do about a backend fault. The advice is chosen by the fault's code or, failing that, by its message. */
 
-/** Where the documentation is published, for messages. The package does not bring it. */
+/** The published documentation. Messages link to it, because the package doesn't include it. */
 export const DOCS = "https://quorum-lock.github.io/quorum-lock";
 
-const UNREACHED = "check that the server runs, its address, its load, and the firewall";
-/** The page of a kind of server follows. */
-export const RIGHTS: string = `give the user the rights that a lock needs: ${DOCS}/adapters/`;
+const UNREACHABLE = "check that the server is running and reachable, and not overloaded";
+/** Append the kind of backend to link to its page. */
+export const GRANT_PERMISSIONS: string = `grant the user the required permissions: ${DOCS}/adapters/`;
 
-/** For one server or several. Other faults say in their message what to do. */
+/**
+ * The wording must suit one backend as well as several. Faults that are not listed have their advice in the
+ * message.
+ */
 const REMEDIES: Readonly<Record<string, string | undefined>> = {
-  BACKEND_NOT_CONNECTED: UNREACHED,
-  BACKEND_DISCONNECTED: UNREACHED,
-  BACKEND_TIMEOUT: UNREACHED,
-  BACKEND_UNRESPONSIVE: UNREACHED,
-  BACKEND_AUTH: "check the user name and the password",
-  BACKEND_NO_PERMISSION: RIGHTS,
+  BACKEND_NOT_CONNECTED: UNREACHABLE,
+  BACKEND_DISCONNECTED: UNREACHABLE,
+  BACKEND_TIMEOUT: UNREACHABLE,
+  BACKEND_UNRESPONSIVE: UNREACHABLE,
+  BACKEND_AUTH: "check the username and password",
+  BACKEND_NO_PERMISSION: GRANT_PERMISSIONS,
   BACKEND_READONLY: "use the address of the primary",
-  BACKEND_BUSY: "end what keeps the server busy, or raise its limits",
+  BACKEND_BUSY: "stop whatever is keeping the server busy, or raise its limits",
   BACKEND_OUT_OF_MEMORY: "free memory or disk space on the server",
-  BACKEND_WRONG_TYPE: "give the locks a prefix or a table of their own",
-  BACKEND_SAME_SERVER: "give each backend a server of its own",
+  BACKEND_WRONG_TYPE: "use a dedicated prefix or table for the locks",
+  BACKEND_SAME_SERVER: "point each backend to a separate server",
 };
 
-/** For etcd, which refuses writes until the alarm is off. */
+/** etcd rejects writes until its space alarm is disarmed. */
 export const ALARM_OFF = "compact, defragment, then `etcdctl alarm disarm`; set --auto-compaction-retention";
 
-/** For faults whose code does not tell the remedy. */
-const BY_WORDS: readonly (readonly [words: RegExp, advice: string])[] = [
+/**
+ * For faults whose code is too general. Every client library passes on the messages of OpenSSL and Node, so those
+ * are matched here too.
+ */
+const ADVICE_BY_MESSAGE: readonly (readonly [words: RegExp, advice: string])[] = [
   [
     /self[- ]signed certificate|unable to (verify|get)[\w ]* certificate/i,
-    "if the hoster signs it itself, name the PEM file of its authority in tls.ca, such as ?tls.ca=ca.pem in the URL; Heroku publishes none: tls.rejectUnauthorized=false",
+    "if your provider uses a private CA, set tls.ca to its PEM file, such as ?tls.ca=ca.pem in the URL; Heroku publishes no CA, so use tls.rejectUnauthorized=false",
   ],
-  [/altnames/i, "if that is the right server, put the name in its certificate into tls.servername"],
-  [/certificate has expired/i, "renew the certificate of the server"],
+  [/altnames/i, "if this is the right server, set tls.servername to the name in its certificate"],
+  [/certificate has expired/i, "renew the server's certificate"],
   [
     /does not support (ssl|secure) connection|wrong version number|packet length too long|record overflow/i,
-    "it speaks no TLS there: correct the port, or switch TLS off",
+    "that port does not use TLS: correct the port, or disable TLS",
   ],
-  [/before secure TLS connection/, "perhaps it speaks no TLS there: correct the port, or switch TLS off"],
+  [/before secure TLS connection/, "perhaps that port does not use TLS: correct the port, or disable TLS"],
   [
     /no encryption|ssl off|insecure (transport|connection)|connection is insecure|(requires?|use) (ssl|tls)\b|(ssl|tls)[a-z ]* required|HTTPS server/i,
-    "it wants TLS: tls=true in its URL",
+    "the server requires TLS: add tls=true to its URL",
   ],
   [
     /ends new connections at once|Last error: (Failed to connect|Protocol error)/,
-    "perhaps it wants TLS, or the port is that of another program",
+    "it may require TLS, or another service may be using that port",
   ],
-  [/E(NET|HOST)UNREACH [0-9a-f]*:/, "without IPv6 here, use an IPv4 address, as of the hoster's pooler"],
+  [
+    /E(NET|HOST)UNREACH [0-9a-f]*:/,
+    "if this host has no IPv6, use an IPv4 address, such as your provider's pooler",
+  ],
   [/no such (database|chroot)/, "create it, or correct the address"],
   [/has no such table/, `create it: ${DOCS}/adapters/dynamodb`],
   [/is not in the replica set/, "correct replicaSet in its address"],
   [/database space exceeded/, ALARM_OFF],
   [/too few of its replicas/, "start its replicas, or lower min-replicas-to-write"],
-  [/row-level security policy "/, "drop that policy, or let the user of the lock pass it"],
-  [/belongs to a Redis Cluster/, "use plain servers"],
-  [/runs no scripts/, "name the server itself, not a Sentinel or a proxy, and allow EVAL"],
+  [/row-level security policy "/, "drop that policy, or exempt the lock's user from it"],
+  [/belongs to a Redis Cluster/, "use standalone servers"],
+  [/runs no scripts/, "connect to the server directly, not a Sentinel or a proxy, and allow EVAL"],
   // SQLite.
-  [/its file (is read-only|cannot be opened|may not be used)/, "let this user write to it and its folder"],
-  [/its file is no database/, "name another file"],
-  [/alert certificate required/i, "it wants a certificate of the client: tls.cert and tls.key"],
+  [
+    /its file (is read-only|cannot be opened|may not be used)/,
+    "give this user write access to the file and its directory",
+  ],
+  [/its file is no database/, "choose a different file"],
+  [/alert certificate required/i, "the server requires a client certificate: set tls.cert and tls.key"],
 ];
 
-/** Before the statement that mends a fault, at the end of its message. */
+/** Introduces the statement that fixes a fault. It is always the last part of the message. */
 export const CAN_RUN = ". An administrator can run: ";
-/** These messages have a remedy of their own. */
+/** Matches messages that already say what to do. */
 const ADVISED = new RegExp(`set the option|${CAN_RUN}`);
 
 export function adviceFor(message: string): string | undefined {
-  return BY_WORDS.find(([words]) => words.test(message))?.[1];
+  return ADVICE_BY_MESSAGE.find(([words]) => words.test(message))?.[1];
 }
 
-/** One sentence for all faults; undefined if their messages say it. */
+/** The combined advice for several faults. Undefined if their messages already contain it. */
 export function remedyFor(
   faults: readonly { readonly code: string; readonly message: string }[],
 ): string | undefined {

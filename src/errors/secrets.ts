@@ -1,14 +1,14 @@
-/** Removes passwords from every error of quorum-lock and from every line that the command line prints. */
+/** Redacts credentials from every error of quorum-lock and every line that the CLI prints. */
 
 /**
- * From the scheme to the last "@", since a password that is not encoded may contain "@". The form of a URL that the
- * help shows has no password.
+ * Matches from the scheme to the last "@", because an unencoded password may itself contain "@". The URL templates
+ * in our help texts are exempt.
  */
 const LOGIN = /\b([a-z][a-z0-9+.-]*:\/\/)(?!\[(?:\[?USER|:ACL-TOKEN)\b).*@/gis;
-/** A login without a host: no port follows the colon. Brackets would hold an IPv6 address. */
+/** Matches `scheme://user:password` without a host: what follows the colon is not a port. IPv6 addresses are exempt. */
 const LOGIN_ALONE =
   /\b([a-z][a-z0-9+.-]*:\/\/[^\s:/?#@[\]"]*:)(?!(?:\d{1,5}|PORT)(?:[/?#,"'\s)]|$))[^\s/?#@"]+/gi;
-/** Parameters of URLs, `host=a password=b` and JSON. */
+/** Matches URL parameters, `host=a password=b` and JSON. */
 const NAMED =
   /((?:pass(?:word|wd|phrase)?|pwd|secret|credentials?|(?:api|access|private)[-_]?key|(?:acl|access|auth)[-_]?token)["']?\s*[=:]\s*["']?)[^\s&;,"']+/gi;
 /** `?token=…`, signed URLs and `"token": "…"`. Not "token: 42", which in this project is a fencing token. */
@@ -26,7 +26,7 @@ export function sentenceWithoutPasswords(text: string): string {
   return text.includes("://") ? text.replace(URL_IN_TEXT, withoutPasswords) : text;
 }
 
-/** Hides the credentials in a text that is not ours, such as the error of a job. */
+/** Hides the credentials in third-party text, such as a job's error. */
 export function textWithoutPasswords(text: string): string {
   return [NAMED, TOKEN, AUTHORIZATION].reduce(
     (redacted, secret) => redacted.replace(secret, "$1***"),
@@ -34,7 +34,7 @@ export function textWithoutPasswords(text: string): string {
   );
 }
 
-/** Properties in which clients and HTTP libraries keep the request with its login, or the reply. */
+/** Properties in which database and HTTP clients attach the request, with its credentials, or the response. */
 const CARRIERS = [
   "command",
   "client",
@@ -48,23 +48,26 @@ const CARRIERS = [
   "writeErrors",
 ] as const;
 
-/** Texts of a server's error that may show the statement or the row, and with it the owner of a lock. */
+/** Properties that may quote the statement or the row, and so reveal a lock's owner id. */
 const STATEMENTS = ["sql", "detail", "where", "internalQuery"] as const;
 
-/** A copy of a client's error without logins and owners, or the error itself if it has none. */
+/** A copy of a client's error without credentials and owner ids, or the error itself if it has none. */
 export function causeWithoutPasswords(cause: unknown): unknown {
   if (!(cause instanceof Error)) return cause;
+
   const inner = causeWithoutPasswords(cause.cause);
   const carried = [
     ...CARRIERS.filter((name) => typeof Reflect.get(cause, name) === "object"),
     ...STATEMENTS.filter((name) => typeof Reflect.get(cause, name) === "string"),
   ];
   if (carried.length === 0 && inner === cause.cause) return cause;
+
   const fields = Object.getOwnPropertyDescriptors(cause) as PropertyDescriptorMap;
   for (const name of carried) delete fields[name];
   const copy = Object.create(Object.getPrototypeOf(cause) as object, fields) as Error;
-  // In newer versions of V8 an accessor that only works on the original error.
+  // In newer versions of V8, `stack` is an accessor that only works on the original error.
   Object.defineProperty(copy, "stack", { value: cause.stack, configurable: true, writable: true });
   if (inner !== undefined) Object.defineProperty(copy, "cause", { value: inner, configurable: true });
+
   return copy;
 }

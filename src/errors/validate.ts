@@ -1,16 +1,26 @@
 /** Argument checks that the locker, the adapters and the guards share. */
 import { InvalidOptionError } from "./errors.js";
 
-/** Refuses a misspelt option, which would otherwise get its default. `which` is for the message. */
+/**
+ * Rejects a misspelled option, which would otherwise silently get its default. `which` names the options in the
+ * message.
+ */
 export function rejectUnknownOptions(options: object, known: ReadonlySet<string>, which: string): void {
   if (typeof options !== "object" || options === null || Array.isArray(options))
     throw new InvalidOptionError("options", "an object", options);
+
   for (const option of Object.keys(options)) {
     const value: unknown = Reflect.get(options, option);
-    if (value === null) throw new InvalidOptionError(option, "left out rather than null", null);
+    if (value === null) throw new InvalidOptionError(option, "omitted rather than null", null);
     if (!known.has(option)) {
-      // Not the value: it may be a password for the client.
-      throw new InvalidOptionError(option, `one of ${which}: ${[...known].join(", ")}`, typeof value);
+      // The value is not shown, because it may be a password that was meant for the client.
+      const rule = `one of ${which}: ${[...known].join(", ")}`;
+      throw new InvalidOptionError(
+        option,
+        rule,
+        typeof value,
+        `unknown option "${option}"; expected ${rule}`,
+      );
     }
   }
 }
@@ -29,11 +39,11 @@ export function checkInteger(
 
 const PART = /^[A-Za-z_][\w$]{0,62}$/;
 
-/** The parts of "table" or "schema.table". Refuses a name that would need quoting. */
+/** Splits "table" or "schema.table". Rejects a name that would need quoting. */
 export function tableParts(option: string, table: unknown): readonly string[] {
   const parts = typeof table === "string" ? table.split(".") : [];
   if (parts.length < 1 || parts.length > 2 || !parts.every((part) => PART.test(part))) {
-    const rule = 'a name of letters, digits, "_" and "$", optionally with a schema in front: "schema.table"';
+    const rule = 'a name of letters, digits, "_" and "$", optionally qualified with a schema: "schema.table"';
     throw new InvalidOptionError(option, rule, table);
   }
   return parts;

@@ -93,7 +93,7 @@ function checkScheduledAt(scheduledAt: Date, nowMs: number, clockSkewMs: number)
   if (ms > nowMs + clockSkewMs) refuse(`at most ${clockSkewMs} ms (clockSkewMs) ahead of now`);
   if (ms < nowMs - LIMITS.maxLookbackMs) refuse("at most 40 days ago");
   if (ms % 1000 !== 0)
-    refuse("the scheduled time, in whole seconds and the same on every host; new Date() is not");
+    refuse("the scheduled time, in whole seconds and the same on every host, not the current time");
   return ms;
 }
 

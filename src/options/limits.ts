@@ -1,14 +1,16 @@
-/** Every default and every bound of an option. */
+/** The defaults and limits of all options. */
 import { MAX_KEY_BYTES, MAX_KEYS } from "../keys.js";
 
-/** The lock of a crashed holder lasts for its TTL. The rest is for the backends and for earlier waiters. */
+/**
+ * A crashed holder's lock lasts for up to one TTL. The default wait adds this margin for slow backends and earlier
+ * waiters.
+ */
 const WAIT_BEYOND_TTL_MS = 10_000;
 
 export function defaultWaitMs(ttlMs: number): number {
   return ttlMs + WAIT_BEYOND_TTL_MS;
 }
 
-/** Every default. */
 export const DEFAULTS = {
   ttlMs: 10_000,
   waitMs: 20_000,
@@ -24,9 +26,8 @@ export const DEFAULTS = {
   limit: 10_000,
 } as const;
 
-/** The bounds of every option. */
 export const LIMITS = {
-  // The locker keeps one bit for each backend in 32-bit numbers.
+  // The locker tracks backends in 32-bit masks.
   maxBackends: 31,
   minTtlMs: 50,
   maxTtlMsLimit: 86_400_000,
@@ -45,5 +46,8 @@ export const LIMITS = {
   maxLimit: 1_000_000,
 } as const;
 
-/** A wake-up may get lost, and a lock that expires wakes nobody. */
+/**
+ * The longest delay between attempts for a waiter that expects a wake-up. It still has to poll, because a wake-up
+ * can get lost, and a lock that expires wakes nobody.
+ */
 export const MAX_WAKEABLE_MS = 1_250;

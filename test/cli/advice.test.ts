@@ -1,4 +1,4 @@
-/** Who does what `check` advises gets a lock. The statements are run as they are printed. */
+/** Following the advice of `check` fixes the problem. Its statements are run exactly as printed. */
 import { expect } from "vitest";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { respCall } from "../tools/servers/resp-call.ts";
@@ -10,10 +10,10 @@ type Query = (url: string, sql: string) => Promise<unknown>;
 
 interface Obstacle {
   readonly name: string;
-  /** What an administrator did, before and after the first lock of a program with all rights. */
+  /** Statements that an administrator runs before and after a fully privileged client takes the first lock. */
   readonly before?: string;
   readonly after?: string;
-  /** The user of the program, with a password if there is one. Default: the administrator. */
+  /** The application's user, with a password if there is one. Default: the administrator. */
   readonly user?: string;
   readonly level: "problem" | "warning";
   readonly says: RegExp;
@@ -53,7 +53,7 @@ const ON_POSTGRES: readonly Obstacle[] = [
     says: /is missing, and its user may not create it/,
   },
   {
-    name: "a role without rights on the table",
+    name: "a role without privileges on the table",
     after: "CREATE ROLE app LOGIN",
     user: "app",
     level: "problem",
@@ -77,7 +77,7 @@ const ON_POSTGRES: readonly Obstacle[] = [
     says: /row level security hides/,
   },
   {
-    name: "rights of visitors on all new tables",
+    name: "default privileges that give other roles access to new tables",
     before: `CREATE ROLE visitor LOGIN; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO visitor;
       ALTER DEFAULT PRIVILEGES GRANT USAGE ON SCHEMAS TO visitor`,
     level: "warning",
@@ -140,10 +140,10 @@ for (const [server, obstacles, query] of [
   });
 }
 
-interface Note {
+interface PrintedFinding {
   readonly level: string;
   readonly text: string;
-  readonly remedy: string | null;
+  readonly fix: string | null;
 }
 
 async function overcome(
@@ -153,11 +153,11 @@ async function overcome(
   const address = new URL(user === undefined ? url : url.replace(/\/\/([^@]*@)?/, `//${user}@`));
   const lock = (backend: string): Promise<number> =>
     cli(["run", "--key", "job", "--wait", "5s", "--backend", backend, "--", "true"]).exited;
-  const found = async (): Promise<Note | undefined> => {
+  const found = async (): Promise<PrintedFinding | undefined> => {
     const run = cli(["check", "--json", "--backend", address.href]);
     await run.exited;
     const { backends } = JSON.parse(run.stdout()) as {
-      readonly backends: readonly { readonly findings: Note[] }[];
+      readonly backends: readonly { readonly findings: PrintedFinding[] }[];
     };
     return backends[0]?.findings.find((finding) => finding.level === level && says.test(finding.text));
   };
@@ -169,9 +169,9 @@ async function overcome(
   const finding = await found();
   expect(finding).toBeDefined();
   const [, statement = "", urlEnd = ""] =
-    /^(.*?)(?:(?:; then )?write (\?\S+) .*|, and the same in .*)?$/.exec(finding?.remedy ?? "") ?? [];
+    /^(.*?)(?:(?:; then )?write (\?\S+) .*|, and the same in .*)?$/.exec(finding?.fix ?? "") ?? [];
   if (statement !== "") await query(url, statement);
   address.search = urlEnd;
-  expect(await found(), "it is mended").toBeUndefined();
+  expect(await found(), "the finding is gone").toBeUndefined();
   expect(await lock(address.href)).toBe(0);
 }

@@ -8,7 +8,7 @@ import { waitUntil } from "../tools/servers/wait-until.ts";
 import { MAIN, test } from "./running-cli.ts";
 
 const SAYS =
-  /^quorum-lock: no backend is configured, so this lock only works between processes of this user on this host \(\S+\/quorum-lock\/locks\.db\); name servers in QUORUM_LOCK_BACKENDS or with --backend, or forbid this with --require-quorum\n$/;
+  /^quorum-lock: no backend is configured, so this lock only applies to this user's processes on this host \(\S+\/quorum-lock\/locks\.db\); set QUORUM_LOCK_BACKENDS or pass --backend, or make this an error with --require-quorum\n$/;
 
 /** Without the configuration of this process. */
 function envOf(folder: string): Record<string, string> {
@@ -26,9 +26,9 @@ test("a command runs with nothing configured, says once where the lock is, and l
   folder,
 }) => {
   const expectFree = async (): Promise<void> => {
-    const looked = cli(["inspect", "hello"], { env: envOf(folder), cwd: folder });
-    expect(await looked.exited).toBe(0);
-    expect(looked.stdout()).toMatch(/^hello is free on this host \(QUORUM_LOCK_BACKENDS names no servers\)/);
+    const inspected = cli(["inspect", "hello"], { env: envOf(folder), cwd: folder });
+    expect(await inspected.exited).toBe(0);
+    expect(inspected.stdout()).toMatch(/^hello is free on this host \(no backend is configured\)/);
   };
   await expectFree();
   const run = cli(["run", "--key", "hello", "--", "echo", "locked"], { env: envOf(folder), cwd: folder });
@@ -45,7 +45,7 @@ test("a command runs with nothing configured, says once where the lock is, and l
   expect(statSync(join(folder, "xdg", "quorum-lock")).mode & 0o777).toBe(0o700);
 });
 
-test("after kill -9 of a holder its command ends, the lock ends with its TTL, and the next token is higher", async ({
+test("after kill -9 of a holder, its command is terminated, the lock expires, and the next token is higher", async ({
   cli,
   folder,
 }) => {
@@ -86,8 +86,8 @@ test("--require-quorum refuses it, also as a variable or in a file, and nothing 
   for (const [args, extra, cwd, place] of ways) {
     const run = cli(["run", ...args, "--key", "k", "--", "true"], { env: { ...env, ...extra }, cwd });
     expect(await run.exited).toBe(64);
-    expect(run.stderr()).toMatch(/^quorum-lock: [^\n]+; got true, while none is configured\n$/);
-    expect(run.stderr()).toContain(`${place} must be left out, or at least one backend configured`);
+    expect(run.stderr()).toMatch(/^quorum-lock: [^\n]+; got true, but none is configured\n$/);
+    expect(run.stderr()).toContain(`${place} must be omitted unless a shared backend is configured`);
   }
   expect(() => statSync(join(folder, ".local"))).toThrow("ENOENT");
 });
@@ -99,7 +99,7 @@ test("a folder in which others may write is refused", async ({ cli, folder }) =>
   const run = cli(["run", "--key", "k", "--", "true"], { env: envOf(folder), cwd: folder });
   expect(await run.exited).toBe(64);
   expect(run.stderr()).toMatch(
-    /variable HOME must be such that only this user may write to the folder .*chmod 700/,
+    /variable HOME must be a path where only this user can write to the lock directory .*chmod 700/,
   );
 });
 
@@ -138,7 +138,7 @@ test("with a SQLite backend but no driver, one line says how to get a driver", a
   });
   expect(await run.exited).toBe(64);
   expect(run.lines().at(-1)).toMatch(
-    /^quorum-lock: SQLite files need Node 22\.13 or newer \(this is v\S+\), or one of the packages libsql, better-sqlite3, none of which is installed: npm install libsql \(with -g if quorum-lock was installed with -g; with npx: npx -p quorum-lock -p libsql quorum-lock …\)$/,
+    /^quorum-lock: SQLite files need Node 22\.13 or newer \(this is v\S+\), or one of the packages libsql, better-sqlite3, none of which is installed: npm install libsql \(add -g if quorum-lock is installed globally; with npx: npx -p quorum-lock -p libsql quorum-lock …\)$/,
   );
 });
 

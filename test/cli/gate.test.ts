@@ -1,4 +1,4 @@
-/** The gate in front of a command. From the build, since the relay is a program of its own. */
+/** The gate in front of a command. Uses the build, because the relay runs as a separate process. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ test.skipIf(process.platform !== "linux")(
   },
 );
 
-test("tells the command of its own lock only, and not of that of an outer quorum-lock run", async () => {
+test("passes the variables of the command's own lock, and not those of an outer quorum-lock run", async () => {
   vi.stubEnv("QUORUM_LOCK_PERMIT", "1");
   vi.stubEnv("QUORUM_LOCK_TOKENS", "{}");
   vi.stubEnv("QUORUM_LOCK_TTL", "9s");
@@ -80,6 +80,6 @@ test("says that the arguments are too long", async () => {
   const started = startGated({ name: "true", args: ["x".repeat(200_000)], env: {} });
   await expect(started).rejects.toMatchObject({
     exitCode: 126,
-    message: "the command cannot be started: its arguments and environment are too long",
+    message: "cannot start the command: its arguments and environment are too long",
   });
 });

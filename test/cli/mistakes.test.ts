@@ -1,4 +1,4 @@
-/** Usual mistakes and troubles: the last line names the cause and the remedy, and who follows it gets the lock. */
+/** Common mistakes and failures: the last line names the cause and the fix, and following it gets the lock. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { connect, type AddressInfo, type Server } from "node:net";
@@ -19,9 +19,9 @@ import { askMysql, askPostgres, test, type Servers } from "./with-servers.ts";
 interface Trouble {
   /** The address that is used, if it is not that of the server. */
   readonly url?: string;
-  /** Does what the line says. */
-  readonly mend?: () => unknown;
-  /** The address that the line leads to. Default: that of the server, or the same if something was mended. */
+  /** Follows the advice. */
+  readonly fix?: () => unknown;
+  /** The address that the advice leads to. Default: the server's, or the same address after a `fix`. */
   readonly correct?: string;
 }
 
@@ -41,7 +41,7 @@ interface Mistake {
 const pem = (name: string): string =>
   fileURLToPath(new URL(`./nightly/certificates/${name}`, import.meta.url));
 
-/** The port. The server does not keep the process. */
+/** Resolves to the port. The server doesn't keep the process alive. */
 async function listening(server: Server): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   server.unref();
@@ -64,7 +64,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "a wrong port",
     make: async ({ url, port }) => ({ url: url.replace(String(port), String(await freePort())) }),
-    says: /ECONNREFUSED.*; check that the server runs, its address, its load, and the firewall$/,
+    says: /ECONNREFUSED.*; check that the server is running and reachable, and not overloaded$/,
   },
   {
     name: "the port of a web server",
@@ -77,7 +77,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "TLS on a port without it",
     make: ({ url }) => ({ url: url.replace("redis:", "rediss:") }),
-    says: /it speaks no TLS there: correct the port, or switch TLS off\)\)$/,
+    says: /that port does not use TLS: correct the port, or disable TLS\)\)$/,
   },
   {
     name: "an expired certificate",
@@ -88,9 +88,9 @@ const ON_REDIS: readonly Mistake[] = [
       const secure = tlsBefore(port, expired);
       const url = `rediss://127.0.0.1:${await listening(secure)}?tls.ca=${ca}&tls.servername=locks.internal`;
       const renewed = { key: readFileSync(pem("server.key")), cert: readFileSync(pem("server.pem")) };
-      return { url, mend: () => secure.setSecureContext(renewed) };
+      return { url, fix: () => secure.setSecureContext(renewed) };
     },
-    says: /renew the certificate of the server\)\)$/,
+    says: /renew the server's certificate\)\)$/,
   },
   {
     name: "a wrong password",
@@ -98,9 +98,9 @@ const ON_REDIS: readonly Mistake[] = [
       const setPassword = (password: string) => () =>
         redisCall(server, "ACL", "SETUSER", "app", "on", `>${password}`, "~*", "&*", "+@all");
       await setPassword("right")();
-      return { url: server.url.replace("//", "//app:wrong@"), mend: setPassword("wrong") };
+      return { url: server.url.replace("//", "//app:wrong@"), fix: setPassword("wrong") };
     },
-    says: /refuses the user name or password.*; check the user name and the password$/,
+    says: /refuses the user name or password.*; check the username and password$/,
   },
   {
     name: "a wrong password of one new server of three",
@@ -111,7 +111,7 @@ const ON_REDIS: readonly Mistake[] = [
         [server.url.replace("//", `//${login}@`), ...others.map(({ url }) => url)].join();
       return { url: three("app:wrong"), correct: three("app:right") };
     },
-    says: /refuses the user name or password.*; check the user name and the password$/,
+    says: /refuses the user name or password.*; check the username and password$/,
   },
   {
     name: "a replica",
@@ -125,7 +125,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a server that waits for replicas",
     args: ["--min-replicas-to-write", "1"],
     make: ({ port }) => ({
-      mend: () => respCall({ port, timeoutMs: 5_000 }, ["CONFIG", "SET", "min-replicas-to-write", "0"]),
+      fix: () => respCall({ port, timeoutMs: 5_000 }, ["CONFIG", "SET", "min-replicas-to-write", "0"]),
     }),
     says: /start its replicas, or lower min-replicas-to-write\)\)$/,
   },
@@ -138,13 +138,13 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a server of a Redis Cluster",
     args: ["--cluster-enabled", "yes"],
     make: async ({ url }, started) => ({ url: `${url}/1`, correct: (await started("redis-7")).url }),
-    says: /it belongs to a Redis Cluster .*\(use plain servers\)\)$/,
+    says: /it belongs to a Redis Cluster .*\(use standalone servers\)\)$/,
   },
   {
     name: "a Sentinel or a proxy, which know no scripts",
     args: ["--rename-command", "EVAL", "x", "--rename-command", "EVALSHA", "y"],
     make: async (_, started) => ({ correct: (await started("redis-7")).url }),
-    says: /\(it runs no scripts \(ERR unknown command 'eval(sha)?'\) \(name the server itself, .*\)\)$/,
+    says: /\(it runs no scripts \(ERR unknown command 'eval(sha)?'\) \(connect to the server directly, .*\)\)$/,
   },
   {
     name: "a user who may not run scripts",
@@ -152,9 +152,9 @@ const ON_REDIS: readonly Mistake[] = [
       const allow = (commands: string) => () =>
         redisCall(server, "ACL", "SETUSER", "app", "on", ">pw", "~*", "&*", "+@all", commands);
       await allow("-@scripting")();
-      return { url: server.url.replace("//", "//app:pw@"), mend: allow("+@scripting") };
+      return { url: server.url.replace("//", "//app:pw@"), fix: allow("+@scripting") };
     },
-    says: /no permissions to run the 'eval(sha)?' command\)\); give the user the rights that a lock needs: \S+$/,
+    says: /no permissions to run the 'eval(sha)?' command\)\); grant the user the required permissions: \S+$/,
   },
   {
     name: "a full disk",
@@ -169,31 +169,31 @@ const ON_REDIS: readonly Mistake[] = [
       await waitUntil({ what: "a failed save", timeoutMs: 10_000 }, async () =>
         String(await redisCall(server, "INFO")).includes("rdb_last_bgsave_status:err"),
       );
-      return { mend: () => redisCall(server, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no") };
+      return { fix: () => redisCall(server, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no") };
     },
     says: /perhaps because the disk is full.*; free memory or disk space on the server$/,
   },
   {
-    name: "a full memory",
+    name: "a server that is out of memory",
     args: ["--maxmemory", "1"],
-    make: (server) => ({ mend: () => redisCall(server, "CONFIG", "SET", "maxmemory", "0") }),
+    make: (server) => ({ fix: () => redisCall(server, "CONFIG", "SET", "maxmemory", "0") }),
     says: /out of memory.*; free memory or disk space on the server$/,
   },
   {
     name: "a server that accepts connections and says nothing",
     make: async (server) => {
       await server.freeze();
-      return { mend: () => server.thaw() };
+      return { fix: () => server.thaw() };
     },
-    says: /; check that the server runs, its address, its load, and the firewall$/,
+    says: /; check that the server is running and reachable, and not overloaded$/,
   },
   {
     name: "a server that is too slow for writes",
     make: async (server) => {
       await redisCall(server, "CLIENT", "PAUSE", "600000", "WRITE");
-      return { mend: () => redisCall(server, "CLIENT", "UNPAUSE") };
+      return { fix: () => redisCall(server, "CLIENT", "UNPAUSE") };
     },
-    says: /; check that the server runs, its address, its load, and the firewall$/,
+    says: /; check that the server is running and reachable, and not overloaded$/,
   },
   {
     name: "one server under two names",
@@ -205,12 +205,12 @@ const ON_REDIS: readonly Mistake[] = [
     codes: [64, 1],
   },
   {
-    name: "the data of another program under the same names",
+    name: "another application's data under the same keys",
     make: async (server) => {
       await redisCall(server, "HSET", "{ql:job}:l", "field", "value");
       return { correct: `${server.url}?prefix=own` };
     },
-    says: /; give the locks a prefix or a table of their own$/,
+    says: /; use a dedicated prefix or table for the locks$/,
     codes: [69, 0],
   },
 ];
@@ -231,7 +231,7 @@ function onSql(
     {
       name: "a wrong user name or password",
       make: ({ url }) => ({ url: as(url, "nobody:wrong") }),
-      says: /; check the user name and the password$/,
+      says: /; check the username and password$/,
     },
     {
       name: "a server whose connections are in use",
@@ -248,9 +248,9 @@ function onSql(
           isPostgres ? "GRANT CREATE ON DATABASE postgres TO app" : "GRANT ALL ON test.* TO app@'%'",
         );
         await limit(isPostgres ? 0 : -1)();
-        return { url: as(url, "app"), mend: limit(50) };
+        return { url: as(url, "app"), fix: limit(50) };
       },
-      says: /all connections that it allows are in use.*; end what keeps the server busy, or raise its limits$/,
+      says: /all connections that it allows are in use.*; stop whatever is keeping the server busy, or raise its limits$/,
     },
     {
       name: "a read-only server",
@@ -262,7 +262,7 @@ function onSql(
           } else await query(url, `SET GLOBAL read_only = ${state}`);
         };
         await readOnly("on")();
-        return { mend: readOnly("off") };
+        return { fix: readOnly("off") };
       },
       says: /read-only.*; use the address of the primary$/,
     },
@@ -274,7 +274,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
   postgres: [
     ...onSql("postgres", askPostgres),
     {
-      name: "a user without rights",
+      name: "a user without privileges",
       make: async ({ url }) => {
         await askPostgres(url, "CREATE ROLE app LOGIN");
         return { url: as(url, "app") };
@@ -292,9 +292,9 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
           GRANT ALL ON ${table} TO app; ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY;
           CREATE POLICY everybody ON ${table} USING (true); CREATE POLICY tenants ON ${table} AS RESTRICTIVE USING (false)`,
         );
-        return { url: as(url, "app"), mend: () => askPostgres(url, `DROP POLICY tenants ON ${table}`) };
+        return { url: as(url, "app"), fix: () => askPostgres(url, `DROP POLICY tenants ON ${table}`) };
       },
-      says: /policy "tenants".*\(drop that policy, or let the user of the lock pass it\)\)$/,
+      says: /policy "tenants".*\(drop that policy, or exempt the lock's user from it\)\)$/,
     },
   ],
   mariadb: onSql("mariadb", askMysql),
@@ -321,7 +321,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
     {
       name: "a wrong password",
       make: ({ url }) => ({ url: url.replace("//", "//nobody:wrong@") }),
-      says: /; check the user name and the password$/,
+      says: /; check the username and password$/,
     },
   ],
   "etcd-3.5": [
@@ -336,12 +336,12 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       make: async ({ port }) => ({
         url: `etcd://127.0.0.1:${await listening(tlsBefore(port, readFileSync(pem("expired.pem"))))}`,
       }),
-      says: /perhaps it wants TLS, or the port is that of another program\)\)$/,
+      says: /it may require TLS, or another service may be using that port\)\)$/,
     },
     {
       name: "TLS on a port without it",
       make: ({ url }) => ({ url: url.replace("etcd:", "etcds:") }),
-      says: /perhaps it speaks no TLS there: correct the port, or switch TLS off\)\)$/,
+      says: /perhaps that port does not use TLS: correct the port, or disable TLS\)\)$/,
     },
     {
       name: "a password, though it has none",
@@ -359,8 +359,8 @@ for (const [name, mistakes] of Object.entries(MISTAKES) as [ServerName, readonly
         const server = await started(name, { args });
         const {
           url = server.url,
-          mend,
-          correct = mend ? url : server.url,
+          fix,
+          correct = fix ? url : server.url,
         } = await make(server, started, folder);
         const lock = (backends: string, wait: string): RunningCli =>
           cli(["run", "--key", "job", "--wait", wait, "--", "true"], {
@@ -372,7 +372,7 @@ for (const [name, mistakes] of Object.entries(MISTAKES) as [ServerName, readonly
         const check = cli(["check"], { env: { QUORUM_LOCK_BACKENDS: url } });
         expect(await check.exited, check.stdout()).toBe(codes[1]);
         expect(check.stdout()).toContain("\nWhat to do\n");
-        await mend?.();
+        await fix?.();
         const followed = lock(correct, "45s");
         expect([await followed.exited, followed.stderr()]).toEqual([0, ""]);
       },

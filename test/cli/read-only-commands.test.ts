@@ -23,7 +23,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     const run = cli(["inspect", "held", ...backends]);
     expect([await run.exited, run.stderr()]).toEqual([0, ""]);
     expect(run.stdout().replace(/\s+/g, " ")).toMatch(
-      /^held is held: [\w.-]+:\d+ \(owner [0-9a-f]{8}\) has it since about \d{4}-\S+:\d\dZ, \S+ ago, on 3 of 3 backends, token \d{16}; it ends in 1\d(\.\d)?s unless it is renewed a the holder's, owner [0-9a-f]{8}, granted \d{16}, \S+ left b the holder's/,
+      /^held is held by [\w.-]+:\d+ \(owner [0-9a-f]{8}\) for [\d.]+m?s; expires in 1\d(\.\d)?s unless renewed; token \d{16}, on 3 of 3 backends a held, token \d{16}, expires in \S+ b held,/,
     );
     const json = cli(["inspect", "--json", "held", ...backends]);
     expect(await json.exited).toBe(0);
@@ -35,12 +35,10 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     await holder.exited;
     const after = cli(["inspect", "held", ...backends]);
     expect(await after.exited).toBe(0);
-    expect(after.stdout()).toMatch(
-      /^held is free: nobody has it; the next token is above \d{16}\n {2}a {2}free\n/,
-    );
+    expect(after.stdout()).toMatch(/^held is free: the next token will be above \d{16}\n {2}a {2}free\n/);
   });
 
-  test("inspect calls anything less than a held lock what it is", async ({ cli }) => {
+  test("inspect distinguishes orphaned, contended and free locks from held ones", async ({ cli }) => {
     await leave("orphaned", [1]);
     await leave("torn", [0], "a".repeat(32));
     await leave("torn", [1], "b".repeat(32));
@@ -54,20 +52,20 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
       }),
     );
     expect(texts[0]).toMatch(
-      /^orphaned is an orphan: owner \S+ has it on 1 of 3 backends, too few to hold it \(2 needed\)\. It is left over from a process or attempt that died, and ends by itself in \S+s a free b left over from a dead process, owner .* c free/,
+      /^orphaned is an orphan: owner \S+ has it on only 1 of 3 backends \(2 needed\)\. It is left over from a crashed process or a failed attempt, and expires in \S+s a free b orphaned, owner .* c free/,
     );
     expect(texts[1]).toMatch(
-      /^torn is contended: several owners have it, none on the 2 backends that are needed; .* a a rival's/,
+      /^torn is contended: the votes are split, and no owner has the 2 needed; .* a contended,/,
     );
-    expect(texts[2]).toMatch(/^haunted is held: .* on 2 of 3 .* c left over from a dead process, owner /);
-    expect(texts[3]).toMatch(/^never is free: nobody has it, and it was not used recently/);
+    expect(texts[2]).toMatch(/^haunted is held by .* on 2 of 3 .* c orphaned, owner /);
+    expect(texts[3]).toMatch(/^never is free: not used recently/);
   });
 
   test("list shows all locks with their state, those of a prefix alone, and its table is plain text in a pipe", async ({
     cli,
   }) => {
     await leave("list:orphan", [0]);
-    await leave("list:with blank\u001b[31m", [0, 1]);
+    await leave("list:with space\u001b[31m", [0, 1]);
     await hold(cli, "list:held");
     const run = cli(["list", "list:", ...backends]);
     expect([await run.exited, run.stderr()]).toEqual([0, ""]);
@@ -77,7 +75,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     expect(rows.map((row) => row.replace(/ {2,}.*/, ""))).toEqual([
       "list:held",
       "list:orphan",
-      String.raw`"list:with blank\u001b[31m"`,
+      String.raw`"list:with space\u001b[31m"`,
     ]);
     expect(rows[0]).toMatch(
       / {2}held {4}\S+s {2,}for \S+s, \S+:\d+ \(owner [0-9a-f]{8}\), on 3 of 3, token \d{16}$/,
@@ -107,27 +105,27 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
   test("inspect --watch prints each change of the votes, and ends with Ctrl-C", async ({ cli }) => {
     const watch = ["inspect", "watched", "--watch", ...backends];
     const [words, json] = [cli(watch), cli([...watch, "--json"])];
-    const looks = (): readonly string[] => words.stdout().split("\n\n").slice(0, -1);
+    const frames = (): readonly string[] => words.stdout().split("\n\n").slice(0, -1);
     const shows = (what: RegExp): Promise<void> =>
       waitUntil({ what: `${what}`, timeoutMs: 20_000, detail: words.stdout }, async () =>
-        what.test(looks().at(-1) ?? ""),
+        what.test(frames().at(-1) ?? ""),
       );
     await shows(/^\d{4}-\d\d-\d\dT\S+Z\nwatched is free: .*\n {2}a {2}free\n {2}b {2}free\n {2}c {2}free$/);
     const holder = await hold(cli, "watched", "3s");
-    await shows(/\nwatched is held: [^]*on 3 of 3/);
+    await shows(/\nwatched is held by [^]*on\s3\sof\s3/);
     const waiter = cli(["run", ...backends, "--key", "watched", "--wait", "60s", "--", "true"]);
-    await shows(/\nOne process waits for it, since \S+Z, \S+ ago\.\n/);
+    await shows(/\n1 process waiting since \S+Z, \S+ ago\.\n/);
     waiter.signal("SIGINT");
     await waiter.exited;
-    await shows(/^(?![^]* waits )/);
+    await shows(/^(?![^]* waiting )/);
     // An extension is not a change.
-    const count = looks().length;
+    const count = frames().length;
     const since = performance.now();
     await waitUntil(
       { what: "some extensions", timeoutMs: 5_000 },
       async () => performance.now() - since > 2_500,
     );
-    expect(looks().length).toBe(count);
+    expect(frames().length).toBe(count);
     holder.signal("SIGTERM");
     await holder.exited;
     await shows(/\nwatched is free: /);
@@ -164,7 +162,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
       /Z\nlocks: 3, waiting: 1\nlive:busy +held +\S+ +for \S+, 1 waiting, \S+ \(owner \w+\), on 3 of 3, .*\nlive:a-young .*\nlive:orphan /,
     );
     await servers[2]?.stop();
-    await shows(/\ntrouble with servers: c: .*\nlocks: 3/);
+    await shows(/\nsome backends were skipped: c: .*\nlocks: 3/);
     run.signal("SIGTERM");
     expect([await run.exited, run.stderr()]).toEqual([143, ""]);
   });

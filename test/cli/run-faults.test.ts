@@ -1,4 +1,4 @@
-// `quorum-lock run` when servers or quorum-lock itself die: the command must end before its lock does.
+// `quorum-lock run` when servers or quorum-lock itself die: the command must be gone before its lock expires.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect } from "vitest";
@@ -32,12 +32,13 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
         const all = `--key ${key} --ttl 20s --kill-grace 0s ${options}`.trim();
         return { key, run: cli(runArgs(servers, all, ["sh", "-c", stays]), { through: WITHOUT_KILL }) };
       });
-      const left = /could not be ended.*stays locked until its TTL of 20s has passed/;
+      const left = /could not be killed.*stays locked until its TTL of 20s has passed/;
       for (const { key, run } of runs) {
         await waitUntil({ what: `the end of ${key}`, timeoutMs: 60_000 }, async () =>
           left.test(run.stderr()),
         );
-        // It has the output open, so nobody sees the end of the run before its own.
+        // The surviving process holds the output pipe open, so the run only appears to finish once that process is
+        // gone.
         process.kill(Number(run.stdout()), "SIGKILL");
         await run.exited;
         expect(await servers[0]?.cli("KEYS", `*${key}*:l`), key).not.toEqual([]);
@@ -53,7 +54,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     await Promise.all(servers.slice(0, 2).map((each) => each.kill()));
     expect(await run.exited).toBe(0);
     expect(run.lines().at(-1)).toMatch(
-      / failed \(.*\); 3 of 5 left, 3 needed: one more failure loses the lock$/,
+      / failed \(.*\); 3 of 5 left, 3 needed: one more failure would lose the lock$/,
     );
     const all = beatsIn(beats).map(({ ms }) => ms);
     expect(Math.max(...all) - Math.min(...all)).toBeGreaterThan(6_000);
@@ -68,9 +69,9 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expectGoneInTime("three of five servers killed", run, beats);
     const [early, line] = run.lines().slice(-2);
     expect(early).toMatch(
-      /2 of 5 left, 3 needed: the lock cannot be renewed, and is lost unless they come back$/,
+      /2 of 5 left, 3 needed: the lock cannot be renewed, and will be lost unless they recover$/,
     );
-    expect(line).toMatch(/no quorum of backends answered for lock "k"/);
+    expect(line).toMatch(/no quorum of backends responded for lock "k"/);
     for (const each of servers.slice(0, 3)) expect(line).toContain(`127.0.0.1:${each.port} failed`);
     // SIGTERM comes first. On a busy machine the watchdog sends one, too.
     expect(run.stdout()).toMatch(/^(SIGTERM\n)+$/);
@@ -118,7 +119,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     const { run, servers } = await startJob({ server, words: [] });
     await Promise.all(servers.map((each) => each.cli("DEL", "{ql:k}:l")));
     expect(await run.exited).toBe(76);
-    expect(run.stderr()).toMatch(/lock "k" was taken away: most backends deny it/);
+    expect(run.stderr()).toMatch(/lock "k" was revoked: most backends no longer have it/);
   });
 });
 

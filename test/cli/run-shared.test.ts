@@ -5,20 +5,24 @@ import { respCall } from "../tools/servers/resp-call.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import { backendsOf, beatsIn, runArgs, test } from "./running-cli.ts";
 
-const TELL = 'echo "$QUORUM_LOCK_PERMIT $QUORUM_LOCK_KEY"';
+const PRINT_ENV = 'echo "$QUORUM_LOCK_PERMIT $QUORUM_LOCK_KEY"';
 
 await describeWithServer("redis-7", "quorum-lock run for several hosts", (server) => {
   test("lets as many commands run at once as there are permits", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
     const run = (wait: string, command: string) =>
       cli(runArgs(servers, `--key k --permits 2 --wait ${wait}`, ["sh", "-c", command]));
-    const two = [run("20s", `${TELL}; sleep 30`), run("20s", `${TELL}; sleep 30`)];
-    const told = (): string[] => two.map((each) => each.stdout()).sort();
-    await waitUntil({ what: "both run", timeoutMs: 60_000 }, async () => told().every((text) => text !== ""));
-    expect(told()).toEqual(["1 k#permit-1\n", "2 k#permit-2\n"]);
+    const two = [run("20s", `${PRINT_ENV}; sleep 30`), run("20s", `${PRINT_ENV}; sleep 30`)];
+    const reported = (): string[] => two.map((each) => each.stdout()).sort();
+    await waitUntil({ what: "both run", timeoutMs: 60_000 }, async () =>
+      reported().every((text) => text !== ""),
+    );
+    expect(reported()).toEqual(["1 k#permit-1\n", "2 k#permit-2\n"]);
     const third = run("1s", "true");
     expect(await third.exited).toBe(75);
-    expect(third.stderr()).toMatch(/lock "k" has no free permit of 2;.*run quorum-lock list "k#permit-"\n$/);
+    expect(third.stderr()).toMatch(
+      /lock "k" has no free permit \(limit 2\);.*run quorum-lock list "k#permit-"\n$/,
+    );
     const holders = cli(["list", "k#permit-", ...backendsOf(servers)]);
     expect(await holders.exited).toBe(0);
     expect(holders.stdout()).toMatch(/^k#permit-1 +held .*\nk#permit-2 +held .*\n$/);
@@ -30,12 +34,12 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     expect(await run("20s", "exit 7").exited).toBe(7);
   });
 
-  test("runs the command again when it leads again, until it is told to end", async ({ startJob }) => {
+  test("restarts the command on re-election, until it is signalled", async ({ startJob }) => {
     const { run, servers, beats } = await startJob({ server, options: "--leader", words: [] });
     const pids = (): ReadonlySet<number> => new Set(beatsIn(beats).map(({ pid }) => pid));
     await Promise.all(servers.map((each) => each.cli("DEL", "{ql:k}:l")));
     await waitUntil({ what: "it runs again", timeoutMs: 60_000 }, async () => pids().size === 2);
-    expect(run.stderr()).toMatch(/lock "k" was taken away[^]*waiting to lead "k" again/);
+    expect(run.stderr()).toMatch(/lock "k" was revoked[^]*waiting for re-election as leader of "k"/);
     run.signal("SIGTERM");
     expect(await run.exited).toBe(40);
     expect(pids().size).toBe(2);
@@ -51,7 +55,7 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     const forced = cli(["release", "k", "--force", "--yes", ...backendsOf(servers)]);
     expect(await forced.exited).toBe(0);
     await waitUntil({ what: "the next one leads", timeoutMs: 60_000, detail: next.stderr }, async () =>
-      [run.stderr().includes("waiting to lead"), next.stdout() === "leads\n"].every(Boolean),
+      [run.stderr().includes("waiting for re-election"), next.stdout() === "leads\n"].every(Boolean),
     );
     run.signal("SIGHUP");
     expect(await run.exited).toBe(129);
@@ -71,15 +75,17 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
       ]);
     }
     expect(await run.exited).toBe(69);
-    expect(run.stderr()).toMatch(/waiting to lead "k" again[^]*check the user name and the password/);
+    expect(run.stderr()).toMatch(
+      /waiting for re-election as leader of "k"[^]*check the username and password/,
+    );
   });
 
   test.for([
     [["--permits", "0"], "--permits must be"],
-    [["--permits", "2", "--leader"], "--permits and --leader do not fit together"],
-    [["--permits", "2", "--key", "another"], "--permits takes one --key only"],
-    [["--leader", "--once-per", "1h"], "--leader and --once-per do not fit together"],
-    [["--leader", "--wait", "1s"], "--leader and --wait do not fit together"],
+    [["--permits", "2", "--leader"], "--permits and --leader cannot be combined"],
+    [["--permits", "2", "--key", "another"], "--permits takes only one --key"],
+    [["--leader", "--once-per", "1h"], "--leader and --once-per cannot be combined"],
+    [["--leader", "--wait", "1s"], "--leader and --wait cannot be combined"],
   ] as const)("refuses %j", async ([options, text], { cli }) => {
     const run = cli(["run", "--backend", "redis://127.0.0.1:1", "--key", "k", ...options, "--", "true"]);
     expect(await run.exited).toBe(64);

@@ -76,7 +76,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     const copy = mkdtempSync(join(cache, "without-watchdog-"));
     try {
       cpSync(dirname(dirname(MAIN)), join(copy, "dist"), { recursive: true });
-      writeFileSync(join(copy, "dist", "cli", "watchdog-process.js"), "process.exit(1);");
+      writeFileSync(join(copy, "dist", "cli", "run", "watchdog-process.js"), "process.exit(1);");
       writeFileSync(join(copy, "package.json"), '{ "type": "module" }');
       const ran = join(folder, "ran");
       const main = join(copy, "dist", "cli", "main.js");

@@ -18,7 +18,7 @@ export function jobArgv(beats: string, ...words: readonly string[]): string[] {
   return [process.execPath, JOB, beats, ...words];
 }
 
-/** A run says these after a second without a lock, which a busy machine may need to begin. */
+/** A run prints these after a second without a lock, which can happen during startup on a busy host. */
 const WAITING_LINES = /^quorum-lock: (still waiting for the first lock: .*|.*trying for another \S+ ms)\n/gm;
 
 export interface RunningCli {
@@ -47,7 +47,7 @@ export interface CliOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly stdin?: string;
   readonly main?: string;
-  /** A program that starts it, with its arguments. */
+  /** A wrapper command that starts the CLI, with its arguments. */
   readonly through?: readonly string[];
   readonly cwd?: string;
 }

@@ -283,7 +283,7 @@ for (const { name, isInstalled, prepare } of CLIENTS) {
       folder,
     }) => {
       const server = cli(["serve", "--listen", "0", "--backend", `sqlite:${folder}/locks.db`]);
-      const address = (): string => /serves locks at (\S+)/.exec(server.stderr())?.[1] ?? "";
+      const address = (): string => /listening on (\S+)/.exec(server.stderr())?.[1] ?? "";
       await until("the sidecar", async () => address() !== "");
       const long = await hold(address(), "long", "ttlMs=30000");
       const short = await hold(address(), "short", "ttlMs=3000");

@@ -18,7 +18,7 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     await leave("asked", [0, 1, 2]);
     for (const answer of ["n\n", "\n", "yo\n", "\u0004"]) {
       const terminal = cliInTerminal(["release", "asked", "--force", ...backends]);
-      await terminal.shows(/This does not stop the holder: .*\n.*\nRelease it by force\? \[y\/N\] $/);
+      await terminal.shows(/This does not stop the holder: .*\n.*\nForce-release it\? \[y\/N\] $/);
       terminal.type(answer);
       expect(await terminal.exited).toBe(1);
       expect(terminal.text()).toMatch(/not confirmed, nothing was changed; answer y, or add --yes\n/);
@@ -28,7 +28,7 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     await terminal.shows(/\[y\/N\] $/);
     terminal.type("y\n");
     expect(await terminal.exited).toBe(0);
-    expect(terminal.text()).toMatch(/asked is released by force, 3 of 3 backends confirm/);
+    expect(terminal.text()).toMatch(/asked was force-released, 3 of 3 backends confirmed/);
     expect(await stored("asked")).toBe(0);
   });
 
@@ -41,13 +41,13 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     expect(await stored("interrupted")).toBe(1);
   });
 
-  test("--watch draws the same lines anew, without scrolling, and ends with Ctrl-C", async () => {
+  test("--watch redraws in place, without scrolling, and exits on Ctrl-C", async () => {
     const terminal = cliInTerminal(["inspect", "drawn", "--watch", ...backends]);
     await terminal.shows(
-      /^\d\d:\d\d:\d\d, Ctrl-C ends it\ndrawn is free: .*\n {2}a {2}free\n {2}b {2}free\n {2}c {2}free\n/,
+      /^\d\d:\d\d:\d\d, press Ctrl-C to stop\ndrawn is free: .*\n {2}a {2}free\n {2}b {2}free\n {2}c {2}free\n/,
     );
     await leave("drawn", [0, 1]);
-    await terminal.shows(/drawn is held: /);
+    await terminal.shows(/drawn is held by /);
     terminal.type("\u0003");
     expect(await terminal.exited).toBe(130);
     // Each update goes up by the number of lines of the last one.

@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { onChange } from "../../src/cli/output/watch.js";
 import { field } from "../../src/cli/output/json.js";
 
-test("is printed again now and then, since a closed pipe shows only when something is written", () => {
+test("is reprinted periodically, because a closed pipe is only noticed on a write", () => {
   vi.useFakeTimers({ toFake: ["performance"] });
   const textOf = vi.fn(() => "");
   const show = onChange({ leftMs: field<number>("integer", "", Number) }, textOf);

@@ -1,4 +1,4 @@
-/** The conclusions of `check` about the backends. Pure functions. */
+/** Turns the health of each backend into the findings that `check` reports. Pure functions. */
 import type { BackendIdentity, Deployment, Finding } from "../../store/backend.js";
 import { majority } from "../../protocol/quorum.js";
 import { isVoter, parseMembership, quorumOf, type StoredMembership } from "../../protocol/membership.js";
@@ -8,7 +8,7 @@ import { hostWrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../../errors/errors.js";
 import type { BackendHealth } from "../../admin/check-health.js";
 import { formatMs } from "../../config/duration.js";
-import { adviceFor, CAN_RUN, remedyFor, RIGHTS } from "../../errors/remedies.js";
+import { adviceFor, CAN_RUN, remedyFor, GRANT_PERMISSIONS } from "../../errors/remedies.js";
 
 export const TOPICS = [
   "version",
@@ -18,13 +18,13 @@ export const TOPICS = [
   "access",
   "clock",
   "storage",
-  "answer",
-  "service",
+  "connection",
+  "state",
   "restart",
   "duplicate",
   "trial",
-  "number",
-  "servers",
+  "quorum",
+  "membership",
 ] as const;
 type Topic = (typeof TOPICS)[number];
 
@@ -36,7 +36,11 @@ export interface CheckFinding {
   readonly remedy: string | undefined;
 }
 
-/** "new": never used. "refused": it refuses these options. "duplicate": the same server as another one. */
+/**
+ * - "new": never used, removed, or wiped.
+ * - "refused": it responds, but rejects these options or this user.
+ * - "duplicate": it is the same server as an earlier backend.
+ */
 export type CheckedState = "voting" | "quarantined" | "new" | "refused" | "unreachable" | "duplicate";
 
 export interface BackendReport extends BackendHealth {
@@ -53,76 +57,131 @@ export interface CheckReport {
   readonly quorum: number;
 }
 
-/** `ttlMs`: of locks that ask for no TTL of their own. */
+/** `ttlMs` is the default TTL of a lock. */
 export type CheckedDeployment = Deployment & { readonly ttlMs?: number };
 
-const SLOW_MS = 100;
-const LOAD = "check its load, and the network to it";
+/** The error of each backend's trial lock, by backend name. */
+export type TrialErrors = ReadonlyMap<string, BackendError | undefined>;
 
-/** `refused` has the errors of the trial locks, by backend. */
+/** What is true of all backends together. The findings about a single backend depend on it too. */
+interface Overview {
+  readonly examined: readonly BackendHealth[];
+  readonly deployment: CheckedDeployment;
+  readonly membership: StoredMembership | undefined;
+  /** In the order of `examined`. */
+  readonly states: readonly CheckedState[];
+  readonly votes: number;
+  readonly quorum: number;
+  /** The number of members, which may differ from the number of configured backends. */
+  readonly size: number;
+  /** Sorted from the furthest behind to the furthest ahead. */
+  readonly clocks: readonly NamedClock[];
+  /** How far most backends' clocks are ahead of this host's. 0 if this host's clock is not to blame. */
+  readonly hostOffsetMs: number;
+}
+
+const SLOW_MS = 100;
+
 export function diagnose(
   examined: readonly BackendHealth[],
   deployment: CheckedDeployment,
-  refused: ReadonlyMap<string, BackendError | undefined>,
+  trialErrors: TrialErrors,
 ): CheckReport {
-  const set = newestMembership(examined);
-  const states = examined.map((each) => standingOf(each, examined, set));
-  // A backend that is in service but cannot write is of no use to a quorum.
-  const votes = examined.filter(({ backend }, i) => states[i] === "voting" && !refused.get(backend)).length;
-  const quorum = set === undefined ? deployment.quorum : quorumOf(set);
-  const size = set?.ids.length ?? examined.length;
-  const isInUse = states.some((state) => state === "voting" || state === "quarantined");
-  // From the slowest to the fastest.
+  const overview = overviewOf(examined, deployment, trialErrors);
+  const backends = examined.map((each) => diagnoseBackend(each, trialErrors.get(each.backend), overview));
+  const overall = diagnoseDeployment(backends, overview);
+  return { backends, overall, votes: overview.votes, quorum: overview.quorum };
+}
+
+/** All findings, each with the name of its backend or "all". */
+export function findingsOf(
+  report: CheckReport,
+): readonly { readonly about: string; readonly finding: CheckFinding }[] {
+  return [
+    ...report.backends.flatMap(({ backend, findings }) =>
+      findings.map((finding) => ({ about: backend, finding })),
+    ),
+    ...report.overall.map((finding) => ({ about: "all", finding })),
+  ];
+}
+
+function overviewOf(
+  examined: readonly BackendHealth[],
+  deployment: CheckedDeployment,
+  trialErrors: TrialErrors,
+): Overview {
+  const membership = newestMembership(examined);
+  const quorum = membership === undefined ? deployment.quorum : quorumOf(membership);
+  const size = membership?.ids.length ?? examined.length;
+
+  // A member that failed its trial lock cannot contribute to a quorum.
+  const states = examined.map((each) => stateOf(each, examined, membership));
+  const votes = examined.filter(
+    ({ backend }, i) => states[i] === "voting" && !trialErrors.get(backend),
+  ).length;
+
   const clocks = examined
     .flatMap(({ backend, clock }): readonly NamedClock[] =>
       clock === undefined ? [] : [{ backend, ...clock }],
     )
     .toSorted((a, b) => a.offsetMs - b.offsetMs);
-  const offHost = hostClockFindings(clocks, deployment);
-  const backends = examined.map((each, i): BackendReport => {
-    const { backend, kind, health, latencyMs, clock } = each;
-    const state = states[i] ?? "new";
-    const reply = health.kind === "reply" ? health.reply : undefined;
-    const refusal = refused.get(backend);
-    // The title shows the version, and the trial knows better than a list of rights.
-    const untold = ["version", refusal?.code === "BACKEND_NO_PERMISSION" && "access"];
-    const reported = (reply?.findings ?? []).filter(
-      ({ topic, level }) => level !== "good" || !untold.includes(topic),
-    );
-    const findings = [
-      ...(state === "voting" && refusal !== undefined ? [] : serviceFindings(each, state, isInUse)),
-      ...(state === "voting" && votes <= quorum ? electionFindings(each, deployment) : []),
-      ...(latencyMs === undefined || latencyMs < SLOW_MS
-        ? []
-        : [warning("answer", `takes ${formatMs(latencyMs)} to answer`, LOAD)]),
-      ...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })),
-      ...(offHost.length > 0 || clock === undefined ? [] : clockFindings(clock, deployment)),
-      ...trialFindings(refusal, reported, kind),
-    ];
-    return { ...each, server: reply?.server, state, findings: bySeverity(findings) };
-  });
-  const overall = [
-    voteFinding(states, votes, { quorum, size }),
-    // With more in the list, their own notes say how they come into use.
-    ...(examined.length <= size ? redundancyFindings(size, examined) : []),
-    ...(set === undefined ? [] : changeFindings(set, examined)),
-    ...backends.flatMap(sameServerFindings),
-    ...offHost,
-    ...pairFindings(clocks, deployment),
-  ];
-  return { backends, overall: bySeverity(overall), votes, quorum };
+  // If this host disagrees with a single backend, there is no telling which clock is wrong.
+  const hostOffsetMs = clocks.length < 2 ? 0 : hostWrongByMs(clocks, deployment.clockSkewMs);
+
+  return { examined, deployment, membership, states, votes, quorum, size, clocks, hostOffsetMs };
 }
 
-/** All notes, each with the name of its backend or "all". */
-export function findingsOf(
-  of: CheckReport,
-): readonly { readonly about: string; readonly finding: CheckFinding }[] {
-  return [
-    ...of.backends.flatMap(({ backend, findings }) =>
-      findings.map((finding) => ({ about: backend, finding })),
-    ),
-    ...of.overall.map((finding) => ({ about: "all", finding })),
-  ];
+function diagnoseBackend(
+  each: BackendHealth,
+  trialError: BackendError | undefined,
+  overview: Overview,
+): BackendReport {
+  const { examined, deployment, membership, states, votes, quorum, hostOffsetMs } = overview;
+  const state = stateOf(each, examined, membership);
+  const isInUse = states.includes("voting") || states.includes("quarantined");
+  const reply = each.health.kind === "reply" ? each.health.reply : undefined;
+  const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, trialError));
+  const findings: CheckFinding[] = [];
+
+  // A member that failed its trial lock must not be described as voting.
+  if (state !== "voting" || trialError === undefined) findings.push(...stateFindings(each, state, isInUse));
+  // A leader election only stalls locking if the quorum depends on this backend.
+  if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
+  findings.push(...latencyFindings(each));
+  findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
+  // If this host's clock is the wrong one, that is reported once, and not against every backend.
+  if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
+  findings.push(...trialFindings(trialError, reported, each.kind));
+
+  return { ...each, server: reply?.server, state, findings: bySeverity(findings) };
+}
+
+function diagnoseDeployment(backends: readonly BackendReport[], overview: Overview): readonly CheckFinding[] {
+  const { examined, deployment, membership, size, clocks, hostOffsetMs } = overview;
+  const findings = [quorumFinding(overview)];
+
+  // If more backends are configured than are members, their own findings already say how to add them.
+  if (examined.length <= size) findings.push(...redundancyFindings(size, examined));
+  if (membership !== undefined) findings.push(...reconfigurationFindings(membership, examined));
+  findings.push(...backends.flatMap(sameServerFindings));
+  if (hostOffsetMs !== 0) findings.push(hostClockFinding(hostOffsetMs, deployment));
+  findings.push(...clockSpreadFindings(clocks, deployment));
+
+  return bySeverity(findings);
+}
+
+/** Filters the findings that an adapter reports. */
+function isWorthShowing({ level, topic }: Finding, trialError: BackendError | undefined): boolean {
+  if (level !== "good") return true;
+  // The backend's heading already shows the version.
+  if (topic === "version") return false;
+  // A trial lock that was denied outweighs a list of permissions that seemed sufficient.
+  return !(topic === "access" && trialError?.code === "BACKEND_NO_PERMISSION");
+}
+
+function latencyFindings({ latencyMs }: BackendHealth): readonly CheckFinding[] {
+  if (latencyMs === undefined || latencyMs < SLOW_MS) return [];
+  return [warning("connection", `takes ${formatMs(latencyMs)} to respond`, "check its load and the network")];
 }
 
 const findingOf =
@@ -138,23 +197,24 @@ function bySeverity(findings: readonly CheckFinding[]): readonly CheckFinding[] 
   );
 }
 
-function standingOf(
+function stateOf(
   each: BackendHealth,
   all: readonly BackendHealth[],
-  set: StoredMembership | undefined,
+  membership: StoredMembership | undefined,
 ): CheckedState {
   const { status, sameServerAs } = each;
   const before = all.slice(0, all.indexOf(each));
   if (before.some(({ backend }) => sameServerAs.includes(backend))) return "duplicate";
   if (all.every(isNew) || isUnused(each) || isNotAMember(each)) return "new";
+
   if (status.kind === "reply") {
     if (status.reply.kind !== "in-service") return "quarantined";
-    return set === undefined || isVoter(set, storedBy(each)) ? "voting" : "new";
+    return membership === undefined || isVoter(membership, storedBy(each)) ? "voting" : "new";
   }
   return each.latencyMs === undefined ? "unreachable" : "refused";
 }
 
-/** Unused, or quarantined without ever having been told a set. */
+/** True if the backend is unused, or is quarantined and has never stored a membership. */
 export function isNew(each: BackendHealth): boolean {
   const { status } = each;
   const isUnjoined =
@@ -164,7 +224,7 @@ export function isNew(each: BackendHealth): boolean {
   return isUnused(each) || isUnjoined;
 }
 
-/** It stores no set, or has been taken out of it. */
+/** True if the backend stores no membership, or has been removed from it. */
 function isNotAMember({ status }: BackendHealth): boolean {
   return status.kind === "fault" && status.error.code === "BACKEND_NOT_A_MEMBER";
 }
@@ -173,41 +233,39 @@ function isUnused({ status }: BackendHealth): boolean {
   return status.kind === "reply" && status.reply.kind === "unused";
 }
 
-function serviceFindings(
-  each: BackendHealth,
-  state: CheckedState,
-  isInUse: boolean,
-): readonly CheckFinding[] {
+function stateFindings(each: BackendHealth, state: CheckedState, isInUse: boolean): readonly CheckFinding[] {
   switch (state) {
     case "voting":
-      return [good("service", "in service, votes")];
+      return [good("state", "voting")];
     case "quarantined": {
       const reply = each.status.kind === "reply" ? each.status.reply : undefined;
       const leftMs = reply !== undefined && "remainingMs" in reply ? reply.remainingMs : 0;
-      const text = `does not vote for another ${formatMs(leftMs)}: its memory is new (restart, restore or first use)`;
-      return [warning("service", text, "wait: it votes again by itself")];
+      const text = `quarantined for ${formatMs(leftMs)}: it may have lost locks (restart, restore or first use)`;
+      return [warning("state", text, "wait; it resumes voting automatically")];
     }
     case "new":
-      if (each.isForeign) {
-        const text = "other programs started it separately, with another list of servers: it does not vote";
-        const finding = each.isMember ? warning : problem;
-        return [finding("service", text, `if it was only tried, run quorum-lock quarantine ${each.backend}`)];
-      }
-      return [
-        isInUse
-          ? warning(
-              "service",
-              "new, taken out, or lost its data, while the others are in use: it does not vote",
-              `if it is new, ${CHANGE}, once all of them name it; if it lost its data, wait: programs that run tell it`,
-            )
-          : good("service", "new: never used"),
-      ];
+      return [nonMemberFinding(each, isInUse)];
     case "refused":
     case "unreachable":
       return faultFindings(each);
     case "duplicate":
       return [];
   }
+}
+
+function nonMemberFinding({ backend, isForeign, isMember }: BackendHealth, isInUse: boolean): CheckFinding {
+  if (isForeign) {
+    const text = "not voting: other clients bootstrapped it separately, with a different list of backends";
+    const remedy = `if that was only a test, run quorum-lock quarantine ${backend}`;
+    return (isMember ? warning : problem)("state", text, remedy);
+  }
+  if (!isInUse) return good("state", "new: never used");
+
+  return warning(
+    "state",
+    "not voting: it is new, was removed or lost its data, while the others are in use",
+    `if it is new, ${RECONFIGURE} once they all list it; if it lost its data, wait for a running client to restore it`,
+  );
 }
 
 /** Warns if a lease with the configured TTL would expire while the backend elects a new leader. */
@@ -218,7 +276,7 @@ function electionFindings(
   const { failoverMs = capabilities.failoverMs ?? 0 } = health.kind === "reply" ? health.reply : {};
   if (canOutlastFailover(ttlMs, failoverMs)) return [];
 
-  const text = `the election of a new leader can stop it for ${formatMs(failoverMs)}, so locks with a TTL of ${formatMs(ttlMs)} would expire`;
+  const text = `a leader election can stall it for ${formatMs(failoverMs)}, so locks with a TTL of ${formatMs(ttlMs)} would expire`;
   const remedy = canOutlastFailover(maxTtlMs, failoverMs)
     ? `use a TTL of ${formatMs(Math.min(2 * failoverMs, maxTtlMs))}`
     : `use a TTL of ${formatMs(2 * failoverMs)}, and raise --max-ttl to match`;
@@ -226,31 +284,33 @@ function electionFindings(
 }
 
 function trialFindings(
-  refusal: BackendError | undefined,
+  error: BackendError | undefined,
   findings: readonly Finding[],
   kind: string,
 ): CheckFinding[] {
-  if (refusal === undefined || isExplained(refusal, findings)) return [];
-  return [problem("trial", `gives no lock: ${whatOf(refusal)}`, remedyOf(refusal, kind))];
+  if (error === undefined || isExplained(error, findings)) return [];
+  return [problem("trial", `cannot grant locks: ${whatOf(error)}`, remedyOf(error, kind))];
 }
 
 function remedyOf(error: BackendError, kind: string): string | undefined {
   if (error.code === "BACKEND_NO_PERMISSION") {
-    const [, statement = adviceFor(error.message) ?? `${RIGHTS}${kind}`] = error.message.split(CAN_RUN);
+    const [, statement = adviceFor(error.message) ?? `${GRANT_PERMISSIONS}${kind}`] =
+      error.message.split(CAN_RUN);
     return statement;
   }
-  // The command itself has the wrong options.
-  if (error.code === "BACKEND_METADATA_MISMATCH") return "give check the options that your programs have";
+  // The backend is probably fine, and `check` was given the wrong options.
+  if (error.code === "BACKEND_METADATA_MISMATCH") return "run check with the same options as your clients";
   return remedyFor([error]) ?? adviceFor(error.message);
 }
 
 function faultFindings({ kind, status, health, latencyMs }: BackendHealth): readonly CheckFinding[] {
   const errors = [status, health].flatMap((answer) => (answer.kind === "fault" ? [answer.error] : []));
   const findings = health.kind === "reply" ? health.reply.findings : [];
-  const told = errors.filter((error) => !isExplained(error, findings));
-  return [...new Map(told.map((error) => [error.message, error])).values()].map((error) => {
-    return problem(latencyMs === undefined ? "answer" : "service", whatOf(error), remedyOf(error, kind));
-  });
+  const unexplained = errors.filter((error) => !isExplained(error, findings));
+  const distinct = new Map(unexplained.map((error) => [error.message, error]));
+
+  const topic = latencyMs === undefined ? "connection" : "state";
+  return [...distinct.values()].map((error) => problem(topic, whatOf(error), remedyOf(error, kind)));
 }
 
 function whatOf(error: BackendError): string {
@@ -258,13 +318,13 @@ function whatOf(error: BackendError): string {
   return what;
 }
 
-/** A finding tells the cause: a replica is read-only, and a user lacks rights. */
+/** True if a finding already names the error's cause: a read-only replica, or missing permissions. */
 function isExplained({ code }: BackendError, findings: readonly Finding[]): boolean {
   const cause = { BACKEND_READONLY: "role", BACKEND_NO_PERMISSION: "access" }[code as string];
   return findings.some(({ topic, level }) => topic === cause && level === "problem");
 }
 
-const TIME_REMEDY = "run a time service (chrony, ntpd) on all hosts";
+const TIME_REMEDY = "run NTP (chrony, ntpd) on all hosts";
 
 interface NamedClock extends ClockOffset {
   readonly backend: string;
@@ -280,42 +340,34 @@ function clockFindings(
 ): readonly CheckFinding[] {
   const atLeastMs = Math.abs(offsetMs) - uncertaintyMs;
   if (atLeastMs <= deployment.clockSkewMs / 2) return [];
+
   const direction = offsetMs < 0 ? "behind" : "ahead of";
   const text = `its clock is ${formatMs(Math.abs(offsetMs))} ${direction} this host's; ${allowed(deployment)}`;
   return [(atLeastMs > deployment.clockSkewMs ? problem : warning)("clock", text, TIME_REMEDY)];
 }
 
-/** If most backends disagree with this host, its clock is wrong. */
-function hostClockFindings(clocks: readonly NamedClock[], deployment: Deployment): readonly CheckFinding[] {
-  const offsetMs = clocks.length < 2 ? 0 : hostWrongByMs(clocks, deployment.clockSkewMs);
-  if (offsetMs === 0) return [];
-  const text = `the clock of this host is at least ${formatMs(Math.abs(offsetMs))} ${offsetMs > 0 ? "behind" : "ahead of"} those of most backends`;
-  return [
-    problem("clock", `${text}; ${allowed(deployment)}`, `set the clock of this host right; ${TIME_REMEDY}`),
-  ];
+function hostClockFinding(offsetMs: number, deployment: Deployment): CheckFinding {
+  const direction = offsetMs > 0 ? "behind" : "ahead of";
+  const text = `this host's clock is at least ${formatMs(Math.abs(offsetMs))} ${direction} most backends; ${allowed(deployment)}`;
+  return problem("clock", text, `correct this host's clock; ${TIME_REMEDY}`);
 }
 
-/** Two clocks may be near enough to this host, but too far from each other. */
-function pairFindings(clocks: readonly NamedClock[], deployment: Deployment): readonly CheckFinding[] {
+/** Two clocks can each be close enough to this host's, and still be too far from each other. */
+function clockSpreadFindings(clocks: readonly NamedClock[], deployment: Deployment): readonly CheckFinding[] {
   const [first, last] = [clocks[0], clocks.at(-1)];
   if (first === undefined || last === undefined) return [];
   const apartMs = last.offsetMs - first.offsetMs;
   if (apartMs - first.uncertaintyMs - last.uncertaintyMs <= deployment.clockSkewMs) return [];
+
   const text = `the clocks of ${first.backend} and ${last.backend} are ${formatMs(apartMs)} apart; ${allowed(deployment)}`;
   return [problem("clock", text, TIME_REMEDY)];
 }
 
-/** Only the first backend of a server has this note. */
+/** Reported once per server, for the first backend that points to it. */
 function sameServerFindings({ backend, sameServerAs, state }: BackendReport): readonly CheckFinding[] {
   if (sameServerAs.length === 0 || state === "duplicate") return [];
-  const text = `${[backend, ...sameServerAs].join(" and ")} are one server: its failure counts ${sameServerAs.length + 1} times`;
-  return [problem("duplicate", text, "give each backend a server of its own")];
-}
-
-interface Deciding {
-  readonly quorum: number;
-  /** The number of servers that decide. */
-  readonly size: number;
+  const text = `${[backend, ...sameServerAs].join(" and ")} are the same server: one failure would count ${sameServerAs.length + 1} times`;
+  return [problem("duplicate", text, "point each backend to a separate server")];
 }
 
 /**
@@ -326,36 +378,35 @@ function redundancyFindings(size: number, examined: readonly BackendHealth[]): r
   if (size === 2) {
     return [
       warning(
-        "number",
+        "quorum",
         "with two backends, a failure of either one stops all locks",
-        "use one, three or five",
+        "use 1, 3 or 5 backends",
       ),
     ];
   }
   if (size > 2) return [];
 
   if (examined.every(({ capabilities }) => capabilities.durable)) {
-    return [good("number", "one durable backend: locks are available whenever it is")];
+    return [good("quorum", "one durable backend: locks are available whenever it is")];
   }
-  const text = "the only backend is not durable: every restart loses its locks and pauses locking";
-  return [warning("number", text, "use a durable backend, or three independent ones")];
+  const text =
+    "single point of failure: the only backend is not durable, so every restart loses its locks and pauses locking";
+  return [warning("quorum", text, "use a durable backend, or 3 or 5 backends for high availability")];
 }
 
-function voteFinding(
-  states: readonly CheckedState[],
-  votes: number,
-  { quorum, size: n }: Deciding,
-): CheckFinding {
-  if (states.every((state) => state === "new")) {
-    return good("number", "all new: nothing was ever locked here");
-  }
-  const counts = `${votes} of ${n} vote, ${quorum} needed`;
-  const isShort = states.length < n;
-  const remedy = isShort ? `name all ${n}; if some are stopped for good, ${CHANGE}` : undefined;
-  if (votes < quorum) return problem("number", `${counts}: no lock is granted or renewed`, remedy);
-  if (votes === n) return good("number", counts);
-  const spare = votes === quorum ? "the next failure stops all locks" : `${votes - quorum} more may fail`;
-  return warning("number", `${counts}: ${spare}`, remedy);
+function quorumFinding({ states, votes, quorum, size }: Overview): CheckFinding {
+  if (states.every((state) => state === "new")) return good("quorum", "all backends are new: no locks yet");
+
+  const counts = `${votes} of ${size} voting, ${quorum} needed`;
+  const isListIncomplete = states.length < size;
+  const remedy = isListIncomplete
+    ? `list all ${size} members; if some are permanently down, ${RECONFIGURE}`
+    : undefined;
+  if (votes < quorum) return problem("quorum", `${counts}: locks cannot be granted or renewed`, remedy);
+  if (votes === size) return good("quorum", counts);
+
+  const spare = votes === quorum ? "the next failure stops all locks" : `${votes - quorum} more can fail`;
+  return warning("quorum", `${counts}: ${spare}`, remedy);
 }
 
 function identityOf({ status }: BackendHealth): BackendIdentity | undefined {
@@ -366,17 +417,27 @@ function storedBy(each: BackendHealth): StoredMembership | undefined {
   return parseMembership(identityOf(each)?.membership);
 }
 
-/** The set that the servers go by; undefined if none has told one. */
+/**
+ * The stored membership with the highest version, or undefined if no backend reported one.
+ *
+ * Within one deployment, that is the current membership. After a split brain, the locker may choose differently
+ * (`bestCandidate` in protocol/membership-view.ts), using the order of replies, which a health report doesn't
+ * include. The locker's opinion of each backend arrives here as `isForeign` and `isMember`.
+ */
 function newestMembership(examined: readonly BackendHealth[]): StoredMembership | undefined {
   return examined.flatMap((each) => storedBy(each) ?? []).toSorted((a, b) => b.version - a.version)[0];
 }
 
-const CHANGE = "run quorum-lock change-servers with the options of your programs";
+const RECONFIGURE = "run quorum-lock change-servers with your clients' options";
 
-/** Tells of a change that was cut off. */
-function changeFindings(set: StoredMembership, examined: readonly BackendHealth[]): readonly CheckFinding[] {
-  const hasNote = examined.some((each) => identityOf(each)?.pending !== undefined);
-  if (!wasInterrupted(set, hasNote, majority(set.ids.length))) return [];
-  const text = `a change of the servers was cut off: ${set.ids.length} decide for now, and ${quorumOf(set)} of them must run`;
-  return [warning("servers", text, `${CHANGE} again: it goes on from there`)];
+function reconfigurationFindings(
+  membership: StoredMembership,
+  examined: readonly BackendHealth[],
+): readonly CheckFinding[] {
+  const size = membership.ids.length;
+  const hasPending = examined.some((each) => identityOf(each)?.pending !== undefined);
+  if (!wasInterrupted(membership, hasPending, majority(size))) return [];
+
+  const text = `a membership change was interrupted: there are ${size} members for now, and ${quorumOf(membership)} of them must be up`;
+  return [warning("membership", text, `${RECONFIGURE} again to resume it`)];
 }

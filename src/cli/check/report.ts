@@ -1,4 +1,4 @@
-/** Formats the verdict of `check` for a terminal. */
+/** Formats the report of `check` for a terminal. */
 import { formatMs } from "../../config/duration.js";
 import { coloursOfStdout, wrapped } from "../output/terminal.js";
 import {
@@ -13,18 +13,18 @@ const { bold, good, doubtful, bad } = coloursOfStdout();
 
 const COLUMN = 22;
 const LABELS: Readonly<Record<CheckedState, string>> = {
-  voting: "votes",
-  quarantined: "does not vote yet",
+  voting: "healthy",
+  quarantined: "quarantined",
   new: "new",
-  refused: "cannot be used",
-  unreachable: "does not answer",
-  duplicate: "same server as another",
+  refused: "unusable",
+  unreachable: "unreachable",
+  duplicate: "duplicate",
 };
 
 export function checkReportText(report: CheckReport): string {
   const sections = [
     ...report.backends.map((each) => ({ title: titleOf(each), findings: each.findings })),
-    { title: "All together", findings: report.overall },
+    { title: "Summary", findings: report.overall },
   ];
   return [
     ...problemsFirst(sections, ({ findings }) => findings).flatMap(({ title, findings }) => [
@@ -37,24 +37,30 @@ export function checkReportText(report: CheckReport): string {
   ].join("\n");
 }
 
-/** Keeps the order otherwise. */
-function problemsFirst<T>(items: readonly T[], notesIn: (item: T) => readonly CheckFinding[]): readonly T[] {
-  const isCalm = (item: T): number => Number(notesIn(item).every(({ level }) => level !== "problem"));
-  return items.toSorted((a, b) => isCalm(a) - isCalm(b));
+/** A stable sort. */
+function problemsFirst<T>(
+  items: readonly T[],
+  findingsIn: (item: T) => readonly CheckFinding[],
+): readonly T[] {
+  const rank = (item: T): number => (hasProblem(findingsIn(item)) ? 0 : 1);
+  return items.toSorted((a, b) => rank(a) - rank(b));
 }
 
-function titleOf({ backend, server, state, latencyMs }: BackendReport): string {
-  const parts = [
-    server,
-    LABELS[state],
-    latencyMs === undefined
-      ? undefined
-      : `answers in ${latencyMs < 10 ? `${latencyMs.toFixed(1)}ms` : formatMs(latencyMs)}`,
-  ];
+function hasProblem(findings: readonly CheckFinding[]): boolean {
+  return findings.some(({ level }) => level === "problem");
+}
+
+function titleOf({ backend, server, state, latencyMs, findings }: BackendReport): string {
+  const label = state === "voting" && hasProblem(findings) ? "unhealthy" : LABELS[state];
+  const parts = [server, label, latencyMs === undefined ? undefined : latencyText(latencyMs)];
   return `${backend}: ${parts.filter((part) => part !== undefined).join(", ")}`;
 }
 
-/** Problems and warnings get lines of their own; good notes share one. */
+function latencyText(ms: number): string {
+  return ms < 10 ? `${ms.toFixed(1)}ms` : formatMs(ms);
+}
+
+/** Each problem and warning gets its own line. The good findings share one. */
 function findingLines(findings: readonly CheckFinding[]): readonly string[] {
   const fine = findings.filter(({ level }) => level === "good").map(({ text }) => text);
   return [
@@ -95,7 +101,7 @@ function summary(report: CheckReport): string {
   const count = (level: CheckFinding["level"]): number =>
     findingsOf(report).filter(({ finding }) => finding.level === level).length;
   const [problems, warnings] = [count("problem"), count("warning")];
-  if (problems + warnings === 0) return "All is well.";
+  if (problems + warnings === 0) return "No problems found.";
   const text = `${plural(problems, "problem")}, ${plural(warnings, "warning")}.`;
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -8,14 +8,16 @@ export const TRIAL_PREFIX = "quorum-lock-check-";
 const LOCK_MS = 2_000;
 
 /**
- * Writes, finds and deletes a record as a lock would, on a key of its own. That needs no metadata record, so an unused
- * backend stays unused. Resolves to the error if no lock can be had.
+ * Writes, reads back and deletes a lock record under a random key. This needs no metadata record, so an unused
+ * backend stays unused. Resolves to the error if the backend cannot grant a lock.
  */
 export async function tryLock(backend: Backend, deployment: Deployment): Promise<BackendError | undefined> {
   const store = backend.open(deployment);
   const key = `${TRIAL_PREFIX}${randomBytes(6).toString("hex")}`;
-  // A table belongs to the user who creates it, who may be another one than that of the programs.
+  // Don't create a missing table. It would belong to the user who runs `check`, who may not be the application's
+  // user.
   const readOnly = store.metadataLocation?.separateBy === "table" ? true : undefined;
+
   try {
     const seen = await store.read(key, { mayLockForMs: LOCK_MS, readOnly });
     const end = seen.now.atMostMs + LOCK_MS;
@@ -25,13 +27,15 @@ export async function tryLock(backend: Backend, deployment: Deployment): Promise
       { lock, counter: 1n, retainUntil: end },
       { seen, underMetadata: false },
     );
-    // A table that is still missing.
+    // The table doesn't exist yet.
     if (written === "conflict") return undefined;
+
     const found = await store.read(key, { mayLockForMs: undefined, readOnly });
     if (found.key?.value.lock?.owner !== lock.owner) {
-      const what = "it does not return the record that was written a moment ago";
+      const what = "a record that was just written could not be read back";
       return new BackendError("BACKEND_REFUSED", { backend: backend.name, what });
     }
+
     const gone = { lock: undefined, counter: 0n, retainUntil: found.now.atLeastMs };
     await store.swap(key, gone, { seen: found, underMetadata: false });
     return undefined;

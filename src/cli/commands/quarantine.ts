@@ -1,4 +1,4 @@
-/** `quorum-lock quarantine`: excludes a backend from votes for a while, as after a restore. */
+/** `quorum-lock quarantine`: temporarily stops a backend from voting, for example after a restore. */
 import { nearest } from "../../config/nearest.js";
 import { formatValue } from "../../errors/errors.js";
 import type { BackendHealth } from "../../admin/check-health.js";
@@ -15,9 +15,10 @@ export async function quarantine(args: Arguments): Promise<number> {
   const name = args.positional("BACKEND");
   const config = await readCommonOptions(args);
   if (config.options.restartGuard === "off") {
-    const why = "there is no quarantine then; give the same options as your programs";
+    const why = "it disables quarantine; use the same options as your clients";
     throw usage("quarantine", `option --restart-guard must not be off: ${why}`);
   }
+
   return withLocker(config, async (locker, { backends, deployment }) => {
     const names = backends.map((each) => each.name);
     if (!names.includes(name)) {
@@ -26,19 +27,21 @@ export async function quarantine(args: Arguments): Promise<number> {
       const problem = `BACKEND must be the name of one of the backends: ${names.join(", ")}; got ${formatValue(name)}${hint}`;
       throw new CommandLineError(EXIT.usage, problem);
     }
+
     const examined = await locker.checkHealth();
     const isForeign = examined.some(
       ({ backend, status }) =>
         backend === name && status.kind === "fault" && status.error.code === "BACKEND_METADATA_MISMATCH",
     );
     const foreign = isForeign
-      ? `${name} has the settings of other clients, and gets those of this command (max TTL ` +
-        `${formatMs(deployment.maxTtlMs)}). First stop all programs with the old settings. `
+      ? `${name} has other clients' settings, which will be replaced with this command's (max TTL ` +
+        `${formatMs(deployment.maxTtlMs)}). Stop all clients with the old settings first. `
       : "";
     const effect = effectText(examined, name, deployment.quorum);
-    await confirm("quarantine", args, `${wrapped(`${foreign}${effect}`)}\nKeep ${name} from voting?`);
+    await confirm("quarantine", args, `${wrapped(`${foreign}${effect}`)}\nQuarantine ${name}?`);
+
     const { remainingMs } = await locker.quarantine(name);
-    const text = `${name} does not vote for another ${formatMs(remainingMs)}; then it votes again by itself. Its locks can be renewed meanwhile.`;
+    const text = `${name} is quarantined for ${formatMs(remainingMs)}, and then resumes voting automatically. Existing locks can still be renewed.`;
     print(wrapped(text));
     return EXIT.ok.code;
   });
@@ -51,7 +54,7 @@ function effectText(examined: readonly BackendHealth[], name: string, quorum: nu
   );
   const effect =
     others.length < quorum
-      ? "no lock is granted meanwhile, and held locks may be lost"
+      ? "no lock can be granted during the quarantine, and held locks may be lost"
       : "locks are granted and renewed as usual";
-  return `Without ${name} ${others.length} of ${examined.length} backends vote, ${quorum} needed: ${effect}.`;
+  return `Without ${name}, ${others.length} of ${examined.length} backends are voting, ${quorum} needed: ${effect}.`;
 }

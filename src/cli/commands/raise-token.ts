@@ -6,7 +6,7 @@ import { withLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { keyText, print, wrapped } from "../output/terminal.js";
 
-/** Tokens are about microseconds since 1970. One that is a day ahead is probably a typing error. */
+/** Tokens are roughly microseconds since 1970, so one that is more than a day ahead is probably a typo. */
 const MAX_AHEAD_MICROS = 86_400_000_000n;
 
 export async function raiseToken(args: Arguments): Promise<number> {
@@ -16,18 +16,19 @@ export async function raiseToken(args: Arguments): Promise<number> {
   return withLocker(await readCommonOptions(args), async (locker) => {
     if (token > nowMicros + MAX_AHEAD_MICROS) {
       const what =
-        `Tokens are about microseconds since 1970, now ${nowMicros}. ${token} is far above, and cannot be lowered again. ` +
-        `Compare it with the "highest" of the StaleTokenError.`;
-      await confirm("raise-token", args, `${wrapped(what)}\nUse it all the same?`);
+        `Tokens are roughly microseconds since 1970, currently ${nowMicros}. ${token} is far higher, and cannot be lowered again. ` +
+        `Compare it with "highest" in the StaleTokenError.`;
+      await confirm("raise-token", args, `${wrapped(what)}\nUse it anyway?`);
     }
+
     const { backends } = await locker.raiseToken(key, token);
     const missed = backends.flatMap((each) => (each.outcome === "fault" ? [each.backend] : []));
     const rest =
-      missed.length === 0 ? "" : `; ${missed.join(" and ")} did not answer; repeat this command when they do`;
+      missed.length === 0 ? "" : `; ${missed.join(" and ")} did not respond, so run this command again later`;
     print(
       wrapped(
         `The next token of ${keyText(key)} will be larger than ${token}: ${backends.length - missed.length} of ` +
-          `${backends.length} backends remember it${rest}. The current holder keeps its old token: restart it, ` +
+          `${backends.length} backends stored it${rest}. The current holder keeps its old token: restart it, ` +
           `so that it acquires the lock again.`,
       ),
     );

@@ -9,7 +9,7 @@ const OUTCOMES: Readonly<Record<RunReport["outcome"], { readonly mark: string; r
   succeeded: { mark: ".", word: "ok" },
   failed: { mark: "F", word: "failed" },
   "timed-out": { mark: "T", word: "timed out" },
-  unfinished: { mark: "U", word: "unfinished" },
+  unfinished: { mark: "I", word: "interrupted" },
   skipped: { mark: "S", word: "skipped" },
   running: { mark: "R", word: "running" },
   retrying: { mark: "R", word: "retrying" },
@@ -52,7 +52,8 @@ export function jobText(job: JobReport): string {
   const isEarlierFailure = lastFailure !== undefined && lastFailure.token !== job.token;
   if (isEarlierFailure)
     parts.push(`last failure ${timeText(lastFailure.startedAt)}, ${resultText(lastFailure)}`);
-  if (problems.includes("failed")) parts.push(`last ok ${succeededAt ? timeText(succeededAt) : "never"}`);
+  if (problems.includes("failed"))
+    parts.push(succeededAt ? `last succeeded ${timeText(succeededAt)}` : "never succeeded");
 
   const skipped = job.runs.find(({ outcome }) => outcome === "skipped");
   if (problems.includes("skipped")) {
@@ -68,8 +69,15 @@ export function jobText(job: JobReport): string {
   if (pausedAt !== undefined) {
     parts.push(`${doubtful("paused")} since ${timeText(pausedAt)} by ${keyText(job.pausedBy ?? "")}`);
   } else if (problems.includes("overdue")) parts.push(bad(`overdue since ${timeText(nextRunAt)}`));
-  else if (nextRunAt !== undefined) parts.push(`next ${timeText(nextRunAt)}`);
+  else if (nextRunAt !== undefined) parts.push(nextRunText(nextRunAt));
   return parts.join("; ");
+}
+
+/** A run only counts as overdue after a grace period. Until then, "next" must not name a time in the past. */
+function nextRunText(nextRunAt: Date): string {
+  return nextRunAt.getTime() <= Date.now()
+    ? `next run due since ${timeText(nextRunAt)}`
+    : `next ${timeText(nextRunAt)}`;
 }
 
 function lastRunText(job: JobReport): string {
@@ -106,7 +114,7 @@ function resultText({ outcome, reason }: Pick<RunReport, "outcome" | "reason">):
     case "running":
       return word;
     case "unfinished":
-      return `${bad(word)}: ${reason === INTERRUPTED_REASON ? reason : "its host died or lost the lock"}`;
+      return reason === INTERRUPTED_REASON ? bad(reason) : `${bad(word)}: its host died or lost the lock`;
     case "timed-out":
       return bad(printable(reason ?? word));
     case "failed":
@@ -121,7 +129,7 @@ function printable(text: string): string {
   return /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : keyText(text);
 }
 
-/** While a run is going, this compares the clocks of two hosts. */
+/** For a run in progress, this compares the clocks of two hosts, so it is clamped at zero. */
 function durationText({ startedAt, endedAt = new Date() }: Pick<RunReport, "startedAt" | "endedAt">): string {
   return formatMs(Math.max(0, endedAt.getTime() - (startedAt ?? endedAt).getTime()));
 }
@@ -135,6 +143,9 @@ function timeText(moment: Date | undefined): string {
   return moment.toDateString() === new Date().toDateString() ? time : `${day} ${time}`;
 }
 
-function timeZoneText(): string {
-  return `All times are ${hostTimeZone() ?? "local"}.`;
+/** Must accompany any text from this file, because its times have no zone suffix. */
+export function timeZoneText(): string {
+  // A zone without an IANA name, such as TZ=XYZ-3, is identified by its offset.
+  const offset = new Date().toTimeString().replace(/^.*GMT([+-]\d\d)(\d\d).*$/, "UTC$1:$2");
+  return `All times are ${hostTimeZone() ?? offset}.`;
 }

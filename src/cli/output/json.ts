@@ -14,12 +14,12 @@ export interface JsonField<T> {
 
 export type JsonFields<T> = Readonly<Record<string, JsonField<T>>>;
 
-/** The name of a property, or a function for another value. A union has the properties of all its types. */
+/** A property name, or a function that computes the value. For a union, the properties of any member are allowed. */
 type Source<T> = (T extends unknown ? keyof T : never) | ((from: T) => unknown);
 
 /**
- * `types` is for the docs, such as `string | null`; "token" is a decimal number as text. A value that is
- * missing becomes null, a bigint becomes text, and an "integer" is rounded.
+ * `types` is shown in the docs, such as `string | null`. A "token" is a decimal string. In the output, a missing
+ * value becomes null, a bigint becomes a string, and an "integer" is rounded.
  */
 export function field<T>(types: string, about: string, source: Source<T>): JsonField<T> {
   const of = typeof source === "function" ? source : (from: T) => Reflect.get(from as object, source);

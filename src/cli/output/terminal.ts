@@ -1,6 +1,6 @@
 /**
- * Output of the command line. It writes to the file descriptors directly, since Node's streams make a pipe
- * non-blocking, and the command that shares the pipe could then fail.
+ * The CLI's output. It writes to the file descriptors directly, because Node's streams switch a pipe to
+ * non-blocking mode, and a command that shares the pipe could then fail with EAGAIN.
  */
 import { formatMs } from "../../config/duration.js";
 import { writeSync } from "node:fs";
@@ -9,7 +9,7 @@ import { stripVTControlCharacters } from "node:util";
 import { sentenceWithoutPasswords } from "../../errors/secrets.js";
 import { EXIT } from "../exit-codes.js";
 
-/** Of a terminal that does not know its size. It says 0. */
+/** The size to assume if the terminal reports 0. */
 const COLUMNS = 80;
 const ROWS = 24;
 const MAX_CELL = 60;
@@ -20,28 +20,28 @@ const STDIN = 0;
 const STDOUT = 1;
 const STDERR = 2;
 const TRY_EVERY_MS = 5;
-/** A message is given up after a second, since a command may have to be ended. */
+/** A message to stderr is dropped after a second, because blocking any longer could delay terminating the command. */
 const MAX_MESSAGE_TRIES = 200;
 
 type Colours = Readonly<Record<"bold" | "dim" | "good" | "doubtful" | "bad", (text: string) => string>>;
 
-/** Prints to stdout, however slow its reader is. Ends the process if that fails: quietly if the reader has gone. */
+/** Prints to stdout, however slow the reader is. Exits if that fails, silently if the pipe was closed. */
 export function print(text: string): void {
   const error = write(STDOUT, `${text}\n`, Infinity);
   if (error === undefined) return;
   // 128 + SIGPIPE
   if (error === "EPIPE") process.exit(141);
-  printError(`the output cannot be written (${error})`);
+  printError(`cannot write the output (${error})`);
   process.exit(EXIT.internal.code);
 }
 
 export function printError(line: string): void {
   const text = `quorum-lock: ${sentenceWithoutPasswords(line)}`;
-  // Programs get one line. A terminal would break it within words.
+  // Logs and scripts get a single line. On a terminal it is wrapped, which would otherwise happen mid-word.
   write(STDERR, `${isatty(STDERR) ? wrapped(text) : text}\n`);
 }
 
-/** Tells only somebody who watches. cron mails every other word to the administrator. */
+/** For routine messages. Under cron, any output would be mailed to the administrator. */
 export function printErrorIfTerminal(line: string): void {
   if (isatty(STDERR)) printError(line);
 }
@@ -74,13 +74,13 @@ export function writeStderr(text: string): void {
   write(STDERR, text);
 }
 
-/** Makes a function that updates the same lines of a terminal. */
+/** Returns a function that redraws its output in place. */
 export function redraw<T>(textOf: (seen: T) => string): (seen: T) => void {
   let height = 0;
   return (seen) => {
     const up = height === 0 ? "" : `\x1b[${height}A`;
     const { columns, rows } = process.stdout;
-    // The way up does not reach lines that the terminal wrapped or scrolled away.
+    // Moving the cursor up by the line count only works if no line has wrapped or scrolled away.
     const lines = textOf(seen)
       .split("\n")
       .slice(0, (rows || ROWS) - 1);
@@ -112,12 +112,12 @@ export function table(rows: readonly (readonly string[])[]): string {
   return rows.map(line).join("\n");
 }
 
-/** A line that fits a terminal of so many columns. */
+/** Truncates a line to the terminal's width. */
 export function cut(line: string, width: number | undefined): string {
   const columns = width || COLUMNS;
   if (stripVTControlCharacters(line).length <= columns) return line;
   let room = columns - 1;
-  // All colours stay, since the last one ends them.
+  // Keep every colour code, because the last one resets the colour.
   const shown = line.replace(COLOUR_OR_CHARACTER, (part, colour?: string) =>
     colour !== undefined || room-- > 0 ? part : "",
   );
@@ -140,7 +140,7 @@ function write(fd: number, text: string, maxTries = MAX_MESSAGE_TRIES): string |
   return undefined;
 }
 
-/** A key for a terminal: as it is if it is plain, else as JSON without invisible or control characters. */
+/** Shows a plain key as it is, and any other key quoted, with invisible and control characters escaped. */
 export function keyText(key: string): string {
   if (/^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(key) && !key.includes('"')) return key;
   return JSON.stringify(key).replace(
@@ -151,6 +151,10 @@ export function keyText(key: string): string {
 
 /** Such as "2026-12-20T04:00:00Z, 12m ago". */
 export function pastText(moment: Date): string {
-  const agoMs = Math.max(0, Date.now() - moment.getTime());
-  return `${moment.toISOString().replace(/\.\d+/, "")}, ${formatMs(agoMs)} ago`;
+  return `${moment.toISOString().replace(/\.\d+/, "")}, ${elapsedText(moment)} ago`;
+}
+
+/** The time since `moment`, such as "12m". It comes from another host's clock, so the result is clamped at zero. */
+export function elapsedText(moment: Date): string {
+  return formatMs(Math.max(0, Date.now() - moment.getTime()));
 }

@@ -1,4 +1,4 @@
-/** `--watch`: looks again and again, and shows what changes until a signal ends it. */
+/** `--watch`: polls, and shows changes until it is interrupted. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Arguments } from "../command-spec.js";
 import { signalExitCode } from "../exit-codes.js";
@@ -6,12 +6,15 @@ import { toJson, type JsonFields } from "./json.js";
 import { ENDING_SIGNALS } from "../signals.js";
 import { canRedraw, print, redraw } from "./terminal.js";
 
-const PAUSE_MS = 1_000;
-/** A program notices only when it writes that nobody reads its pipe any more, as behind `grep -m1`. */
-const RETRY_DELAY_MS = 30_000;
+const POLL_INTERVAL_MS = 1_000;
+/**
+ * Unchanged output is repeated this often, because a process only notices a closed pipe (as after `grep -m1`) when
+ * it writes.
+ */
+const REPRINT_INTERVAL_MS = 30_000;
 
 export interface Watched<T> {
-  readonly look: () => Promise<T>;
+  readonly poll: () => Promise<T>;
   readonly fields: JsonFields<T>;
   readonly textOf: (seen: T) => string;
 }
@@ -21,25 +24,27 @@ export async function watch<T extends object>(args: Arguments, watched: Watched<
   const stopped = new Promise<number>((resolve) => {
     for (const name of ENDING_SIGNALS) process.once(name, () => resolve(signalExitCode(name)));
   });
-  const { look, fields, textOf } = watched;
+
+  const { poll, fields, textOf } = watched;
   const show = args.has("json")
     ? onChange(fields, (seen, at) => JSON.stringify({ at, ...toJson(seen, fields) }))
     : canRedraw()
-      ? redraw((seen: T) => `${new Date().toTimeString().slice(0, 8)}, Ctrl-C ends it\n${textOf(seen)}`)
+      ? redraw((seen: T) => `${new Date().toTimeString().slice(0, 8)}, press Ctrl-C to stop\n${textOf(seen)}`)
       : onChange(fields, (seen, at) => `${at}\n${textOf(seen)}\n`);
+
   for (;;) {
     const startedAt = performance.now();
-    const seen = await Promise.race([look(), stopped]);
+    const seen = await Promise.race([poll(), stopped]);
     if (typeof seen === "number") return seen;
     show(seen);
-    // Bounds the load on the servers, however long a look takes.
-    const restMs = Math.max(PAUSE_MS, performance.now() - startedAt);
+    // Sleeping at least as long as the poll took bounds the load on slow backends.
+    const restMs = Math.max(POLL_INTERVAL_MS, performance.now() - startedAt);
     const code = await Promise.race([delay(restMs, undefined), stopped]);
     if (code !== undefined) return code;
   }
 }
 
-/** Prints what was seen if it has changed, and now and then. */
+/** Returns a function that prints its argument if it has changed, or if nothing was printed for a while. */
 export function onChange<T>(
   fields: JsonFields<T>,
   textOf: (seen: T, at: string) => string,
@@ -48,14 +53,14 @@ export function onChange<T>(
   let printedAt = 0;
   return (seen) => {
     const state = JSON.stringify(toJson(seen, fields), withoutTimes);
-    if (state === before && performance.now() - printedAt < RETRY_DELAY_MS) return;
+    if (state === before && performance.now() - printedAt < REPRINT_INTERVAL_MS) return;
     print(textOf(seen, new Date().toISOString()));
     before = state;
     printedAt = performance.now();
   };
 }
 
-/** Remaining times, and the messages of faults, differ at every look. */
+/** Remaining times and error messages differ on every poll, so they don't count as changes. */
 function withoutTimes(name: string, value: unknown): unknown {
   return name.endsWith("Ms") || name === "error" ? undefined : value;
 }

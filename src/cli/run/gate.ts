@@ -1,9 +1,9 @@
 /**
- * Creates the process of a command, but executes the command only when the gate is opened. In between the
- * watchdog learns its process group, so that the command never runs without a watchdog.
+ * Spawns a command's process, but holds it at a gate until the watchdog knows its process group. Otherwise, if
+ * quorum-lock were killed right after the spawn, the command would keep running after its lock had expired.
  *
- * The gate is a shell that waits for a line and then replaces itself by the command (`exec`), which Node
- * cannot do. If quorum-lock dies before, the shell ends without the command.
+ * The gate is a shell that waits for a line, and then replaces itself with the command (`exec`), which Node cannot
+ * do. If quorum-lock dies first, the shell exits without running the command.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -22,7 +22,7 @@ export interface Command {
 
 export interface GatedCommand {
   readonly pid: number;
-  /** The exit code, as in shells. Never rejects. */
+  /** Resolves to the exit code, or 128 + n after signal n. Never rejects. */
   readonly ended: Promise<number>;
   open(): void;
 }
@@ -31,7 +31,10 @@ const SHELL = "/bin/sh";
 const RELAY = fileURLToPath(new URL("./relay.js", import.meta.url));
 const SCRIPT = 'read -r _ <&3 && exec "$@" 3<&-';
 
-/** The variables that tell a command of its lock. An outer run has set them for another lock. */
+/**
+ * The variables that describe the command's lock. Any values inherited from an outer `run` describe a different
+ * lock.
+ */
 const LOCK_VARIABLES = ["QUORUM_LOCK_KEY", "QUORUM_LOCK_TOKEN", "QUORUM_LOCK_TOKENS", "QUORUM_LOCK_PERMIT"];
 
 /** Rejects with a {@link CommandLineError} if the process cannot be created. */
@@ -42,6 +45,7 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
   const { file, args, startEnv, word } = isForShell
     ? { file: shell, args: ["-c", SCRIPT, "quorum-lock"], startEnv: env, word: "go" }
     : byRelay(env);
+
   try {
     const child = spawn(file, [...args, command.name, ...command.args], {
       detached: true,
@@ -53,7 +57,7 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
     });
     await once(child, "spawn");
     const gate = child.stdio[3] as Writable;
-    // A signal may have ended the process.
+    // A signal may have killed the process already. `ended` reports that.
     gate.on("error", () => undefined);
     const open = (): void => {
       if (!gate.writableEnded) gate.end(`${word}\n`);
@@ -62,14 +66,14 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const why = code === "E2BIG" ? "its arguments and environment are too long" : message;
-    throw new CommandLineError(EXIT.cannotExecute, `the command cannot be started: ${why}`, { cause: error });
+    throw new CommandLineError(EXIT.cannotExecute, `cannot start the command: ${why}`, { cause: error });
   }
 }
 
 /**
- * A Node program (relay.ts) replaces the shell where there is none, as in small containers, and for variables
- * such as `spring.datasource.password`, which some shells (dash) drop. It gets the environment through the
- * pipe, so that `ps` does not show it.
+ * Uses relay.ts instead of the shell. That is needed in minimal containers without a shell, and for variables such
+ * as `spring.datasource.password`, which some shells (dash) drop. The relay receives the environment through the
+ * pipe, so that `ps` doesn't show it.
  */
 function byRelay(env: NodeJS.ProcessEnv) {
   const startEnv = helperEnvironment(env);

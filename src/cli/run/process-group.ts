@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 export interface ProcessGroup {
   /** The id of the leading process, of the group and of the session. */
   readonly id: number;
-  /** In clock ticks since boot. It tells the leader from a later process with the same id. */
+  /** In clock ticks since boot. Distinguishes the leader from a later process that reuses its id. */
   readonly startedAt: string | undefined;
 }
 
@@ -25,27 +25,27 @@ export function groupOf(leader: number): ProcessGroup {
   return { id: leader, startedAt: leaderState(leader)?.startedAt };
 }
 
-/** The groups with living processes. Zombies do not count, since their parent may be stopped. */
+/** The groups that have live processes. Zombies don't count, because a stopped parent may never reap them. */
 export function livingGroups(group: ProcessGroup): readonly number[] {
   const found = HAS_PROC ? search(group) : undefined;
-  if (found === "strangers") return [];
+  if (found === "pid-reused") return [];
   if (found !== undefined && found.length > 0) return found;
   const answer = send(-group.id, 0);
-  // Processes of another user may be hidden in /proc. They cannot be ended either, so they must be reported.
+  // Another user's processes may be hidden in /proc. We cannot kill them either, so they must count as alive.
   return answer === "another user's" || (found === undefined && answer === "there") ? [group.id] : [];
 }
 
-/** "strangers": the id belongs to another process by now. Undefined if /proc cannot be read. */
-function search(group: ProcessGroup): readonly number[] | "strangers" | undefined {
+/** Scans /proc. Returns "pid-reused" if the id now belongs to an unrelated process, and undefined if the scan fails. */
+function search(group: ProcessGroup): readonly number[] | "pid-reused" | undefined {
   const groups = new Set<number>();
   try {
     for (const entry of readdirSync("/proc")) {
       const pid = Number(entry);
       const state = Number.isInteger(pid) ? stateOf(pid) : undefined;
       if (state === undefined) continue;
-      // The system reuses an id once the command is gone. That process must not be signalled.
+      // Once the command is gone, the kernel may give its id to an unrelated process, which must not be signalled.
       if (pid === group.id && group.startedAt !== undefined && state.startedAt !== group.startedAt) {
-        return "strangers";
+        return "pid-reused";
       }
       if (state.alive && (state.session === group.id || state.group === group.id)) groups.add(state.group);
     }
@@ -57,7 +57,8 @@ function search(group: ProcessGroup): readonly number[] | "strangers" | undefine
 }
 
 export function signalAll(group: ProcessGroup, signal: NodeJS.Signals): void {
-  // The own group first, since a search takes long among thousands of processes. A zombie still leads it.
+  // Signal the command's own group first, because scanning thousands of processes is slow. A zombie leader still
+  // reserves the id.
   const sent = group.startedAt !== undefined && leaderState(group.id)?.startedAt === group.startedAt;
   if (sent) send(-group.id, signal);
   for (const each of livingGroups(group)) {
@@ -70,13 +71,16 @@ export function signalGroup(group: ProcessGroup, signal: NodeJS.Signals): void {
   if (livingGroups(group).includes(group.id)) send(-group.id, signal);
 }
 
-/** Sends SIGTERM to all processes. Stopped ones must continue to receive it. */
+/** Sends SIGTERM to all processes, and SIGCONT so that stopped ones can handle it. */
 export function terminateAll(group: ProcessGroup): void {
   signalAll(group, "SIGTERM");
   signalAll(group, "SIGCONT");
 }
 
-/** Signal 0 only asks. A process of another user (sudo) gets no signal, but `livingGroups` still reports it. */
+/**
+ * Signal 0 only tests for existence. Another user's process (sudo) cannot be signalled, but `livingGroups` still
+ * reports it.
+ */
 export function send(target: number, signal: NodeJS.Signals | 0): "there" | "another user's" | "gone" {
   try {
     process.kill(target, signal);
@@ -110,7 +114,7 @@ function stateOf(pid: number): ProcessState | undefined {
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const [state, , group, session] = fields;
   const [threads, , startedAt = ""] = fields.slice(17);
-  // If only the main thread has ended, the process shows as a zombie while its other threads run.
+  // If only the main thread has exited, the process shows as a zombie while its other threads still run.
   const alive = (state !== "Z" && state !== "X") || Number(threads) > 1;
   return { alive, group: Number(group), session: Number(session), startedAt };
 }

@@ -1,6 +1,6 @@
 /**
- * Reports on stderr when backends fail or recover during a run, so that the first failure is noticed before a second
- * one loses the lock. Also ends a wait that cannot succeed.
+ * Reports on stderr when backends fail or recover during a run, so that the first failure is noticed before a
+ * second one loses the lock. Also aborts a wait that cannot succeed.
  */
 import {
   LASTING_FAULTS,
@@ -13,10 +13,10 @@ import type { Locker } from "../../api/locker.js";
 import type { ResolvedOptions } from "../../options/locker.js";
 import { printError } from "../output/terminal.js";
 
-/** A change counts when two looks agree, since one failure causes several faults. */
+/** A change counts once two polls agree, because one outage causes several faults in quick succession. */
 const POLL_INTERVAL_MS = 300;
-/** Between two lines, unless the quorum is lost. */
-const TELL_EVERY_MS = 10_000;
+/** The minimum time between reports, unless the quorum is lost. */
+const REPORT_INTERVAL_MS = 10_000;
 
 export class Redundancy {
   readonly #locker: Locker;
@@ -24,9 +24,9 @@ export class Redundancy {
   readonly #key: string;
   /** The last fault of each backend. */
   readonly #faults = new Map<string, BackendError>();
-  /** The backends that are down, as the last line said. */
-  #told: readonly string[] = [];
-  #toldAtMs = Number.NEGATIVE_INFINITY;
+  /** The backends that the last report listed as down. */
+  #reported: readonly string[] = [];
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
   #isRunning = false;
 
@@ -37,19 +37,19 @@ export class Redundancy {
     locker.on("backendError", ({ backend, error }) => this.#faults.set(backend, error));
   }
 
-  /** For one wait: aborts when too many backends have a lasting fault, such as a wrong password. */
+  /** Returns a signal that aborts when persistent faults, such as a wrong password, rule out a quorum. */
   hopeless(): AbortSignal {
     const hopeless = new AbortController();
     const startedMs = performance.now();
     this.#watch(() => {
       const elapsedMs = performance.now() - startedMs;
       const votes = this.#locker.status().backends.map(({ backend, state }): VoteReport => {
-        // One in quarantine answers again, whatever its last fault was.
+        // A quarantined backend is responding again, so its last fault is out of date.
         const error = state === "faulty" ? this.#faults.get(backend) : undefined;
         if (error === undefined) return { backend, vote: "no-answer", elapsedMs };
         return { backend, vote: "fault", elapsedMs, code: error.code, error };
       });
-      // Of other settings, the locker itself informs the caller.
+      // The locker itself rejects with CONFIG_MISMATCH for mismatched settings.
       const mayAnswer = votes.filter(
         ({ code }) => code === undefined || !LASTING_FAULTS.has(code) || code === "BACKEND_METADATA_MISMATCH",
       );
@@ -60,20 +60,20 @@ export class Redundancy {
     return hopeless.signal;
   }
 
-  /** Reports from now on. */
+  /** Starts reporting. */
   start(): void {
     this.#isRunning = true;
-    this.#told = [];
+    this.#reported = [];
     this.#watch((down) => {
       const isShort = this.#locker.status().backends.length - down.length < this.#needed;
-      if (isShort || performance.now() - this.#toldAtMs >= TELL_EVERY_MS) this.#tellChange(down);
+      if (isShort || performance.now() - this.#reportedAtMs >= REPORT_INTERVAL_MS) this.#reportChange(down);
     });
   }
 
-  /** Reports the last changes, and ends the reports. */
+  /** Reports any pending changes, and stops. */
   stop(): void {
     clearInterval(this.#timer);
-    if (this.#isRunning) this.#tellChange(this.#down());
+    if (this.#isRunning) this.#reportChange(this.#down());
     this.#isRunning = false;
   }
 
@@ -95,40 +95,41 @@ export class Redundancy {
     );
   }
 
-  #tellChange(down: readonly string[]): void {
+  #reportChange(down: readonly string[]): void {
     const { backends } = this.#locker.status();
     const left = backends.length - down.length;
-    // Of a server that never answered, `check` tells, and not each run of a job while the others suffice.
+    // A backend that has never responded is left to `check` while the others suffice. Otherwise every run of a job
+    // would report it.
     const isAbsent = (name: string): boolean =>
       backends.some(({ backend, latencyMs }) => backend === name && latencyMs === undefined);
     const known = down.filter((name) => left < this.#needed || !isAbsent(name));
     const texts = [
-      ...known.filter((name) => !this.#told.includes(name)).map((name) => this.#failureText(name)),
-      ...this.#told.filter((name) => !down.includes(name)).map((name) => `backend ${name} is back`),
+      ...known.filter((name) => !this.#reported.includes(name)).map((name) => this.#failureText(name)),
+      ...this.#reported.filter((name) => !down.includes(name)).map((name) => `backend ${name} is back`),
     ];
     if (texts.length === 0) return;
-    this.#told = known;
-    this.#toldAtMs = performance.now();
+    this.#reported = known;
+    this.#reportedAtMs = performance.now();
     printError([...texts, this.#outlook(left, backends.length)].join("; "));
   }
 
   #failureText(name: string): string {
     const { state } = this.#locker.status().backends.find(({ backend }) => backend === name) ?? {};
-    if (state === "quarantined") return `backend ${name} has a new memory and does not vote for a while`;
+    if (state === "quarantined") return `backend ${name} may have lost its data and is quarantined`;
     const fault = this.#faults.get(name);
-    // Without a fault, its address has come to lead to the server of another one.
+    // A backend is only faulty without a fault if its address now resolves to another backend's server.
     return `backend ${name} failed (${fault === undefined ? "same server as another" : messageWithoutBackend(fault)})`;
   }
 
   #outlook(left: number, all: number): string {
     if (left === all) return `all ${all} hold the lock again`;
     const counts = `${left} of ${all} left, ${this.#needed} needed`;
-    // A backend in quarantine takes a lock back from its holder after two seconds.
+    // A quarantined backend accepts the lock back from its holder after two seconds.
     const reachable = this.#locker.status().backends.filter(({ state }) => state !== "faulty").length;
     if (left < this.#needed && reachable >= this.#needed)
-      return `${counts} for new locks; this one is renewed meanwhile`;
+      return `${counts} for new locks; this lock can still be renewed`;
     if (left < this.#needed)
-      return `${counts}: the lock cannot be renewed, and is lost unless they come back`;
-    return left === this.#needed ? `${counts}: one more failure loses the lock` : counts;
+      return `${counts}: the lock cannot be renewed, and will be lost unless they recover`;
+    return left === this.#needed ? `${counts}: one more failure would lose the lock` : counts;
   }
 }

@@ -21,13 +21,13 @@ export interface RunSettings {
   readonly keys: readonly string[];
   readonly command: readonly [name: string, ...args: string[]];
   readonly ttlMs: number;
-  /** Undefined for the default of a job that runs once; see `onceWaitMs`. */
+  /** Undefined if a run-once job uses its default; see `onceWaitMs`. */
   readonly waitMs: number | undefined;
   readonly killGraceMs: number | undefined;
   readonly timeoutMs: number | undefined;
-  /** Of a semaphore; undefined for an exclusive lock. */
+  /** The semaphore's size, or undefined for an exclusive lock. */
   readonly permits: number | undefined;
-  /** Waits as long as it takes, and runs the command again after a loss. */
+  /** `--leader`: waits indefinitely, and restarts the command on re-election. */
   readonly leads: boolean;
   /** Undefined for a plain lock. */
   readonly once: OnceSettings | undefined;
@@ -38,14 +38,14 @@ export interface OnceSettings {
   /** Set under `--cron`. */
   readonly times: CronSchedule | undefined;
   readonly skippedCode: number;
-  /** The same command without this option runs in any case. */
+  /** The flag that made this a run-once job. Omitting it forces a run. */
   readonly option: `--${(typeof RUN_OPTIONS)[number]}`;
 }
 
-/** Covers the difference between the clocks of the hosts, and the delay of a busy host. */
+/** Allows for clock skew between hosts, and for delays on a busy host. */
 const ONCE_WAIT_MS = 60_000;
 
-/** A server that restarted just before the scheduled time must not cost the run, so the wait outlasts a quarantine. */
+/** The wait outlasts a quarantine, so that a backend restart just before the scheduled time doesn't skip the run. */
 export function onceWaitMs({ quarantineMs }: Deployment): number {
   return Math.ceil(quarantineMs) + ONCE_WAIT_MS;
 }
@@ -59,13 +59,15 @@ export async function readRunSettings(args: Arguments): Promise<RunSettings> {
   const once = await readOnce(args, config.options.clockSkewMs ?? DEFAULTS.clockSkewMs);
   const { ttlMs = Math.min(RUN_TTL_MS_DEFAULT, maxTtlMs) } = config.options;
   const { waitMs = once === undefined ? defaultWaitMs(ttlMs) : undefined } = config.options;
+
   const leads = args.has("leader");
   const keys = args.all("key");
   const apart = ["permits", "leader", ...RUN_OPTIONS, ...(leads ? ["wait"] : [])];
   const [kind, another] = apart.filter((each) => args.has(each));
-  if (another !== undefined) throw usage("run", `--${kind} and --${another} do not fit together`);
-  if (kind !== undefined && keys.length > 1) throw usage("run", `--${kind} takes one --key only`);
-  if (keys.length > LIMITS.maxKeys) throw usage("run", `--key can be given ${LIMITS.maxKeys} times at most`);
+  if (another !== undefined) throw usage("run", `--${kind} and --${another} cannot be combined`);
+  if (kind !== undefined && keys.length > 1) throw usage("run", `--${kind} takes only one --key`);
+  if (keys.length > LIMITS.maxKeys) throw usage("run", `--key can be given at most ${LIMITS.maxKeys} times`);
+
   return {
     config: { ...config, options: { ...config.options, ttlMs } },
     keys: keys.map(checkKey),
@@ -80,7 +82,7 @@ export async function readRunSettings(args: Arguments): Promise<RunSettings> {
   };
 }
 
-/** Each names the run that is not to be repeated. */
+/** The flags that identify a run, so that it happens only once. */
 const RUN_OPTIONS = ["cron", "once-per", "scheduled-at", "kubernetes-job"] as const;
 
 async function readOnce(args: Arguments, clockSkewMs: number): Promise<OnceSettings | undefined> {
@@ -118,7 +120,7 @@ async function readOnce(args: Arguments, clockSkewMs: number): Promise<OnceSetti
 
 async function readCron(cron: string, timeZone = hostTimeZone()): Promise<CronSchedule> {
   if (timeZone === undefined) {
-    throw usage("run", "the time zone of this host has no name; add one, as in --time-zone Europe/Berlin");
+    throw usage("run", "cannot determine this host's time zone; set one, as in --time-zone Europe/Berlin");
   }
   try {
     return await parseCron({ cron, timeZone });
@@ -150,12 +152,13 @@ function currentScheduledTime(times: CronSchedule, clockSkewMs: number): Date {
 }
 
 /**
- * A CronJob appends the scheduled time in minutes, and a pod appends five characters without vowels. So "-retry" marks
- * a Job that was named by hand. So does a date such as 31122026: as minutes, it is far from now.
+ * A CronJob appends the scheduled time in minutes since 1970 to its Job's name, and a pod appends five more
+ * characters without vowels. So a suffix such as "-retry" indicates a manually created Job. So does a date such as
+ * 31122026, which is far from the current time when read as minutes.
  */
 const SCHEDULED_JOB = /-(\d{8})(?:-[b-df-hj-np-tv-z2-9]{5})?$/;
 
-/** Undefined for a Job that somebody started by hand. */
+/** The Job's scheduled time, or undefined if it was created manually. */
 function timeOfJob(name: string): Date | undefined {
   if (!/^[a-z0-9][a-z0-9.-]*$/.test(name)) {
     const rule = "the name of a Job, such as nightly-report-29695860";
@@ -167,9 +170,12 @@ function timeOfJob(name: string): Date | undefined {
 
 const ISO_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d.*(Z|[+-]\d\d:?\d\d)$/;
 
-export const SCHEDULED_RULE = "a time with its zone such as 2026-12-20T04:00Z, or seconds since 1970";
+export const SCHEDULED_RULE = "a timestamp with a time zone, such as 2026-12-20T04:00Z, or Unix seconds";
 
-/** A zone is required, since hosts may be in different ones. An invalid date for a text that breaks `SCHEDULED_RULE`. */
+/**
+ * Returns an invalid date if the text breaks `SCHEDULED_RULE`. A zone is required, because hosts may be in
+ * different zones.
+ */
 export function timeOf(text: string): Date {
   return new Date(
     /^\d{1,11}$/.test(text) ? Number(text) * 1000 : ISO_WITH_ZONE.test(text) ? text : Number.NaN,
@@ -179,13 +185,13 @@ export function timeOf(text: string): Date {
 function dateOf(text: string): Date {
   const date = timeOf(text);
   if (!Number.isNaN(date.getTime())) return date;
-  const job = /[a-z]-/.test(text) ? "; for the name of a Job of Kubernetes, use --kubernetes-job" : "";
+  const job = /[a-z]-/.test(text) ? "; for a Kubernetes Job name, use --kubernetes-job" : "";
   throw usage("run", `--scheduled-at must be ${SCHEDULED_RULE}; got ${formatValue(text)}${job}`);
 }
 
 function checkedCommand([name, ...args]: readonly string[]): RunSettings["command"] {
   if (name === undefined || name === "") {
-    throw usage("run", "the command is missing: write -- and then the command with its arguments");
+    throw usage("run", "the command is missing: add -- followed by the command and its arguments");
   }
   if (name.startsWith("-"))
     throw usage("run", `the command must not begin with a dash; got ${formatValue(name)}`);

@@ -1,7 +1,8 @@
 /**
- * Instants that all processes of this machine can compare, so that quorum-lock can send a deadline to its
- * watchdog. `process.hrtime` (CLOCK_MONOTONIC) stands still while the machine is suspended; `os.uptime()` on
- * Linux does not. The one that is further ahead counts.
+ * Instants that all processes on this host can compare, so that quorum-lock can send a deadline to its watchdog.
+ *
+ * `process.hrtime` (CLOCK_MONOTONIC) stops while the host is suspended, but the lock keeps expiring on the
+ * backends. On Linux, `os.uptime()` keeps counting. A deadline has passed as soon as either clock says so.
  */
 import { uptime } from "node:os";
 
@@ -23,7 +24,7 @@ export const SHARED_CLOCKS: SharedClocks = {
   bootMs: process.platform === "linux" ? () => uptime() * 1000 : monotonicMs,
 };
 
-/** Linux rounds the boot clock down to this. It is subtracted, so that an instant is never late. */
+/** The resolution of the boot clock on Linux. It is subtracted, so that rounding never makes a deadline late. */
 const BOOT_GRAIN_MS = 10;
 
 export function instantIn(ms: number, clocks: SharedClocks = SHARED_CLOCKS): SharedInstant {

@@ -1,6 +1,13 @@
 /**
- * Supervises the command of `quorum-lock run`: it passes signals on, and ends all processes of the command
- * before the lease ends or the lock is released. The watchdog does the same if quorum-lock itself fails.
+ * Supervises the command of `quorum-lock run`. It forwards signals, and terminates all of the command's processes
+ * before the lease expires or the lock is released. The watchdog does the same if quorum-lock itself fails.
+ *
+ * The command goes through these phases:
+ * 1. Gated: its process exists, but waits until the watchdog has the deadlines.
+ * 2. Running: each renewal of the lease postpones the deadlines.
+ * 3. Terminating: SIGTERM was sent, and SIGKILL follows at `killAt`. There is no way back, even if a renewal
+ *    succeeds now. A command that exits and leaves no processes behind skips this phase.
+ * 4. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
 import { NoQuorumError, formatValue, type LossReason, type VoteReport } from "../../errors/errors.js";
 import type { Locker } from "../../api/locker.js";
@@ -25,31 +32,40 @@ export interface Supervised {
   readonly timeoutMs: number | undefined;
 }
 
-/**
- * The reason for ending a command. "lock": the lock is being lost. "leftovers": the command has ended, but
- * its child processes have not. "interrupted": a second Ctrl-C. "watchdog": no watchdog can be kept running.
- * "timeout": the command has exceeded `--timeout`.
- */
-export type EndingCause = "lock" | "leftovers" | "interrupted" | "watchdog" | "timeout";
+/** Why the command is being terminated. */
+export type TerminationCause =
+  /** The lock is lost, or is about to expire. */
+  | "lock"
+  /** The command has exited, but its child processes have not. */
+  | "leftovers"
+  /** A second Ctrl-C. */
+  | "interrupted"
+  /** The watchdog keeps dying. */
+  | "watchdog"
+  /** The command has exceeded `--timeout`. */
+  | "timeout";
 
 export interface Outcome {
-  /** The command's own; undefined if even SIGKILL did not end it. */
+  /** The command's exit code. Undefined if it survived SIGKILL. */
   readonly exitCode: number | undefined;
-  readonly cause: EndingCause | undefined;
-  /** If a process is left, the lock must not be released. */
+  readonly cause: TerminationCause | undefined;
+  /** If any process is still running, the lock must not be released. */
   readonly allGone: boolean;
 }
 
-/** Timers stand still while the machine is suspended, so the clocks are checked at least this often. */
-const SLICE_MS = 100;
+/** Timers stop while the host is suspended, so the clocks are checked at least this often. */
+const CHECK_INTERVAL_MS = 100;
 const RECHECK_DELAY_MS = 20;
-/** Time for child processes to end by themselves, such as a `tee` that writes the end of a log. */
+/** Time for child processes to exit on their own, such as a `tee` that is flushing a log. */
 const LINGER_MS = 250;
-/** After SIGKILL. A process that is left belongs to another user, or waits for a dead disk. */
+/** How long to wait after SIGKILL. A process that survives it belongs to another user, or is stuck in I/O. */
 const GIVE_UP_AFTER_MS = 5_000;
-/** Two Ctrl-C within this time kill the command. A longer grace extends it. */
-const IMPATIENCE_MS = 2_000;
-/** Programs such as npx pass on a Ctrl-C that the terminal has sent to quorum-lock, too. */
+/** A second Ctrl-C within this time, or within the grace period if that is longer, kills the command. */
+const SECOND_CTRL_C_MS = 2_000;
+/**
+ * Wrappers such as npx forward a Ctrl-C that the terminal has also sent to us. Two this close together count as
+ * one.
+ */
 const SAME_CTRL_C_MS = 200;
 
 /** Starts the command once the watchdog is ready, and supervises it until all its processes are gone. */
@@ -58,30 +74,31 @@ export class Supervisor implements WatchdogEvents {
   readonly #parts: Supervised;
   readonly #group: ReturnType<typeof groupOf>;
   readonly #stopListening: readonly (() => void)[];
-  #finish: (outcome: Outcome) => void = () => undefined;
+  #resolve: (outcome: Outcome) => void = () => undefined;
   #deadline: EndingInstants;
-  #ending: { readonly cause: EndingCause; readonly killAt: SharedInstant } | undefined;
+  #termination: { readonly cause: TerminationCause; readonly killAt: SharedInstant } | undefined;
   #exitCode: number | undefined;
   #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
   #interruptedAt: SharedInstant | undefined;
   #lost: LossReason | undefined;
-  /** The last extension that failed; undefined after one that succeeded. */
+  /** The last failed renewal. Cleared by a successful one. */
   #failed: { readonly key: string; readonly votes: readonly VoteReport[] } | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(parts: Supervised) {
     const { locker, lease, command, watchdog, times } = parts;
     this.#parts = parts;
     this.#group = groupOf(command.pid);
     this.#deadline = endingInstants(validUntil(lease), times);
-    this.outcome = new Promise((resolve) => (this.#finish = resolve));
+    this.outcome = new Promise((resolve) => (this.#resolve = resolve));
+
     this.#stopListening = [
       locker.on("extended", () => {
         this.#failed = undefined;
         this.#deadline = endingInstants(validUntil(lease), times);
-        this.#instruct();
+        this.#updateWatchdog();
       }),
       locker.on("atRisk", (event) => (this.#failed = event)),
       locker.on("lost", ({ reason }) => {
@@ -94,140 +111,161 @@ export class Supervisor implements WatchdogEvents {
       this.#lingerUntil = instantIn(LINGER_MS);
       this.#check();
     });
+
     watchdog.reportTo(this);
     this.#check();
-    this.#instruct();
+    this.#updateWatchdog();
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     if (signal === PAUSE_SIGNAL) return printError(PAUSE_REFUSED);
-    if (signal === "SIGINT") {
-      const patienceMs = Math.max(IMPATIENCE_MS, this.#parts.times.graceMs);
-      const sinceMs = this.#interruptedAt === undefined ? Infinity : -msUntil(this.#interruptedAt);
-      if (sinceMs < SAME_CTRL_C_MS) return;
-      if (this.#ending !== undefined || sinceMs < patienceMs) return this.#kill();
-    }
+    if (signal === "SIGINT") return this.#handleCtrlC();
+
     if (!LEADER_SIGNALS.includes(signal)) signalGroup(this.#group, signal);
     else if (this.#exitCode === undefined) send(this.#group.id, signal);
-    // Last, since the search for the group takes long on a busy machine. The same Ctrl-C may wait meanwhile.
-    if (signal === "SIGINT") this.#interruptedAt = instantIn(0);
+  }
+
+  /** Forwards the first Ctrl-C, and kills the command on the second. */
+  #handleCtrlC(): void {
+    const sinceLastMs = this.#interruptedAt === undefined ? Infinity : -msUntil(this.#interruptedAt);
+    if (sinceLastMs < SAME_CTRL_C_MS) return;
+
+    const isSecond = sinceLastMs < Math.max(SECOND_CTRL_C_MS, this.#parts.times.graceMs);
+    if (isSecond || this.#termination !== undefined) return this.#kill();
+
+    // The time is taken after signalling, which is slow on a busy host. A duplicate of this Ctrl-C may be queued
+    // meanwhile, and must not be mistaken for a second one.
+    signalGroup(this.#group, "SIGINT");
+    this.#interruptedAt = instantIn(0);
   }
 
   watchdogIsReady(): void {
-    if (this.#ending !== undefined || this.#exitCode !== undefined) return;
+    if (this.#termination !== undefined || this.#exitCode !== undefined) return;
     const { command, timeoutMs } = this.#parts;
     if (timeoutMs !== undefined) this.#timeoutAt ??= instantIn(timeoutMs);
     command.open();
   }
 
   watchdogIsEnding(): void {
-    if (this.#ending === undefined && !this.#isOver) this.#beginEnding("lock", "watchdog");
+    if (this.#termination === undefined && !this.#isFinished) this.#terminate("lock", "watchdog");
   }
 
   watchdogIsLost(): void {
-    if (this.#ending === undefined && !this.#isOver) this.#beginEnding("watchdog");
+    if (this.#termination === undefined && !this.#isFinished) this.#terminate("watchdog");
     this.#check();
   }
 
-  #instruct(): void {
+  /** Sends the current deadlines to the watchdog. */
+  #updateWatchdog(): void {
     const { watchdog, lease, times, ttlMs } = this.#parts;
     watchdog.order({
       ...this.#deadline,
-      ...(this.#ending === undefined ? {} : { killAt: this.#ending.killAt }),
+      ...(this.#termination === undefined ? {} : { killAt: this.#termination.killAt }),
       group: this.#group,
       graceMs: times.graceMs,
-      terminated: this.#ending !== undefined,
-      note:
-        `quorum-lock itself was killed; its watchdog has ended the command. Nobody has released the lock: key ` +
+      terminated: this.#termination !== undefined,
+      exitMessage:
+        `quorum-lock itself was killed, so its watchdog terminated the command. The lock was not released: key ` +
         `${keysText(lease.keys)} stays locked until its TTL of ${formatMs(ttlMs)} has passed`,
     });
   }
 
-  /** Sends the signals that are due, and sets the timer for the next ones. */
+  /** Sends any signals that are due, and then either finishes or schedules the next check. */
   #check(): void {
     clearTimeout(this.#timer);
-    if (this.#isOver) return;
-    if (this.#ending === undefined) {
-      const isLingering = this.#lingerUntil === undefined || msUntil(this.#lingerUntil) > 0;
-      if (this.#lost !== undefined || msUntil(this.#deadline.terminateAt) <= 0) this.#beginEnding("lock");
-      else if (this.#hasTimedOut()) this.#beginEnding("timeout");
-      else if (!isLingering && this.#isLeft()) this.#beginEnding("leftovers");
-    }
-    const killAt = this.#ending?.killAt;
+    if (this.#isFinished) return;
+
+    const cause = this.#termination === undefined ? this.#causeToTerminate() : undefined;
+    if (cause !== undefined) this.#terminate(cause);
+
+    const killAt = this.#termination?.killAt;
     if (killAt !== undefined && msUntil(killAt) <= 0) signalAll(this.#group, "SIGKILL");
-    if (!this.#isLeft()) return this.#leave(true);
-    if (killAt !== undefined && msUntil(killAt) < -GIVE_UP_AFTER_MS) return this.#leave(false);
-    const dueMs = msUntil(killAt ?? this.#deadline.terminateAt);
-    // After SIGKILL or the end of the command, only other processes are left to check.
-    const sliceMs = this.#exitCode !== undefined || dueMs <= 0 ? RECHECK_DELAY_MS : SLICE_MS;
-    // setImmediate, so that a message of the watchdog is read first: it may have sent SIGTERM already.
+
+    if (!this.#hasLiveProcesses()) return this.#finish({ allGone: true });
+    if (killAt !== undefined && msUntil(killAt) < -GIVE_UP_AFTER_MS) return this.#finish({ allGone: false });
+    this.#scheduleCheck(killAt ?? this.#deadline.terminateAt);
+  }
+
+  /** Undefined while the command may keep running. */
+  #causeToTerminate(): TerminationCause | undefined {
+    if (this.#lost !== undefined || msUntil(this.#deadline.terminateAt) <= 0) return "lock";
+    if (this.#hasTimedOut()) return "timeout";
+
+    // Child processes would otherwise keep working after the release, alongside the next holder.
+    const hasLingered = this.#lingerUntil !== undefined && msUntil(this.#lingerUntil) <= 0;
+    return hasLingered && this.#hasLiveProcesses() ? "leftovers" : undefined;
+  }
+
+  #scheduleCheck(nextSignalAt: SharedInstant): void {
+    const dueMs = msUntil(nextSignalAt);
+    // Only the command's own exit raises an event. After that, or after SIGKILL, its processes must be polled.
+    const intervalMs = this.#exitCode !== undefined || dueMs <= 0 ? RECHECK_DELAY_MS : CHECK_INTERVAL_MS;
+
+    // setImmediate lets a pending message from the watchdog be read first. It may have sent SIGTERM already.
     const checkAgain = (): void => void setImmediate(() => this.#check());
-    this.#timer = setTimeout(checkAgain, dueMs > 0 ? Math.min(sliceMs, dueMs) : sliceMs);
+    this.#timer = setTimeout(checkAgain, dueMs > 0 ? Math.min(intervalMs, dueMs) : intervalMs);
   }
 
   #hasTimedOut(): boolean {
     return this.#exitCode === undefined && this.#timeoutAt !== undefined && msUntil(this.#timeoutAt) <= 0;
   }
 
-  /** No search for processes is needed while the command itself runs. */
-  #isLeft(): boolean {
+  /** While the command itself is running, the slow scan for its processes is skipped. */
+  #hasLiveProcesses(): boolean {
     return this.#exitCode === undefined || livingGroups(this.#group).length > 0;
   }
 
   /** Sends SIGTERM, unless the watchdog has done so. `#check` sends SIGKILL later. */
-  #beginEnding(cause: EndingCause, askedBy: "us" | "watchdog" = "us"): void {
+  #terminate(cause: TerminationCause, askedBy: "us" | "watchdog" = "us"): void {
     const killAt = earlier(instantIn(this.#parts.times.graceMs), this.#deadline.killAt);
-    this.#ending = { cause, killAt };
+    this.#termination = { cause, killAt };
     if (askedBy === "us") terminateAll(this.#group);
-    this.#instruct();
-    // Last, since it blocks if nobody reads stderr.
-    printError(this.#endingText(cause));
+    this.#updateWatchdog();
+    // Print last. Writing blocks if nobody reads stderr, and that must not delay the signals.
+    printError(this.#terminationText(cause));
   }
 
   #kill(): void {
-    const isFirst = this.#ending === undefined;
-    this.#ending = { cause: this.#ending?.cause ?? "interrupted", killAt: instantIn(0) };
-    this.#instruct();
+    const isFirst = this.#termination === undefined;
+    this.#termination = { cause: this.#termination?.cause ?? "interrupted", killAt: instantIn(0) };
+    this.#updateWatchdog();
     this.#check();
-    if (isFirst) printError(this.#endingText("interrupted"));
+    if (isFirst) printError(this.#terminationText("interrupted"));
   }
 
-  #leave(allGone: boolean): void {
-    this.#isOver = true;
+  #finish({ allGone }: Pick<Outcome, "allGone">): void {
+    this.#isFinished = true;
     for (const stop of this.#stopListening) stop();
-    this.#finish({ exitCode: this.#exitCode, cause: this.#ending?.cause, allGone });
+    this.#resolve({ exitCode: this.#exitCode, cause: this.#termination?.cause, allGone });
   }
 
-  #endingText(cause: EndingCause): string {
+  #terminationText(cause: TerminationCause): string {
     const how = `SIGTERM now, SIGKILL within ${formatMs(this.#parts.times.graceMs)}`;
     switch (cause) {
       case "lock":
-        return `${this.#lossText()}; ending the command before another process can get the lock: ${how}`;
+        return `${this.#lossText()}; terminating the command before another process can get the lock: ${how}`;
       case "leftovers":
-        return `the command has ended, but processes that it started have not; ending them before the lock is released: ${how}`;
+        return `the command has exited, but processes that it started have not; terminating them before the lock is released: ${how}`;
       case "timeout":
-        return `the command has timed out after ${formatMs(this.#parts.timeoutMs ?? 0)}; ending it: ${how}`;
+        return `the command timed out after ${formatMs(this.#parts.timeoutMs ?? 0)}; terminating it: ${how}`;
       case "interrupted":
         return "interrupted again; killing the command";
       case "watchdog":
-        return `the watchdog cannot be kept running, and the command must not run without it; ending the command: ${how}`;
+        return `the watchdog cannot be kept running, and the command must not run without it; terminating the command: ${how}`;
     }
   }
 
   #lossText(): string {
     const keys = keysText(this.#parts.lease.keys);
     if (this.#lost === "revoked") {
-      return `lock ${keys} was taken away: most backends deny it (released by force, evicted or deleted)`;
+      return `lock ${keys} was revoked: most backends no longer have it (force-released, evicted or deleted)`;
     }
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;
       return new NoQuorumError({ key, votes, attempts: 1, waitedMs: 0, retryAfterMs: undefined }).message;
     }
-    return (
-      `lock ${keys} could not be renewed in time: quorum-lock did not run (stopped, suspended, or a machine ` +
-      `too busy)`
-    );
+    return `lock ${keys} could not be renewed in time: quorum-lock did not run (it was stopped, or the host was suspended or overloaded)`;
   }
 }
 
@@ -235,7 +273,7 @@ export function keysText(keys: readonly string[]): string {
   return keys.map(formatValue).join(" and ");
 }
 
-/** The clocks are read first, so that a stall makes the result early, not late. */
+/** Reads the clocks before the lease, so that a stall in between makes the deadline early, never late. */
 function validUntil(lease: MultiLease): SharedInstant {
   const now = instantIn(0);
   return before(now, -lease.remainingMs);

@@ -1,7 +1,8 @@
 /**
- * The watchdog: a process that ends the command of `quorum-lock run` in time if quorum-lock itself was killed
- * or stopped. `watchdog.ts` starts it before the command, and sends it the process group and the deadlines on
- * stdin.
+ * The watchdog process. If quorum-lock is killed or stopped, nothing renews the lock, and the command would still
+ * be running when another host acquires it. So the watchdog terminates the command before the lease expires.
+ *
+ * watchdog.ts starts it before the command, and sends the process group and the deadlines on stdin.
  */
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -10,31 +11,34 @@ import { earlier, instantIn, msUntil, type SharedInstant } from "./shared-clock.
 import { ENDING_SIGNALS, LEADER_SIGNALS } from "../signals.js";
 import type { Orders, WatchdogMessage } from "./watchdog.js";
 
-/** Timers stand still while the machine is suspended, so the clocks are checked at least this often. */
-const SLICE_MS = 100;
-/** Between two SIGKILLs, since new child processes may have been started. */
+/** Timers stop while the host is suspended, so the clocks are checked at least this often. */
+const CHECK_INTERVAL_MS = 100;
+/** SIGKILL is repeated, because the command may have forked in the meantime. */
 const KILL_EVERY_MS = 10;
-/** Quorum-lock itself sends SIGTERM first. If it is this late, it does not run. */
+/** quorum-lock normally sends SIGTERM itself. If it is this late, it is presumed to be stopped. */
 const MAX_LAG_MS = 200;
-/** After SIGKILL. A process that is left belongs to another user, or waits for a dead disk. */
+/** How long to wait after SIGKILL. A process that survives it belongs to another user, or is stuck in I/O. */
 const GIVE_UP_AFTER_MS = 60_000;
 
 /** The stderr of quorum-lock; see watchdog.ts. */
 const STDERR = 3;
 
 let orders: Orders | undefined;
-/** Set while the command is being ended, by this process or by quorum-lock. */
+/** Set once the command is being terminated, whether by this process or by quorum-lock. */
 let killAt: SharedInstant | undefined;
 let isAlone = false;
 let timer: NodeJS.Timeout | undefined;
 
-// A terminal or service manager may signal all processes at once. The watchdog must end last.
+// A terminal or service manager may signal all processes at once, and the watchdog must be the last to exit.
 for (const signal of [...ENDING_SIGNALS, ...LEADER_SIGNALS]) process.on(signal, () => undefined);
-// Quorum-lock is gone. The end of stdin reports that.
+// A write fails if quorum-lock is gone. That is handled when stdin closes.
 process.stdout.on("error", () => undefined);
-createInterface({ input: process.stdin }).on("line", follow).on("error", goOnAlone).on("close", goOnAlone);
+createInterface({ input: process.stdin })
+  .on("line", handleMessage)
+  .on("error", goOnAlone)
+  .on("close", goOnAlone);
 
-function follow(line: string): void {
+function handleMessage(line: string): void {
   const message = JSON.parse(line) as WatchdogMessage;
   if (message === "stop") process.exit(0);
   orders = message;
@@ -57,17 +61,19 @@ function check(): void {
     if (isAlone) process.exit(0);
     return;
   }
+
   if (killAt === undefined && (isAlone || msUntil(orders.terminateAt) <= -lagMs(orders))) {
     killAt = earlier(orders.killAt, instantIn(orders.graceMs));
     process.stdout.write("ending\n");
     terminateAll(orders.group);
   }
+
   if (killAt !== undefined && msUntil(killAt) <= 0) signalAll(orders.group, "SIGKILL");
   if (killAt !== undefined) {
     const left = livingGroups(orders.group);
-    if (left.length === 0) return leave(orders.note);
+    if (left.length === 0) return leave(orders.exitMessage);
     if (msUntil(killAt) < -GIVE_UP_AFTER_MS) {
-      return leave(`process groups ${left.join(", ")} could not be ended`);
+      return leave(`process groups ${left.join(", ")} could not be killed`);
     }
   }
   timer = setTimeout(check, nextCheckMs(orders));
@@ -75,23 +81,23 @@ function check(): void {
 
 function nextCheckMs(current: Orders): number {
   const dueMs = killAt === undefined ? msUntil(current.terminateAt) + lagMs(current) : msUntil(killAt);
-  if (dueMs > 0) return Math.min(SLICE_MS, dueMs);
-  // If SIGKILL has not helped for a while, save the processor.
-  return dueMs > -SLICE_MS ? KILL_EVERY_MS : SLICE_MS;
+  if (dueMs > 0) return Math.min(CHECK_INTERVAL_MS, dueMs);
+  // If SIGKILL has had no effect for a while, slow down to save CPU.
+  return dueMs > -CHECK_INTERVAL_MS ? KILL_EVERY_MS : CHECK_INTERVAL_MS;
 }
 
 function lagMs({ graceMs }: Orders): number {
   return Math.min(MAX_LAG_MS, graceMs / 2);
 }
 
-/** From here on nothing may be signalled, since the process ids may be reused. */
-function leave(note: string): void {
+/** Nothing may be signalled from here on, because the process ids may be reused. */
+function leave(exitMessage: string): void {
   orders = undefined;
-  // Quorum-lock still runs, and stops the watchdog.
+  // quorum-lock is still running, and will stop the watchdog itself.
   if (!isAlone) return;
   try {
-    // Last, since it blocks if nobody reads that pipe.
-    writeSync(STDERR, `quorum-lock: ${note}\n`);
+    // Print last, because writing blocks if nobody reads the pipe.
+    writeSync(STDERR, `quorum-lock: ${exitMessage}\n`);
   } catch {
     // Nobody reads stderr.
   }

@@ -7,23 +7,23 @@ import { helperEnvironment } from "../../locker/hold/helper-environment.js";
 import type { EndingInstants } from "./kill-deadlines.js";
 import type { ProcessGroup } from "./process-group.js";
 
-/** A line of JSON to the watchdog. It replaces the previous one. */
+/** One line of JSON for the watchdog. Each replaces the previous one. */
 export interface Orders extends EndingInstants {
   readonly group: ProcessGroup;
   /** From SIGTERM to SIGKILL, in milliseconds. */
   readonly graceMs: number;
-  /** Quorum-lock has sent SIGTERM; the command must not get it twice. */
+  /** quorum-lock has already sent SIGTERM, so the watchdog must not send it again. */
   readonly terminated: boolean;
   /** The message for stderr if quorum-lock itself is gone. */
-  readonly note: string;
+  readonly exitMessage: string;
 }
 
 export type WatchdogMessage = Orders | "stop";
 
 export interface WatchdogEvents {
-  /** The watchdog has orders. */
+  /** The watchdog has acknowledged its orders, so the command may start. */
   watchdogIsReady(): void;
-  /** It has begun to end the command, because this process did not do so in time. */
+  /** The watchdog has started to terminate the command, because this process did not do so in time. */
   watchdogIsEnding(): void;
   /** No watchdog can be kept running. */
   watchdogIsLost(): void;
@@ -31,7 +31,7 @@ export interface WatchdogEvents {
 
 const STOP_WITHIN_MS = 500;
 const MAX_REPLACEMENTS = 3;
-/** A watchdog that ran this long does not count towards the replacements. */
+/** A watchdog that ran for this long resets the count of replacements. */
 const STEADY_AFTER_MS = 60_000;
 
 const PROGRAM = fileURLToPath(new URL("./watchdog-process.js", import.meta.url));
@@ -43,7 +43,7 @@ export class Watchdog {
   #replacements = 0;
   #startedAtMs = 0;
   #state: "needed" | "lost" | "stopped" = "needed";
-  /** Last, since its start reads the others. */
+  /** Must be the last field, because `#start` uses the others. */
   #child: ChildProcess = this.#start();
 
   reportTo(events: WatchdogEvents): void {
@@ -56,7 +56,7 @@ export class Watchdog {
     else this.#events?.watchdogIsLost();
   }
 
-  /** Kills the process if it does not end in time. */
+  /** Asks the watchdog to exit, and kills it if it doesn't do so in time. */
   async stop(): Promise<void> {
     if (this.#state !== "needed") return;
     this.#state = "stopped";
@@ -71,14 +71,15 @@ export class Watchdog {
     this.#startedAtMs = performance.now();
     const env = helperEnvironment(process.env);
     const child = spawn(process.execPath, [PROGRAM], {
-      // In its own session, which Ctrl-C and the end of the terminal do not reach.
+      // A separate session, so that Ctrl-C and a terminal hangup don't reach it.
       detached: true,
-      // Our stderr is its descriptor 3. When Node ends, it resets the terminal behind descriptors 0 to 2,
-      // which would disturb the shell if the watchdog outlives quorum-lock.
+      // Our stderr becomes its descriptor 3. On exit, Node resets the terminal behind descriptors 0 to 2, which
+      // would disturb the shell if the watchdog outlives quorum-lock.
       stdio: ["pipe", "pipe", "ignore", 2],
       cwd: "/",
       env,
     });
+
     const lost = (): void => {
       if (this.#child === child) this.#replace();
     };
@@ -87,28 +88,32 @@ export class Watchdog {
     child.stdin?.on("error", () => undefined);
     if (child.stdout) {
       const lines = createInterface({ input: child.stdout });
-      lines.on("error", () => undefined).on("line", (line) => this.#child === child && this.#hear(line));
+      lines
+        .on("error", () => undefined)
+        .on("line", (line) => this.#child === child && this.#handleLine(line));
     }
     if (this.#orders !== undefined) child.stdin?.write(lineOf(this.#orders));
     return child;
   }
 
-  #hear(line: string): void {
+  #handleLine(line: string): void {
     if (line === "ending") this.#events?.watchdogIsEnding();
     if (line === "acknowledged") this.#events?.watchdogIsReady();
   }
 
   #replace(): void {
     if (this.#state !== "needed") return;
+
     if (performance.now() - this.#startedAtMs > STEADY_AFTER_MS) this.#replacements = 0;
     if (this.#replacements++ < MAX_REPLACEMENTS) {
       try {
         this.#child = this.#start();
         return;
       } catch {
-        // Node throws some errors of the system, such as ENOMEM, and reports others as an event.
+        // `spawn` throws some system errors, such as ENOMEM, instead of emitting them. The loss is reported below.
       }
     }
+
     this.#state = "lost";
     this.#events?.watchdogIsLost();
   }

@@ -1,24 +1,25 @@
 /** The query string of `POST /lock`. */
 import { readlinkSync } from "node:fs";
 import { hostname } from "node:os";
-import { InvalidKeyError, InvalidOptionError } from "../../errors/errors.js";
+import { nearest } from "../../config/nearest.js";
+import { formatValue, InvalidKeyError, InvalidOptionError } from "../../errors/errors.js";
 import type { RunOnceOptions } from "../../jobs/run-once-options.js";
 import type { AcquireOptions } from "../../options/calls.js";
 import { SCHEDULED_RULE, timeOf } from "../run/settings.js";
 
 export interface LockRequest {
   readonly key: string;
-  /** Of a semaphore; undefined for an exclusive lock. */
+  /** The semaphore's size, or undefined for an exclusive lock. */
   readonly permits: number | undefined;
-  /** Undefined unless a run is to happen once. */
+  /** Undefined unless this is a run-once job. */
   readonly once: Pick<RunOnceOptions, "scheduledAt" | "everyMs"> | undefined;
   readonly options: Pick<AcquireOptions, "ttlMs" | "waitMs" | "label">;
-  /** The client's process id, if it sent one that means the same process here. */
+  /** The client's process id, if the client shares our PID namespace. */
   readonly pid: number | undefined;
 }
 
 export interface LockRequestDefaults {
-  /** The wait of a job that runs once. Default: that of the locker. */
+  /** How long a run-once job waits for its lock. Default: the locker's wait. */
   readonly onceWaitMs?: number | undefined;
 }
 
@@ -38,12 +39,16 @@ type Name = (typeof NAMES)[number];
 /** The locker's own label names this process, and an operator who wants to stop the holder would kill the sidecar. */
 const DEFAULT_LABEL = `unlabeled client on ${hostname().slice(-40)}`;
 
-/** The options have the names and rules of the library, and the locker checks the ranges. Throws `INVALID_OPTION`. */
+/**
+ * The options have the same names and rules as in the library, which also checks their ranges. Throws
+ * `INVALID_OPTION`.
+ */
 export function readLockRequest(query: URLSearchParams, { onceWaitMs }: LockRequestDefaults): LockRequest {
   for (const [name, value] of query) {
-    if (NAMES.includes(name as Name) && query.getAll(name).length === 1) continue;
-    throw new InvalidOptionError(name, `one of ${NAMES.join(", ")}, and given once`, value);
+    if (!NAMES.includes(name as Name)) throw unknownOption(name, value);
+    if (query.getAll(name).length > 1) throw new InvalidOptionError(name, "given only once", value);
   }
+
   const number = (name: Name): number | undefined => {
     const text = query.get(name);
     if (text === null) return undefined;
@@ -52,15 +57,16 @@ export function readLockRequest(query: URLSearchParams, { onceWaitMs }: LockRequ
   };
 
   const key = query.get("key") ?? "";
-  // Another encoding would turn one name into two locks.
+  // Invalid UTF-8 decodes to U+FFFD. A Latin-1 client and a UTF-8 client would get different locks for the same
+  // name.
   if (key.includes("\uFFFD")) throw new InvalidKeyError("in UTF-8", key);
 
   const permits = number("permits");
-  const planned = query.get("scheduledAt");
-  // A "+" in a URL is a blank.
-  const scheduledAt = planned === null ? undefined : timeOf(planned.replace(" ", "+"));
+  const scheduledText = query.get("scheduledAt");
+  // An unencoded "+" in the UTC offset arrives as a space.
+  const scheduledAt = scheduledText === null ? undefined : timeOf(scheduledText.replace(" ", "+"));
   if (Number.isNaN(scheduledAt?.getTime()))
-    throw new InvalidOptionError("scheduledAt", SCHEDULED_RULE, planned);
+    throw new InvalidOptionError("scheduledAt", SCHEDULED_RULE, scheduledText);
   const everyMs = number("everyMs");
   const isOnce = scheduledAt !== undefined || everyMs !== undefined;
   if (isOnce && permits !== undefined) {
@@ -81,7 +87,14 @@ export function readLockRequest(query: URLSearchParams, { onceWaitMs }: LockRequ
   };
 }
 
-/** In another container, the same process id belongs to another process. */
+function unknownOption(name: string, value: string): InvalidOptionError {
+  const rule = `one of ${NAMES.join(", ")}`;
+  const near = nearest(name, NAMES);
+  const hint = near === undefined ? `; expected ${rule}` : ` (did you mean ${near}?)`;
+  return new InvalidOptionError(name, rule, value, `unknown option ${formatValue(name)}${hint}`);
+}
+
+/** In another container, the same process id belongs to a different process. */
 function isOwnPidNamespace(namespace: string | null): boolean {
   try {
     return namespace === readlinkSync("/proc/self/ns/pid");

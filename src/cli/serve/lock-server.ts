@@ -22,14 +22,14 @@ export function createLockServer(locker: Locker, defaults: LockRequestDefaults =
   // The body of a lock request stays open for as long as the job runs, so there is no request timeout.
   const timeouts = { headersTimeout: HEADERS_TIMEOUT_MS, requestTimeout: 0 };
   const server = createServer({ ...timeouts, connectionsCheckingInterval: 1_000 }, (request, response) => {
-    // Before anything else: the client counts from the moment when it asked.
+    // Taken first, because the client measures `untilMs` from the moment it sent the request.
     const askedAt = performance.now();
     // Otherwise Node keeps the connection for five more seconds.
     response.setHeader("connection", "close");
     const answer = async (): Promise<void> => {
       const [path = "", query] = (request.url ?? "").split(/\?(.*)/s);
       checkSender(request, path, server);
-      // Probes such as that of wget ask for the head.
+      // Some probes, such as wget --spider, send HEAD.
       const what = `${request.method === "HEAD" ? "GET" : request.method} ${path}`;
       if (what === "POST /lock") {
         const wanted = readLockRequest(new URLSearchParams(query), defaults);
@@ -44,8 +44,9 @@ export function createLockServer(locker: Locker, defaults: LockRequestDefaults =
     };
     answer().catch((error: unknown) => fail(response, error));
   });
-  // A second request on a connection would wait for the end of the lock that the first one has, and many would keep the
-  // server from seeing the end of the connection.
+
+  // A pipelined request would wait until the first request's lock is released. Enough of them would make Node stop
+  // reading the socket, and so miss the client's disconnect.
   server.maxRequestsPerSocket = 1;
   server.on("dropRequest", (_request, socket) => socket.destroy());
   server.on("clientError", (_error, socket) => {
@@ -56,9 +57,9 @@ export function createLockServer(locker: Locker, defaults: LockRequestDefaults =
 }
 
 const NO_REQUEST =
-  '{"message":"no whole request of HTTP/1.1 came; write caf%C3%A9 for café, and at most 16 kB"}\n';
+  '{"message":"incomplete or invalid HTTP/1.1 request; percent-encode the URL (write caf%C3%A9 for café), and keep it under 16 kB"}\n';
 
-/** The client has asked for something that the locker never hears of. */
+/** A request that is rejected before it reaches the locker. */
 class RequestError extends Error {
   readonly status: number;
 
@@ -71,18 +72,18 @@ class RequestError extends Error {
 const LOOPBACK = /^(::ffff:)?127\.|^::1$/;
 const LOCAL_NAME = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i;
 
-/** Keeps out other hosts, and the pages that a browser on this host shows. */
+/** Rejects other hosts, and web pages that are open in a browser on this host. */
 function checkSender({ headers, socket }: IncomingMessage, path: string, server: Server): void {
-  if (headers.origin !== undefined) throw new RequestError(403, "web pages get no locks");
-  // Both ends: the proxy of a service mesh hands requests of other hosts on from a loopback address.
+  if (headers.origin !== undefined) throw new RequestError(403, "requests from web pages are not allowed");
+  // Check both ends, because a service mesh proxy forwards remote requests from a loopback address.
   const isLocal = [socket.remoteAddress, socket.localAddress].every((end) => LOOPBACK.test(end ?? ""));
-  // A web page whose own name leads to this host sends that name.
+  // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header.
   if (isLocal && !LOCAL_NAME.test(headers.host ?? "")) {
     throw new RequestError(403, "use the address 127.0.0.1");
   }
   // The address of a Unix socket is its path.
   if (!isLocal && path === "/lock" && typeof server.address() !== "string") {
-    throw new RequestError(403, "only programs of the same host get locks: run quorum-lock serve on each");
+    throw new RequestError(403, "only processes on this host can lock: run quorum-lock serve on each host");
   }
   // A body of known length was written before the job ran, so it cannot be the job's outcome.
   if (Number(headers["content-length"] ?? 0) > 0) {

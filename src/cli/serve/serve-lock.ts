@@ -38,7 +38,7 @@ interface Client {
 /** Carries the failure that a client has reported to the job's record. */
 class ReportedFailure extends Error {}
 
-/** The locker extends a lease after a third of its validity, and the client should hear of it soon. */
+/** The locker renews a lease after a third of its validity, and the client should learn of that soon. */
 const LINES_PER_VALIDITY = 4;
 /** The rest of a longer body is discarded. */
 const MAX_OUTCOME_LENGTH = 4_000;
@@ -91,7 +91,7 @@ async function hold(
     if (watchedPid !== undefined && !isRunning(watchedPid)) client.disconnect("the client has exited");
     // A client that is not reading gets a fresh line as soon as it has caught up.
     if (response.writableNeedDrain || response.writableEnded) return;
-    // The clock is read first: a pause before the second reading makes this end earlier, not later.
+    // Read the clock before the lease, so that a stall in between makes the expiry earlier, never later.
     const untilMs = Math.floor(performance.now() - askedAt + lease.remainingMs);
     response.write(`${JSON.stringify({ token: String(lease.token), untilMs })}\n`);
   };
@@ -105,7 +105,7 @@ async function hold(
   clearInterval(timer);
   response.off("drain", sendValidity);
 
-  // The client hears of a loss at once, because recording it may take as long as the backends are unreachable.
+  // Notify the client first, because recording the loss may take as long as the backends are unreachable.
   const loss: unknown = lease.signal.reason;
   if (loss instanceof LeaseLostError) send(response, 503, loss.toJSON());
   lease.signal.throwIfAborted();
@@ -131,9 +131,9 @@ function watchClient({ request, response }: Exchange): Client {
     abortTogether(done);
   };
   response.once("close", () => abortTogether(done));
-  // A client that has only closed its own side goes on reading, and must not trust the lines it has.
+  // After a half-close, the client can still read, and must be told that its lock is gone.
   response.socket?.prependOnceListener("end", () => {
-    disconnect("the lock ends when the client closes its side of the connection");
+    disconnect("the lock was released because the client closed its side of the connection");
   });
 
   request.setEncoding("utf8").on("data", (text: string) => {
@@ -177,7 +177,7 @@ function exists(pid: number): boolean {
 function isZombie(pid: number): boolean {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // The state follows the program's name, which may itself contain parentheses.
+    // The state follows the process name, which may itself contain parentheses.
     return stat.slice(stat.lastIndexOf(")")).startsWith(") Z");
   } catch {
     // The system may hide the processes of other users.
@@ -187,7 +187,10 @@ function isZombie(pid: number): boolean {
 
 let leaving: AbortController[] = [];
 
-/** One by one, each of thousands of waiters would wake the next one, which then asks all servers and is gone as well. */
+/**
+ * Aborts all clients that disconnect in the same tick together. Otherwise each of thousands of waiters would wake
+ * the next one, which would contact every backend just before being aborted too.
+ */
 function abortTogether(client: AbortController): void {
   if (leaving.push(client) > 1) return;
   setImmediate(() => {
@@ -208,12 +211,13 @@ function sendSkip(response: ServerResponse, skip: NotRun): void {
   });
 }
 
-/** The holder may be another client of this process. The message of the locker would call both the same program. */
+/** The holder may be another client of this sidecar, which the locker's message would call "this process". */
 function heldByClient(error: unknown): unknown {
-  return error instanceof LockHeldError ? new LockHeldError(error, error.holder) : error;
+  if (!(error instanceof LockHeldError)) return error;
+  return new LockHeldError(error, { kind: "another-owner", holder: error.holder });
 }
 
-/** Ends the response. For a client that has a lock, this is the last line, and it no longer holds the lock. */
+/** Ends the response. If the lock was granted, this is the last line, and says that the lock is no longer held. */
 export function send(response: ServerResponse, status: number, body: object): void {
   if (response.writableEnded) return;
   const wasGranted = response.headersSent;

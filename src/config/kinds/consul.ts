@@ -26,7 +26,7 @@ export const consulKind: Kind = {
   },
 };
 
-/** The global `fetch` accepts no certificates. */
+/** The global `fetch` has no option for custom certificates. */
 function fetchThrough(agent: Agent): FetchLike {
   return (url, { method, headers, body, signal }) =>
     new Promise((resolve, reject) => {

@@ -1,10 +1,10 @@
 /** Amazon DynamoDB, through the AWS SDK. */
 import type * as sdk from "@aws-sdk/client-dynamodb";
-import { given, hostText, LOGIN_FIELDS, refuseHalfLogin, type Kind } from "../kind.js";
+import { given, hostText, LOGIN_FIELDS, rejectPartialLogin, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
 
 const PACKAGE = "@aws-sdk/client-dynamodb";
-/** The port of regions. Another one belongs to a server of your own, such as DynamoDB Local. */
+/** AWS regions use this port. Any other port means a self-hosted server, such as DynamoDB Local. */
 const HTTPS_PORT = 443;
 
 export const dynamodbKind: Kind = {
@@ -16,16 +16,16 @@ export const dynamodbKind: Kind = {
   port: HTTPS_PORT,
   pathIs: "nothing",
   packages: [PACKAGE],
-  check: ({ fields }, refuse) => refuseHalfLogin(fields, refuse),
+  check: ({ fields }, invalidValue) => rejectPartialLogin(fields, invalidValue),
   async open({ hosts: [server = { host: "", port: HTTPS_PORT }], fields }) {
     const { dynamodb } = await import("../../backends/dynamodb.js");
     const { DynamoDB } = await loadPackage<typeof sdk>(PACKAGE, "DynamoDB");
     const isRegion = server.port === HTTPS_PORT;
     const { user = "local", password = "local" } = fields;
     const client = new DynamoDB({
-      // All clients must name the same region, so that of a local server does not depend on the environment.
+      // All clients must use the same region, so a local server's region must not depend on the environment.
       ...(isRegion ? { region: server.host } : { region: "local", endpoint: `http://${hostText(server)}` }),
-      // Without keys the SDK finds them itself: a role, variables, or a profile.
+      // Without explicit keys, the SDK uses its default credential chain.
       ...(isRegion && fields.user === undefined
         ? {}
         : { credentials: { accessKeyId: user, secretAccessKey: password } }),

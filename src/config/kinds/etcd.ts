@@ -1,6 +1,6 @@
 /** etcd, through etcd3. */
 import type * as etcd3 from "etcd3";
-import { given, hostText, LOGIN_FIELDS, refuseHalfLogin, TLS_FIELDS, type Kind } from "../kind.js";
+import { given, hostText, LOGIN_FIELDS, rejectPartialLogin, TLS_FIELDS, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
 import type { TlsSettings } from "../schema.js";
 
@@ -13,17 +13,17 @@ export const etcdKind: Kind = {
   port: 2379,
   pathIs: "nothing",
   packages: ["etcd3"],
-  check({ fields, tls }, refuse): void {
-    refuseHalfLogin(fields, refuse);
+  check({ fields, tls }, invalidValue): void {
+    rejectPartialLogin(fields, invalidValue);
     const { requestTimeoutMs } = fields;
     if (requestTimeoutMs !== undefined && requestTimeoutMs < 100)
-      throw refuse("requestTimeout", "at least 100ms");
-    // The client of etcd3 has no setting for these.
+      throw invalidValue("requestTimeout", "at least 100ms");
+    // etcd3 cannot turn verification off.
     if (tls?.rejectUnauthorized === false)
-      throw refuse("tls.rejectUnauthorized", "left out: etcd3 always verifies");
+      throw invalidValue("tls.rejectUnauthorized", "omitted: etcd3 always verifies");
     if ((tls?.cert === undefined) !== (tls?.key === undefined)) {
       const alone = tls?.cert === undefined ? "tls.key" : "tls.cert";
-      throw refuse(alone, "given with tls.cert and tls.key, or neither");
+      throw invalidValue(alone, "set only if both tls.cert and tls.key are");
     }
   },
   async open({ hosts, fields, tls }) {
@@ -44,7 +44,7 @@ export const etcdKind: Kind = {
   },
 };
 
-/** Without an authority of its own, gRPC takes those of Node, which the types of etcd3 do not know. */
+/** With a null root certificate, gRPC uses Node's CAs. The types of etcd3 don't allow null. */
 function credentialsOf({ ca, cert, key }: TlsSettings) {
   return {
     rootCertificate: (ca === undefined ? null : Buffer.from(ca)) as Buffer,

@@ -1,6 +1,6 @@
 /** memcached, through memjs. */
 import type * as memjs from "memjs";
-import { given, LOGIN_FIELDS, refuseHalfLogin, type Kind } from "../kind.js";
+import { given, LOGIN_FIELDS, rejectPartialLogin, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
 
 export const memcachedKind: Kind = {
@@ -12,12 +12,12 @@ export const memcachedKind: Kind = {
   port: 11_211,
   pathIs: "nothing",
   packages: ["memjs"],
-  check: ({ fields }, refuse) => refuseHalfLogin(fields, refuse),
+  check: ({ fields }, invalidValue) => rejectPartialLogin(fields, invalidValue),
   async open({ hosts: [server], fields }) {
     const { memcached } = await import("../../backends/memcached.js");
     const { Client, Server } = await loadPackage<typeof memjs>("memjs", "Server");
     const { host = "localhost", port = 11_211 } = server ?? {};
-    // Never connected: the adapter makes clients of its own from it.
+    // This client is only a template. The adapter opens its own connections.
     const one = new Server(host, port, fields.user, fields.password, {});
     const client = new Client([one], { retries: 0 });
     const backend = memcached(client, given(fields, "name", "prefix"));

@@ -8,7 +8,7 @@ import type { Kind } from "../kind.js";
  */
 const shared = new Map<string, { readonly backend: MemoryBackend; users: number }>();
 
-export const durabilityFor: Kind = {
+export const memoryKind: Kind = {
   kind: "memory",
   schemes: { memory: { tls: false } },
   forms: "memory: (locks within one process, for tests)",

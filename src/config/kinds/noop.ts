@@ -4,7 +4,7 @@ import { given, type Kind } from "../kind.js";
 export const noopKind: Kind = {
   kind: "noop",
   schemes: { noop: { tls: false } },
-  forms: "noop: (no lock at all: for tests, and beside no other backend)",
+  forms: "noop: (locks nothing; for tests, and only as the sole backend)",
   fields: ["name"],
   hosts: "none",
   port: 0,
@@ -12,7 +12,7 @@ export const noopKind: Kind = {
   packages: [],
   async open({ fields }) {
     const { noop } = await import("../../backends/noop.js");
-    // Reading the configuration has warned already.
+    // `readConfig` has already issued the warning.
     return { backend: noop({ ...given(fields, "name"), quiet: true }), close: async () => undefined };
   },
 };

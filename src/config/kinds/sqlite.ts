@@ -5,7 +5,7 @@ import type { SqliteLike } from "../../backends/sqlite.js";
 import { ConfigError, MissingPackageError, formatValue } from "../../errors/errors.js";
 import { given, type Kind } from "../kind.js";
 
-/** All three packages have such a class. */
+/** The constructor that all three drivers provide. */
 type DatabaseClass = new (path: string) => SqliteLike;
 
 export const sqliteKind: Kind = {
@@ -20,12 +20,12 @@ export const sqliteKind: Kind = {
   async open({ path = "", fields, place }) {
     const { sqlite } = await import("../../backends/sqlite.js");
     const Database = await databaseClass();
-    // For its path only: the adapter opens the file again.
+    // This handle only provides the path. The adapter opens the file again.
     let database: SqliteLike;
     try {
       database = new Database(path);
     } catch (error) {
-      const rule = "the path of a file that this user can write, in a folder that is there";
+      const rule = "the path of a writable file in an existing directory";
       throw new ConfigError(place, rule, `${formatValue(path)} (${whyNot(path) ?? String(error)})`);
     }
     try {
@@ -38,7 +38,7 @@ export const sqliteKind: Kind = {
   },
 };
 
-/** The reason of the system, which SQLite does not give; undefined where there is none. */
+/** The operating system's error, which SQLite doesn't report. Undefined if the file is accessible. */
 function whyNot(path: string): string | undefined {
   try {
     accessSync(existsSync(path) ? path : dirname(path), constants.R_OK | constants.W_OK);
@@ -48,7 +48,7 @@ function whyNot(path: string): string | undefined {
   }
 }
 
-/** Takes the first that can be loaded. Rejects with a `MissingPackageError`. */
+/** Returns the first driver that loads. Rejects with a `MissingPackageError`. */
 export async function databaseClass(): Promise<DatabaseClass> {
   const causes: unknown[] = [];
   for (const load of [nodeSqlite, () => packaged("libsql"), () => packaged("better-sqlite3")]) {
@@ -56,7 +56,7 @@ export async function databaseClass(): Promise<DatabaseClass> {
       const found = await load();
       if (found !== undefined) return found;
     } catch (error) {
-      // Not installed, or made for another machine.
+      // Not installed, or built for another platform.
       causes.push(error);
     }
   }
@@ -64,16 +64,16 @@ export async function databaseClass(): Promise<DatabaseClass> {
   throw new MissingPackageError(["libsql", "better-sqlite3"], what, { cause: new AggregateError(causes) });
 }
 
-/** Bundlers must ignore these packages: a native one does not work in a bundle. */
+/** Bundlers must ignore these packages, because native addons don't work in a bundle. */
 async function packaged(name: string): Promise<DatabaseClass> {
   const loaded: unknown = await import(/* webpackIgnore: true */ /* @vite-ignore */ name);
   return (loaded as { readonly default: DatabaseClass }).default;
 }
 
-/** Undefined where this Node has none. */
+/** Undefined if this version of Node has no node:sqlite. */
 async function nodeSqlite(): Promise<DatabaseClass | undefined> {
   const { emitWarning } = process;
-  // Hides a warning that the interface may change. It has not since Node 22.13.
+  // Suppresses the "experimental" warning. The API that we use has not changed since Node 22.13.
   process.emitWarning = ((warning: string | Error, ...rest: [never]) => {
     if (!/SQLite is an experimental/i.test(String(warning))) emitWarning.call(process, warning, ...rest);
   }) as typeof process.emitWarning;

@@ -1,6 +1,6 @@
 /** ZooKeeper, through node-zookeeper-client. */
 import type * as driver from "node-zookeeper-client";
-import { given, hostText, LOGIN_FIELDS, refuseHalfLogin, type Kind } from "../kind.js";
+import { given, hostText, LOGIN_FIELDS, rejectPartialLogin, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
 
 const PACKAGE = "node-zookeeper-client";
@@ -16,15 +16,16 @@ export const zookeeperKind: Kind = {
   port: 2181,
   pathIs: "chroot",
   packages: [PACKAGE],
-  check({ fields }, refuse): void {
+  check({ fields }, invalidValue): void {
     const { chroot } = fields;
-    if (chroot !== undefined && !CHROOT.test(chroot)) throw refuse("chroot", "a path such as /app/locks");
-    refuseHalfLogin(fields, refuse);
+    if (chroot !== undefined && !CHROOT.test(chroot))
+      throw invalidValue("chroot", "a path such as /app/locks");
+    rejectPartialLogin(fields, invalidValue);
   },
   async open({ hosts, fields }) {
     const { zookeeper } = await import("../../backends/zookeeper.js");
     const { createClient, ACL, Id, Permission } = await loadPackage<typeof driver>(PACKAGE, "Id");
-    // Never connected: the adapter makes clients of its own from it.
+    // This client is only a template. The adapter opens its own connections.
     const { user, password, chroot = "" } = fields;
     const client = createClient(hosts.map(hostText).join(",") + chroot);
     if (user !== undefined && password !== undefined) {
@@ -32,7 +33,7 @@ export const zookeeperKind: Kind = {
     }
     const backend = zookeeper(client, {
       ...given(fields, "name", "prefix", "requestTimeoutMs"),
-      // With a login, nobody else may write.
+      // With credentials, only this user gets access to the znodes.
       ...(user === undefined ? {} : { acl: [new ACL(Permission.ALL, new Id("auth", ""))] }),
     });
     return { backend, close: async () => client.close() };

@@ -32,9 +32,12 @@ export function refusalError(
   const data = { votes, retryAfterMs: lost && freeInMs(lost.tally), ...tries };
   switch (reasonOf(lost)) {
     case "held":
-      return new LockHeldError(data, here ?? holder, holder);
+      return new LockHeldError(
+        data,
+        here ? { kind: "this-process", lease: here, holder } : { kind: "another-owner", holder },
+      );
     case "contended":
-      return new LockHeldError(data, here ?? "contenders");
+      return new LockHeldError(data, here ? { kind: "this-process", lease: here } : { kind: "contended" });
     case "quarantined":
       return new QuarantinedError(data, hintFor(core, votes));
     case "no-quorum":

@@ -4,7 +4,7 @@ import { DOCS } from "../../../src/errors/errors.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { test } from "../running-cli.ts";
 
-test("tells all steps with the library's own settings, and exits 0", async ({ cli }) => {
+test("prints all steps with the library's default settings, and exits 0", async ({ cli }) => {
   const run = cli(["demo", "--fast"]);
   expect([await run.exited, run.stderr()]).toEqual([0, ""]);
   const text = run.stdout();
@@ -13,8 +13,8 @@ test("tells all steps with the library's own settings, and exits 0", async ({ cl
     "1. Ada asks all five and gets the lock",
     "2. Two of the five backends are killed: red and green",
     "3. Ada's process is paused",
-    "4. Ben gets the lock from the three that are left, after …",
-    "5. Ada wakes up in the middle of her work and writes: refused",
+    "4. Ben gets the lock from the remaining three, after …",
+    "5. Ada wakes up in the middle of her work and writes: rejected",
   ]);
   const [, adas = ""] = /Her token is (\d+)/.exec(text) ?? [];
   const [, bens = ""] = /His token is (\d+)/.exec(text) ?? [];
@@ -30,7 +30,7 @@ test("tells all steps with the library's own settings, and exits 0", async ({ cl
   expect(text).not.toMatch(/\x1b/);
 });
 
-test("ends with 130 and one sentence after Ctrl-C", async ({ cli }) => {
+test("exits with 130 and one sentence after Ctrl-C", async ({ cli }) => {
   const run = cli(["demo"]);
   await waitUntil({ what: "the first step", timeoutMs: 60_000 }, async () => run.stdout().includes("1. Ada"));
   run.signal("SIGINT");

@@ -29,7 +29,7 @@ interface How {
   readonly status?: StatusReply;
   readonly findings?: readonly Finding[];
   readonly capabilities?: Partial<BackendHealth["capabilities"]>;
-  /** By the settings of the server. */
+  /** As reported by the server's own settings. */
   readonly failoverMs?: number;
 }
 
@@ -50,7 +50,7 @@ function seen(backend: string, how: How = {}): BackendHealth {
   };
 }
 
-function judged(...examined: readonly BackendHealth[]): CheckReport {
+function diagnosed(...examined: readonly BackendHealth[]): CheckReport {
   return diagnose(examined, DEPLOYMENT, new Map());
 }
 
@@ -65,31 +65,31 @@ function bad(report: CheckReport): readonly string[] {
 }
 
 test("clocks that are each near enough to ours may be too far from each other", () => {
-  expect(bad(judged(seen("a", { offsetMs: -800 }), seen("b"), seen("c", { offsetMs: 700 })))).toEqual([
+  expect(bad(diagnosed(seen("a", { offsetMs: -800 }), seen("b"), seen("c", { offsetMs: 700 })))).toEqual([
     "warning clock a: its clock is 800ms behind this host's; 1s is allowed (--clock-skew)",
     "warning clock c: its clock is 700ms ahead of this host's; 1s is allowed (--clock-skew)",
     "problem clock all: the clocks of a and c are 1.5s apart; 1s is allowed (--clock-skew)",
   ]);
 });
 
-test("a clock is not blamed for what a slow answer cannot tell", () => {
+test("a clock is not blamed for an offset within the uncertainty of a slow response", () => {
   const slow = { offsetMs: 1_400, uncertaintyMs: 1_000, latencyMs: 2_000 };
-  expect(bad(judged(seen("a"), seen("b"), seen("c", slow)))).toEqual([
-    "warning answer c: takes 2s to answer",
+  expect(bad(diagnosed(seen("a"), seen("b"), seen("c", slow)))).toEqual([
+    "warning connection c: takes 2s to respond",
   ]);
 });
 
-test("this host is blamed when all others agree, and nobody is twice", () => {
+test("this host's clock is blamed, once, when all backends agree", () => {
   expect(
     bad(
-      judged(
+      diagnosed(
         seen("a", { offsetMs: -5_000 }),
         seen("b", { offsetMs: -5_010 }),
         seen("c", { offsetMs: -5_020 }),
       ),
     ),
   ).toEqual([
-    "problem clock all: the clock of this host is at least 5s ahead of those of most backends; 1s is allowed (--clock-skew)",
+    "problem clock all: this host's clock is at least 5s ahead of most backends; 1s is allowed (--clock-skew)",
   ]);
 });
 
@@ -99,9 +99,9 @@ test("a failed trial lock is a problem whatever its cause, and that backend has 
       ["bc"[i] ?? "", new BackendError(code, { backend: "bc"[i] ?? "", what: "it says no" })] as const,
   );
   expect(bad(diagnose([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
-    "problem trial b: gives no lock: it says no",
-    "problem trial c: gives no lock: it says no",
-    "problem number all: 1 of 3 vote, 2 needed: no lock is granted or renewed",
+    "problem trial b: cannot grant locks: it says no",
+    "problem trial c: cannot grant locks: it says no",
+    "problem quorum all: 1 of 3 voting, 2 needed: locks cannot be granted or renewed",
   ]);
 });
 
@@ -117,35 +117,35 @@ test("one durable backend gets no warning, but one volatile backend and two of a
   expect(warnings(true, "a", "b")).toEqual([expect.stringContaining("a failure of either one")]);
 });
 
-test("a set that still votes, but cannot lose another one, is a warning", () => {
+test("a quorum that cannot lose another backend is a warning", () => {
   const status: StatusReply = {
     kind: "quarantined",
     remainingMs: 41_000,
     identity: IN_SERVICE.identity,
   };
-  const report = judged(seen("a"), seen("b"), seen("c", { status }));
+  const report = diagnosed(seen("a"), seen("b"), seen("c", { status }));
   expect([report.votes, report.quorum]).toEqual([2, 2]);
   expect(bad(report)).toEqual([
-    "warning service c: does not vote for another 41s: its memory is new (restart, restore or first use)",
-    "warning number all: 2 of 3 vote, 2 needed: the next failure stops all locks",
+    "warning state c: quarantined for 41s: it may have lost locks (restart, restore or first use)",
+    "warning quorum all: 2 of 3 voting, 2 needed: the next failure stops all locks",
   ]);
 });
 
-test("whoever does not name all servers that decide is told so", () => {
+test("a list that omits members is pointed out", () => {
   const identity = { ...IN_SERVICE.identity, membership: "n/2.0/a/a.b.c/2" };
-  const [finding] = judged(seen("a", { status: { kind: "in-service", identity } })).overall;
-  expect(finding?.text).toBe("1 of 3 vote, 2 needed: no lock is granted or renewed");
+  const [finding] = diagnosed(seen("a", { status: { kind: "in-service", identity } })).overall;
+  expect(finding?.text).toBe("1 of 3 voting, 2 needed: locks cannot be granted or renewed");
   expect(finding?.remedy).toMatch(
-    /^name all 3; if some are stopped for good, run quorum-lock change-servers/,
+    /^list all 3 members; if some are permanently down, run quorum-lock change-servers/,
   );
 });
 
-test("what an adapter finds is told as it says it", () => {
+test("an adapter's findings are passed on unchanged", () => {
   const findings: readonly Finding[] = [
     { level: "problem", topic: "storage", text: "disk is full", remedy: "make room" },
     { level: "good", topic: "version", text: "Redis 7.0.15" },
   ];
-  const report = judged(seen("a", { findings }), seen("b"), seen("c"));
+  const report = diagnosed(seen("a", { findings }), seen("b"), seen("c"));
   expect(report.backends[0]?.findings[0]).toEqual({
     level: "problem",
     topic: "storage",
@@ -155,7 +155,7 @@ test("what an adapter finds is told as it says it", () => {
   expect(report.backends[0]?.findings.some(({ topic }) => topic === "version")).toBe(false);
 });
 
-test("problems and what mends them stand before advice", () => {
+test("problems and their fixes come before warnings", () => {
   const warning: Finding = { level: "warning", topic: "storage", text: "nearly full", remedy: "add a disk" };
   const problem: Finding = { level: "problem", topic: "role", text: "a replica", remedy: "use its primary" };
   const examined = [seen("a", { findings: [warning] }), seen("b", { findings: [problem] }), seen("c")];
@@ -167,7 +167,7 @@ test("problems and what mends them stand before advice", () => {
   expect(places).not.toContain(-1);
 });
 
-test("a backend that elects a leader for longer than a lock lasts is warned of, where it is needed", () => {
+test("warns if the quorum depends on a backend whose leader election outlasts the TTL", () => {
   const slow = seen("consul", { capabilities: { failoverMs: 15_000 } });
   const fast = seen("consul", { capabilities: { failoverMs: 15_000 }, failoverMs: 3_000 });
   const alone = { ...DEPLOYMENT, backends: 1, quorum: 1 };

@@ -7,14 +7,14 @@ import type { BackendStatus } from "../../../src/locker/report/status.ts";
 import type { ResolvedOptions } from "../../../src/options/locker.ts";
 import { Redundancy } from "../../../src/cli/run/redundancy.ts";
 
-const told = vi.hoisted(() => [] as string[]);
-vi.mock("../../../src/cli/output/terminal.ts", () => ({ printError: (line: string) => told.push(line) }));
+const reported = vi.hoisted(() => [] as string[]);
+vi.mock("../../../src/cli/output/terminal.ts", () => ({ printError: (line: string) => reported.push(line) }));
 
-/** Two looks. */
+/** Two polls. */
 const SETTLED_MS = 600;
 
 beforeEach(() => {
-  told.length = 0;
+  reported.length = 0;
   vi.useFakeTimers();
 });
 afterEach(() => {
@@ -59,13 +59,13 @@ test("says which backends failed, why, and how many are left, in one line for on
   const { redundancy, fail } = stage();
   redundancy.start();
   vi.advanceTimersByTime(60_000);
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   fail("a");
   vi.advanceTimersByTime(300);
   fail("c");
   vi.advanceTimersByTime(SETTLED_MS);
-  expect(told).toEqual([
-    "backend a failed (not connected); backend c failed (not connected); 3 of 5 left, 3 needed: one more failure loses the lock",
+  expect(reported).toEqual([
+    "backend a failed (not connected); backend c failed (not connected); 3 of 5 left, 3 needed: one more failure would lose the lock",
   ]);
 });
 
@@ -73,10 +73,10 @@ test("says at the start what failed before the lock was granted", () => {
   const { redundancy, fail } = stage();
   fail("e");
   vi.advanceTimersByTime(60_000);
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   redundancy.start();
   vi.advanceTimersByTime(SETTLED_MS);
-  expect(told).toEqual(["backend e failed (not connected); 4 of 5 left, 3 needed"]);
+  expect(reported).toEqual(["backend e failed (not connected); 4 of 5 left, 3 needed"]);
 });
 
 test("leaves a server that never answered to check, as long as the others suffice", () => {
@@ -84,13 +84,13 @@ test("leaves a server that never answered to check, as long as the others suffic
   fail("e");
   redundancy.start();
   vi.advanceTimersByTime(60_000);
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   fail("a");
   vi.advanceTimersByTime(60_000);
-  expect(told).toEqual([expect.stringMatching(/^backend a failed \(not connected\); 3 of 5 left/)]);
+  expect(reported).toEqual([expect.stringMatching(/^backend a failed \(not connected\); 3 of 5 left/)]);
   fail("b");
   redundancy.stop();
-  expect(told.at(-1)).toMatch(/^backend b failed .*; backend e failed .*2 of 5 left/);
+  expect(reported.at(-1)).toMatch(/^backend b failed .*; backend e failed .*2 of 5 left/);
 });
 
 test("says that a backend is back, but not more often than every ten seconds", () => {
@@ -105,9 +105,9 @@ test("says that a backend is back, but not more often than every ten seconds", (
     vi.advanceTimersByTime(500);
   }
   set("a", "voting");
-  expect(told).toHaveLength(1);
+  expect(reported).toHaveLength(1);
   vi.advanceTimersByTime(2_000);
-  expect(told.slice(1)).toEqual(["backend a is back; all 5 hold the lock again"]);
+  expect(reported.slice(1)).toEqual(["backend a is back; all 5 hold the lock again"]);
 });
 
 test("says at once when too few are left, however little time has passed since the last line", () => {
@@ -117,12 +117,12 @@ test("says at once when too few are left, however little time has passed since t
   vi.advanceTimersByTime(SETTLED_MS);
   fail("b");
   vi.advanceTimersByTime(1_000);
-  expect(told).toHaveLength(1);
+  expect(reported).toHaveLength(1);
   fail("c");
   vi.advanceTimersByTime(SETTLED_MS);
-  expect(told.slice(1)).toEqual([
+  expect(reported.slice(1)).toEqual([
     "backend b failed (not connected); backend c failed (not connected); 2 of 5 left, 3 needed: " +
-      "the lock cannot be renewed, and is lost unless they come back",
+      "the lock cannot be renewed, and will be lost unless they recover",
   ]);
 });
 
@@ -131,30 +131,30 @@ test("counts a backend that does not vote after a restart as missing, until it v
   redundancy.start();
   set("d", "quarantined");
   vi.advanceTimersByTime(SETTLED_MS);
-  expect(told).toEqual(["backend d has a new memory and does not vote for a while; 4 of 5 left, 3 needed"]);
+  expect(reported).toEqual(["backend d may have lost its data and is quarantined; 4 of 5 left, 3 needed"]);
   set("d", "voting");
   vi.advanceTimersByTime(60_000);
-  expect(told.slice(1)).toEqual(["backend d is back; all 5 hold the lock again"]);
+  expect(reported.slice(1)).toEqual(["backend d is back; all 5 hold the lock again"]);
 });
 
-test("has a reason for a backend whose address leads to the server of another one by now", () => {
+test("gives a reason for a backend whose address now resolves to another backend's server", () => {
   const { redundancy, set } = stage();
   redundancy.start();
   set("b", "faulty");
   redundancy.stop();
-  expect(told).toEqual(["backend b failed (same server as another); 4 of 5 left, 3 needed"]);
+  expect(reported).toEqual(["backend b failed (same server as another); 4 of 5 left, 3 needed"]);
 });
 
-test("says at the end of a short job what there was no time to say", () => {
+test("reports pending changes when a short job ends", () => {
   const { redundancy, fail } = stage();
   redundancy.start();
   fail("a");
   redundancy.stop();
-  expect(told).toEqual(["backend a failed (not connected); 4 of 5 left, 3 needed"]);
+  expect(reported).toEqual(["backend a failed (not connected); 4 of 5 left, 3 needed"]);
   fail("b");
   vi.advanceTimersByTime(60_000);
   redundancy.stop();
-  expect(told).toHaveLength(1);
+  expect(reported).toHaveLength(1);
 });
 
 test("gives up a wait when so many refuse the password that no quorum is left, and names them all", () => {

@@ -40,7 +40,7 @@ await describeWithServer("mongodb-8", "check on MongoDB", () => {
     await lock(cli, set.url);
 
     const { code, text } = await check(cli, set.url);
-    expect(text).not.toMatch(/warning +(number|restart|role)/);
+    expect(text).not.toMatch(/warning +(quorum|restart|role)/);
     expect(code).toBe(0);
   });
 
@@ -54,7 +54,7 @@ await describeWithServer("mongodb-8", "check on MongoDB", () => {
 
     expect(await check(cli, set.url)).toMatchObject({
       code: 1,
-      text: expect.stringContaining("gives no lock"),
+      text: expect.stringContaining("cannot grant locks"),
     });
   });
 

@@ -1,5 +1,4 @@
-// A lock through the URL of every kind of backend, as somebody types it who never did before, and what is said when
-// it does not work.
+// Takes a lock through the URL of every kind of backend, as a first-time user would, and checks the error messages.
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,7 +18,7 @@ const SERVER_OF = new Map<string, ServerName>();
 for (const { kind, server } of await allStores()) {
   if (server !== undefined && !SERVER_OF.has(kind)) SERVER_OF.set(kind, server);
 }
-/** What addresses end with as hosters and the clients' documentation show them. */
+/** Typical URL suffixes, as shown by providers and in the clients' documentation. */
 const USUAL_END: Readonly<Record<string, string>> = {
   redis: "?family=4&db=1",
   postgres: "?sslmode=disable&application_name=app&target_session_attrs=read-write",
@@ -64,12 +63,10 @@ async function expectHolderShown(cli: Cli, url: string, label?: string): Promise
   await waitUntil({ what: "a holder", timeoutMs: 30_000, detail: holder.stderr }, async () =>
     holder.stdout().endsWith("\n"),
   );
-  const look = cli(["inspect", key, "--backend", url]);
-  expect([await look.exited, look.stderr()]).toEqual([0, ""]);
-  expect(look.stdout().replaceAll("\n", " ")).toMatch(
-    new RegExp(
-      ` is held: ${label ?? "\\S+:\\d+"} \\(owner \\w+\\) has it since about \\d{4}-\\S+Z, \\S+ ago`,
-    ),
+  const inspected = cli(["inspect", key, "--backend", url]);
+  expect([await inspected.exited, inspected.stderr()]).toEqual([0, ""]);
+  expect(inspected.stdout().replaceAll("\n", " ")).toMatch(
+    new RegExp(` is held by ${label ?? "\\S+:\\d+"} \\(owner \\w+\\) for [\\d.]+m?s;`),
   );
   holder.signal("SIGTERM");
   await holder.exited;
@@ -98,7 +95,7 @@ describe("noop:", () => {
     expect(await run.exited).toBe(0);
     expect(BigInt(run.stdout())).toBeGreaterThan(0n);
     expect(run.stderr()).toMatch(
-      /^quorum-lock: WARNING: noop: grants everything and excludes nobody: nothing is locked\n$/,
+      /^quorum-lock: WARNING: noop: grants every request, so nothing is locked\n$/,
     );
   });
 
@@ -106,9 +103,9 @@ describe("noop:", () => {
     for (const [args, message] of [
       [
         ["--backend", "noop:", "--backend", "redis://127.0.0.1:1"],
-        /without noop, or nothing else: it grants everything/,
+        /the only backend: noop grants every request/,
       ],
-      [["--backend", "noop:", "--require-quorum"], /while noop: locks nothing/],
+      [["--backend", "noop:", "--require-quorum"], /but noop: locks nothing/],
     ] as const) {
       const run = cli(["run", ...args, "--key", "k", "--", "true"]);
       expect(await run.exited).toBe(64);
@@ -144,19 +141,19 @@ for (const [kind, name] of [...SERVER_OF].filter(([, server]) => isDue(server)))
       await expectHealthy(cli, server.url);
     });
 
-    test("that nobody answers at: one line, which names the host", async ({ cli }) => {
+    test("that are unreachable: one line, which names the host", async ({ cli }) => {
       const port = await freePort();
       const { code, line } = await refusal(cli, server.url.replace(String(server.port), String(port)));
       expect(code).toBe(69);
       expect(line).toMatch(
         new RegExp(
-          `127\\.0\\.0\\.1:${port}.*check that the server runs, its address, its load, and the firewall`,
+          `127\\.0\\.0\\.1:${port}.*check that the server is running and reachable, and not overloaded`,
         ),
       );
     });
   });
 }
-const FORBIDDEN = /give the user the rights that a lock needs/;
+const FORBIDDEN = /grant the user the required permissions/;
 
 await describeWithServer("zookeeper", "a login at zookeeper://", () => {
   guarded("protects what it writes from everybody else", async ({ cli, started }) => {

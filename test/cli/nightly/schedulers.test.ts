@@ -1,6 +1,6 @@
 /**
- * The recipes of `docs/scheduled-jobs.md` at the hours for which they are planned: in the nights in which the clocks
- * change.
+ * The recipes of `docs/scheduled-jobs.md` at their scheduled times, on the nights when daylight saving time
+ * changes.
  */
 import { execFile } from "node:child_process";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
@@ -15,12 +15,12 @@ const CLOCK = join(ROOT, "test/cli/schedulers/clock.mjs");
 /** Scheduled times that follow each other, in nights in which the clocks change. */
 const NIGHTS = [
   {
-    name: "at midnight, when summer time begins",
+    name: "at midnight, when daylight saving time begins",
     zone: "Europe/London",
     times: ["2026-03-29T00:00:00.000Z", "2026-03-29T23:00:00.000Z"],
   },
   {
-    name: "at three, when summer time ends",
+    name: "at three, when daylight saving time ends",
     zone: "Europe/Berlin",
     times: ["2026-10-24T01:00:00.000Z", "2026-10-25T02:00:00.000Z"],
   },
@@ -32,7 +32,7 @@ beforeEach(async () => {
 });
 afterEach(() => hosts.remove());
 
-/** What each scheduler starts, after it has replaced its own signs. */
+/** The command that each scheduler starts, after expanding its own escapes. */
 const COMMANDS = {
   crontab() {
     const [, line = ""] = /^0 3 \* \* \* (.*)$/m.exec(block("crontab")) ?? [];
@@ -61,7 +61,7 @@ function containerOfKubernetes(): Container {
   return parse(block("Kubernetes")).spec.jobTemplate.spec.template.spec.containers[0] as Container;
 }
 
-/** Kubernetes names a job after the minute for which it was planned, and labels its pod with the name. */
+/** Kubernetes names a Job after its scheduled minute, and labels the pod with that name. */
 function jobNameAt(time: string): NodeJS.ProcessEnv {
   const path = "metadata.labels['batch.kubernetes.io/job-name']";
   const { name = "" } =
@@ -69,7 +69,7 @@ function jobNameAt(time: string): NodeJS.ProcessEnv {
   return { [name]: `nightly-report-${Date.parse(time) / 60_000}` };
 }
 
-/** A folder with the commands that the recipes use. `date` tells the time of the host. */
+/** A directory with the commands that the recipes use. `date` prints the simulated host's time. */
 async function installCommands(folder: string): Promise<string> {
   const bin = join(folder, "node_modules/.bin");
   await mkdir(bin, { recursive: true });

@@ -91,7 +91,7 @@ const PLAIN: readonly (readonly [name: ServerName, scheme: string])[] = [
 
 for (const [name, scheme] of PLAIN.filter(([server]) => isDue(server))) {
   await describeWithServer(name, `${scheme}: over TLS`, () => {
-    test("locks with the right certificates, and with none of them in one line not", async ({
+    test("locks with the right certificates, and fails with a one-line error otherwise", async ({
       cli,
       folder,
       started,
@@ -111,8 +111,8 @@ for (const [name, scheme] of PLAIN.filter(([server]) => isDue(server))) {
       expect([trusted.stdout(), trusted.stderr()]).toEqual(["locked\n", ""]);
       const { servername, ...nameless } = ALL;
       for (const [wrong, advice] of [
-        [nameless, "into tls.servername"],
-        [{ servername }, "authority in tls.ca"],
+        [nameless, "set tls.servername"],
+        [{ servername }, "set tls.ca to its PEM file"],
         [{ ca: ALL.ca, servername }, ""],
       ] as const) {
         const run = await lockOver({ cli, folder }, url, wrong, "6s");
@@ -126,7 +126,11 @@ for (const [name, scheme] of PLAIN.filter(([server]) => isDue(server))) {
 }
 
 await describeWithServer("postgres", "postgres: over TLS", () => {
-  test("locks with the right authority, and without it in one line not", async ({ cli, folder, started }) => {
+  test("locks with the right CA, and fails with a one-line error otherwise", async ({
+    cli,
+    folder,
+    started,
+  }) => {
     const server = await started("postgres");
     const data = join(server.dir, "data");
     for (const name of ["server.key", "server.pem"]) {
@@ -153,7 +157,11 @@ await describeWithServer("postgres", "postgres: over TLS", () => {
 });
 
 await describeWithServers(["mariadb", "mysql-8.4"], "mysql: over TLS", (name) => {
-  test("locks with the right authority, and without it in one line not", async ({ cli, folder, started }) => {
+  test("locks with the right CA, and fails with a one-line error otherwise", async ({
+    cli,
+    folder,
+    started,
+  }) => {
     const args = [
       `--ssl-ca=${pem("ca.pem")}`,
       `--ssl-cert=${pem("server.pem")}`,
@@ -173,8 +181,8 @@ async function expectTls(tools: { readonly cli: Cli; readonly folder: string }, 
   }
   // Another authority, and a certificate for another name.
   for (const [tls, advice] of [
-    [{ servername }, "authority in tls.ca"],
-    [{ ca }, "into tls.servername"],
+    [{ servername }, "set tls.ca to its PEM file"],
+    [{ ca }, "set tls.servername"],
   ] as const) {
     const wrong = await lockOver(tools, url, tls, "6s");
     expect(wrong.stderr()).toContain(advice);

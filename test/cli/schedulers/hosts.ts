@@ -25,7 +25,7 @@ export interface Hosts {
   readonly folder: string;
   /** Names the backends. */
   readonly env: NodeJS.ProcessEnv;
-  /** Starts a program on a new host, and returns the lines that it prints. */
+  /** Starts a script on a new host, and returns the lines that it prints. */
   start(program: string, options?: StartOptions): Interface;
   /** Kills all hosts and removes the folder. */
   remove(): Promise<void>;

@@ -40,7 +40,7 @@ test("one host runs each scheduled time, the others skip it", async () => {
   );
 });
 
-test("node-cron is told why no host may run the task, before a background task gives up after 5 s", async () => {
+test("node-cron gets the reason why no host can run the task, before a background task times out after 5 s", async () => {
   const { stage, locker, links } = await startedStage({ waitMs: 20_000 });
   const { shouldRun } = createRunCoordinator(locker);
   for (const link of links) link.hang();

@@ -1,4 +1,4 @@
-/** The programs of `docs/scheduled-jobs.md`, on three hosts that start them each second. */
+/** The samples of `docs/scheduled-jobs.md`, on three hosts that run them every second. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";

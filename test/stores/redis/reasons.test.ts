@@ -40,7 +40,7 @@ await describeWithServer("redis-7", "a refused lock names the reason", (serverNa
       await new Promise<void>((resolve) => encrypted.listen(0, "127.0.0.1", resolve));
       after(() => encrypted.close());
       const [, ...later] = await refusals((encrypted.address() as AddressInfo).port);
-      for (const message of later) expect(message).toContain("perhaps it wants TLS");
+      for (const message of later) expect(message).toContain("it may require TLS");
     },
   );
 });

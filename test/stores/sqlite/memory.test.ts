@@ -145,14 +145,14 @@ test("a file that is no database and a missing folder have their own errors", as
   await opened.status();
   for (const each of ["", "-wal", "-shm"]) await rm(path + each, { force: true });
   await writeFile(path, "this is no database at all ".repeat(100));
-  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /no database.*\(name another file\)$/);
+  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /no database.*\(choose a different file\)$/);
   const folder = dirname(path);
   await rename(folder, `${folder}-moved`);
   after(() => rm(`${folder}-moved`, { recursive: true }));
   const gone = await expectFault(
     acquire(opened, "k"),
     "BACKEND_NOT_CONNECTED",
-    /cannot be opened.*let this user write/,
+    /cannot be opened.*give this user write access/,
   );
   expect(gone.effect).toBe("none");
   expect(gone.message).toContain(path);

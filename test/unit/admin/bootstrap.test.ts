@@ -27,7 +27,7 @@ describe("first contact with a new deployment", () => {
     const { locker, events } = stage.client({ restartGuard: "strict", waitMs: 100 });
     const error = (await stage.error(locker.acquire("key"))) as QuarantinedError;
     expect(error.code).toBe("QUARANTINED");
-    expect(error.message).toMatch(/cannot be granted for another 6\d\.\d s/);
+    expect(error.message).toMatch(/Locking resumes in 6\d\.\d s/);
     expect(error.retryAfterMs).toBeGreaterThan(60_000);
     expect(error.votes.slice(0, 2).map(({ vote }) => vote)).toEqual(["quarantined", "quarantined"]);
     expect(events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);

@@ -1,4 +1,4 @@
-/** Who gets a lock from `quorum-lock serve`. The connections are those of other hosts, too, without a network. */
+/** Who gets a lock from `quorum-lock serve`. Connections from other hosts are simulated without a network. */
 import { once } from "node:events";
 import { createConnection, type AddressInfo, type Socket } from "node:net";
 import { duplexPair, type Duplex } from "node:stream";
@@ -56,7 +56,7 @@ const from = (remoteAddress: string, localAddress = remoteAddress): Ends => ({ r
 const lock = (query: string): Asked => ({ line: `POST /lock?${query}` });
 
 test.each<readonly [who: string, asked: Asked]>([
-  ["a program of this host", {}],
+  ["a process on this host", {}],
   ["one that says localhost", { headers: ["Host: LOCALHOST"] }],
   ["one that uses IPv6", { ends: from("::1"), headers: ["host: [::1]:7460"] }],
   ["one that uses IPv4 through IPv6", { ends: from("::ffff:127.0.0.1") }],
@@ -110,18 +110,31 @@ test.each([
   expect(answer).toContain(`"code":"${code}"`);
 });
 
-test("the scheduled time may have the zone of `date -Iseconds`, and a second client hears of another owner", async () => {
-  const planned = Math.floor(Date.now() / 60_000) * 60_000;
+test("the scheduled time may have the zone of `date -Iseconds`, and a second client sees another owner", async () => {
+  const scheduled = Math.floor(Date.now() / 60_000) * 60_000;
   const job = (ms: number): string =>
     `key=a&waitMs=0&scheduledAt=${new Date(ms).toISOString().slice(0, 16)}+00:00`;
   const holder = connect();
-  holder.write(textOf(lock(job(planned - 60_000))));
+  holder.write(textOf(lock(job(scheduled - 60_000))));
   expect(String((await once(holder, "data"))[0])).toMatch(/^HTTP\/1.1 200 /);
-  expect(await ask(lock(job(planned)))).toMatch(/^409 [^]*still-running[^]*held by another owner/);
+  expect(await ask(lock(job(scheduled)))).toMatch(/^409 [^]*still-running[^]*held by another owner/);
   holder.destroy();
 });
 
-test("a probe may ask for the head only", async () => {
+test("a misspelled option gets a suggestion", async () => {
+  expect(await ask(lock("key=a&scheduled_at=1"))).toContain(
+    String.raw`unknown option \"scheduled_at\" (did you mean scheduledAt?)`,
+  );
+});
+
+test("the error for passing the current time as scheduledAt doesn't assume a JavaScript client", async () => {
+  const now = new Date(Date.now() - 1_000).toISOString().replace(/\d{3}Z$/, "123Z");
+  const answer = await ask(lock(`key=a&scheduledAt=${now}`));
+  expect(answer).toMatch(/^400 [^]*scheduledAt must be the scheduled time.*not the current time/);
+  expect(answer).not.toContain("new Date");
+});
+
+test("a probe may send HEAD", async () => {
   const probe = connect();
   probe.write(textOf({ line: "HEAD /health" }));
   expect(String((await once(probe, "data"))[0])).toMatch(/^HTTP\/1.1 200 /);

@@ -7,7 +7,7 @@ import { embeddedBackend, embeddedPath } from "../../../src/config/embedded.js";
 import { openBackends } from "../../../src/config/open.js";
 import type { ConfigError } from "../../../src/errors/errors.js";
 
-// As in a container that runs as a user who is in no list of users.
+// As in a container whose user has no entry in /etc/passwd.
 vi.mock("node:os", async (original) => ({
   ...(await original<typeof os>()),
   userInfo: () => {
@@ -36,7 +36,7 @@ it.each([
   const error = refusal(() => embeddedPath(env));
   expect(error.code).toBe("INVALID_CONFIG");
   expect(error.message).toMatch(/^variable HOME must be .*XDG_STATE_HOME.*--backend or QUORUM_LOCK_BACKENDS/);
-  expect(error.message).toContain(`got ${got}, and this user has no home folder`);
+  expect(error.message).toContain(`got ${got}, and this user has no home directory`);
 });
 
 it("HOME or XDG_STATE_HOME is enough", () => {
@@ -48,10 +48,10 @@ it("the error names a folder that cannot be made, the reason and the variable", 
   const file = join(folder, "file");
   writeFileSync(file, "");
   const inHome = refusal(() => embeddedBackend({ HOME: file })).message;
-  expect(inHome).toMatch(/^variable HOME must be a folder in which this user can write/);
+  expect(inHome).toMatch(/^variable HOME must be a writable directory/);
   expect(inHome).toContain(`got "${file}/.local/state/quorum-lock" (ENOTDIR: not a directory)`);
   const inState = refusal(() => embeddedBackend({ HOME: folder, XDG_STATE_HOME: file })).message;
-  expect(inState).toMatch(/^variable XDG_STATE_HOME must be .*\(or name a backend with --backend/);
+  expect(inState).toMatch(/^variable XDG_STATE_HOME must be .*\(or configure a backend with --backend/);
 });
 
 it("the error names a file that SQLite cannot open, and the reason", async () => {

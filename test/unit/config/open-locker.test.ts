@@ -54,7 +54,7 @@ test.each(["memory:", "memory:,memory:,memory:"])("lockers on %s exclude each ot
   expect(await second.tryAcquire("invoice")).toMatchObject({ acquired: false, reason: "held" });
 });
 
-test("memory: forgets everything once its last locker is closed", async () => {
+test("memory: drops all data once its last locker is closed", async () => {
   const scheduledAt = new Date(Math.floor(Date.now() / 1_000) * 1_000);
   for (let i = 0; i < 2; i++) {
     const locker = await open({ QUORUM_LOCK_BACKENDS: "memory:" });

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { readFile } from "../../../src/config/file.ts";
 
-const STRANGER = 65_534;
+const OTHER_USER = 65_534;
 const isRoot = process.getuid?.() === 0;
 const before = process.cwd();
 let folder: string;
@@ -39,17 +39,17 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
   it("is refused if everybody may write it, and the error says what to do", async () => {
     chmodSync(file, 0o666);
     await expect(found()).rejects.toThrow(expect.objectContaining({ code: "INVALID_CONFIG" }));
-    await expect(found()).rejects.toThrow(/quorum-lock\.yaml.*chmod.*--config.*everybody may write/);
+    await expect(found()).rejects.toThrow(/quorum-lock\.yaml.*chmod.*--config.*anyone can write/);
   });
 
-  it("is refused in a folder where everybody may replace it", async () => {
+  it("is refused in a folder where anyone can replace it", async () => {
     chmodSync(folder, 0o777);
-    await expect(found()).rejects.toThrow(/everybody may replace it/);
+    await expect(found()).rejects.toThrow(/anyone can replace it/);
     chmodSync(folder, 0o1777);
     expect(await found()).toBe(1);
   });
 
-  it("is read with any rights if it is named", async () => {
+  it("is read regardless of its permissions if it is named explicitly", async () => {
     chmodSync(file, 0o666);
     const named = { text: file, place: { kind: "option", name: "--config" } } as const;
     expect((await readFile(named, {})).settings.size).toBe(1);
@@ -58,18 +58,18 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
 });
 
 describe.skipIf(!isRoot)("the file of the working directory, to root", () => {
-  it("is refused if it belongs to somebody else", async () => {
-    chownSync(file, STRANGER, STRANGER);
-    await expect(found()).rejects.toThrow(new RegExp(`belongs to user ${STRANGER}`));
+  it("is rejected if it belongs to another user", async () => {
+    chownSync(file, OTHER_USER, OTHER_USER);
+    await expect(found()).rejects.toThrow(new RegExp(`belongs to user ${OTHER_USER}`));
   });
 
   it("is refused if another group may write it", async () => {
     chownSync(file, 0, 100);
     chmodSync(file, 0o664);
-    await expect(found()).rejects.toThrow(/group 100 may write/);
+    await expect(found()).rejects.toThrow(/group 100 can write/);
   });
 
-  it("is refused if somebody else owns or may replace the target of a link", async () => {
+  it("is rejected if another user owns or can replace the target of a link", async () => {
     const elsewhere = join(folder, "elsewhere");
     mkdirSync(elsewhere);
     const target = join(elsewhere, "real.yaml");
@@ -78,9 +78,9 @@ describe.skipIf(!isRoot)("the file of the working directory, to root", () => {
     symlinkSync(target, file);
     expect(await found()).toBe(1);
     chmodSync(elsewhere, 0o777);
-    await expect(found()).rejects.toThrow(/elsewhere, where everybody may replace it/);
+    await expect(found()).rejects.toThrow(/elsewhere, where anyone can replace it/);
     chmodSync(elsewhere, 0o755);
-    chownSync(target, STRANGER, STRANGER);
+    chownSync(target, OTHER_USER, OTHER_USER);
     await expect(found()).rejects.toThrow(/belongs to user/);
   });
 });

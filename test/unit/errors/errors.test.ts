@@ -1,4 +1,4 @@
-/** What people read when something went wrong, and what they do next. */
+/** Error messages say what went wrong and what to do next. */
 import { inspect } from "node:util";
 import { pino } from "pino";
 import { expect, it } from "vitest";
@@ -9,12 +9,9 @@ import { postgres } from "../../../src/backends/postgres.js";
 import { connectFaultOf } from "../../../src/backends/shared/sql-faults.js";
 import { startedStage } from "../locker/stage.js";
 
-it.each([mongodb, mysql, postgres])(
-  "a client that was not awaited is told from another object: %o",
-  (adapter) => {
-    expect(() => adapter(Promise.resolve() as never)).toThrow(/; got a promise \(await it first\)$/);
-  },
-);
+it.each([mongodb, mysql, postgres])("a client that was not awaited gets a specific hint: %o", (adapter) => {
+  expect(() => adapter(Promise.resolve() as never)).toThrow(/; got a promise \(await it first\)$/);
+});
 
 // As PgBouncer and Supabase say it.
 it.each([
@@ -34,7 +31,7 @@ function uncaught(error: unknown): readonly string[] {
 }
 
 it.each(["paid", undefined])(
-  "a job that finished after its lock had ended is not done again: %s",
+  "the error for a job that finished after its lock expired says not to repeat it: %s",
   async (result) => {
     const { stage, locker, process } = await startedStage();
     const job = async (): Promise<string | undefined> => {
@@ -57,7 +54,7 @@ it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
   ["forceRelease", (locker) => locker.forceRelease("invoice:42")],
   ["raiseToken", (locker) => locker.raiseToken("invoice:42", 7n)],
 ])(
-  "an uncaught refusal of %s ends with its sentence, a line for each server, and the next step",
+  "an uncaught failure of %s ends with its message, a line for each backend, and the next step",
   async (_, call) => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.kill();
@@ -68,11 +65,11 @@ it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
     const lines = uncaught(error);
     expect(lines.join("\n")).toContain("errors.test.ts");
     expect(lines.slice(-5)).toEqual([
-      expect.stringMatching(/^no quorum of backends answered for lock "invoice:42".* \(.*\):$/),
+      expect.stringMatching(/^no quorum of backends responded for lock "invoice:42".* \(.*\):$/),
       ...["b1", "b2", "b3"].map(
         (name) => expect.stringMatching(`^  ${name} failed \\(connection refused`) as unknown,
       ),
-      "check that the server runs, its address, its load, and the firewall",
+      "check that the server is running and reachable, and not overloaded",
     ]);
     expect(error.votes.map(({ code }) => code)).toEqual(Array(3).fill("BACKEND_NOT_CONNECTED"));
     expect(pino.stdSerializers.err(error)).toMatchObject({ code: "NO_QUORUM", key: "invoice:42" });

@@ -276,7 +276,7 @@ it.each([
     const check = async (): Promise<readonly (string | undefined)[]> => {
       const { backends } = diagnose(await stage.wait(client.locker.checkHealth()), ANY_DEPLOYMENT, new Map());
       return backends.flatMap(({ findings: notes }) =>
-        notes.flatMap(({ topic, remedy }) => (topic === "service" && remedy) || []),
+        notes.flatMap(({ topic, remedy }) => (topic === "state" && remedy) || []),
       );
     };
     expect(await check()).toEqual(["if it was only tried, run quorum-lock quarantine b3"]);

@@ -1,0 +1,75 @@
+/** Turns arbitrary values and thrown errors into text that is safe to log. */
+import { textWithoutPasswords, withoutPasswords } from "./secrets.js";
+
+/** A value for an error message: one short line without passwords. */
+export function formatValue(value: unknown): string {
+  if (typeof value === "string") {
+    const text = JSON.stringify(withoutPasswords(value));
+    return text.length <= 80 ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
+  }
+  if (typeof value === "function") return "a function";
+  if (value instanceof Date) return Number.isNaN(value.getTime()) ? "Invalid Date" : value.toISOString();
+  if (Array.isArray(value)) return "an array";
+  if (typeof value === "object" && value !== null)
+    return "then" in value ? "a promise (await it first)" : "an object";
+  return typeof value === "bigint" ? `${value}n` : String(value);
+}
+
+/** The message of anything that was thrown. */
+export function messageOf(error: unknown): string {
+  try {
+    if (error instanceof AggregateError && error.message === "")
+      return error.errors.map(messageOf).join(", ");
+    // Some throw a reply with a message, or an error whose message is an object.
+    const { message = "" } = Object(error) as { readonly message?: unknown };
+    return String(message).trim() || (error instanceof Error ? error.name : String(error));
+  } catch {
+    return "something that cannot be printed";
+  }
+}
+
+const MAX_CAUSES = 8;
+/** Keeps the cost of redacting bounded. */
+const MAX_MESSAGE_LENGTH = 4_000;
+
+/** An error followed by its chain of causes. @internal */
+export function causeChainOf(error: unknown): readonly unknown[] {
+  const chain = [error];
+  try {
+    while (chain.length <= MAX_CAUSES) {
+      const { cause } = Object(chain.at(-1)) as { readonly cause?: unknown };
+      if (cause === undefined || cause === null || chain.includes(cause)) break;
+      chain.push(cause);
+    }
+  } catch {
+    // A getter threw. The chain so far is still worth reporting.
+  }
+  return chain;
+}
+
+/** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". @internal */
+export function describeError(error: unknown): string {
+  const text = causeChainOf(error)
+    .map(messageOf)
+    .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
+  return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
+}
+
+/** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. @internal */
+export function describeStack(error: unknown): string | undefined {
+  try {
+    if (!(error instanceof Error)) return undefined;
+    return causeChainOf(error)
+      .map((each) => {
+        const message = messageOf(each);
+        const stack = each instanceof Error ? String(each.stack) : message;
+        // An AggregateError has its details outside of its stack.
+        const text = stack.includes(message) ? stack : `${message}\n${stack}`;
+        return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
+      })
+      .join("\nCaused by: ");
+  } catch {
+    // A getter threw. `describeError` still has the message.
+    return undefined;
+  }
+}

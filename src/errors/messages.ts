@@ -1,0 +1,137 @@
+/** The parts of error messages that depend on an error's data. */
+import type { AcquireFailureData, ConfigPlace, HeldReason, LeaseLostError, VoteReport } from "./errors.js";
+import { formatValue } from "./format.js";
+import { CAN_RUN } from "./remedies.js";
+
+/** For example, "variable QUORUM_LOCK_TTL" or "quorum-lock.yaml:3:7: ttl". */
+export function placeText(place: ConfigPlace): string {
+  if (place.kind === "file") return `${place.file}:${place.line}:${place.column}: ${place.key}`;
+  return `${place.kind === "variable" ? "variable" : "option"} ${place.name}`;
+}
+
+export function missingPackageText(packages: readonly [string, ...string[]], cause: unknown): string {
+  const [first] = packages;
+  if (packages.length > 1) {
+    return `one of the packages ${packages.join(", ")}, none of which is installed: npm install ${first}`;
+  }
+
+  const isMissing = /^(ERR_)?MODULE_NOT_FOUND$/.test(String(Reflect.get(Object(cause), "code")));
+  return isMissing
+    ? `the package ${first}, which is not installed: npm install ${first}`
+    : `the package ${first}, which failed to load: ${String(cause)}`;
+}
+
+/** The message of a `BackendError` without the name of its backend. */
+export function messageWithoutBackend(error: { readonly message: string; readonly backend: string }): string {
+  return error.message.replace(`backend ${error.backend}: `, "");
+}
+
+/** Follows the name of the lock. */
+export function heldText(reason: HeldReason): string {
+  switch (reason.kind) {
+    case "another-owner": {
+      if (reason.holder === undefined) return "is held by another owner";
+      const since = reason.holder.since?.toISOString().replace(/\.\d+/, "");
+      return `is held by ${reason.holder.label}${since === undefined ? "" : ` since about ${since}`}`;
+    }
+    case "this-process": {
+      const { isOuter, token } = reason.lease;
+      return isOuter
+        ? `is held by the withLock around this call, with token ${token}: use its lease here, or pass reentrant: true here too`
+        : `is already held by this process, with token ${token}: release that lease first, or use it here too; if the ` +
+            `holder is a withLock around this call, pass reentrant: true to both`;
+    }
+    case "contended":
+      return "is contended: the votes are split between several owners, and possibly none of them holds it";
+    case "sibling-call":
+      return "is in use by another call inside the same withLock";
+    case "enclosing-call":
+      return "is in use by the withRead or withWrite around this call, which would wait for itself: move this call outside it";
+    case "no-permit":
+      return "has no free permit";
+  }
+}
+
+export function quarantinedText({ key, retryAfterMs }: AcquireFailureData, hint: string): string {
+  const resumes =
+    retryAfterMs === undefined ? "when their quarantine ends" : `in ${durationText(retryAfterMs)}`;
+  return (
+    `lock ${formatValue(key)} cannot be granted yet: backends restarted and may have lost locks (a failover, eviction ` +
+    `or flush has the same effect). Locking resumes ${resumes}; ${hint}; tests that flush their store should use ` +
+    `memory() or restartGuard: "off"`
+  );
+}
+
+export function attemptsText({ attempts, waitedMs }: AcquireFailureData): string {
+  if (attempts === 0) {
+    return waitedMs === 0 ? "" : ` (${durationText(waitedMs)} behind other waiters of this process)`;
+  }
+
+  const text = attempts === 1 ? "one attempt" : `${attempts} attempts`;
+  return waitedMs < 1 ? ` (${text})` : ` (${text} in ${durationText(waitedMs)})`;
+}
+
+export function voteText({ backend, vote, remainingMs, error }: VoteReport): string {
+  const remaining = remainingMs === undefined ? "" : ` for another ${durationText(remainingMs)}`;
+  switch (vote) {
+    case "granted":
+    case "held":
+    case "denied":
+    case "confirmed":
+      return `${backend} ${vote}${remaining}`;
+    case "quarantined":
+      return `${backend} in quarantine${remaining}`;
+    case "no-answer":
+      return `${backend} had not responded yet`;
+    case "not-asked":
+      return `${backend} was not asked`;
+    case "fault": {
+      const [message] = error?.message.split(CAN_RUN) ?? [];
+      return `${backend} failed${message === undefined ? "" : ` (${messageWithoutBackend({ backend, message })})`}`;
+    }
+  }
+}
+
+export function leaseLostText(
+  { key, token, reason, blockedMs }: Pick<LeaseLostError, "key" | "token" | "reason" | "blockedMs">,
+  finishedJob: { readonly result: unknown } | undefined,
+): string {
+  const { why, nextStep } = blockedMs === undefined ? LOSS_TEXTS[reason] : blockedText(blockedMs);
+  const lost = `lease of ${formatValue(key)} with token ${token} is no longer valid: ${why}`;
+  if (finishedJob === undefined) return `${lost}; ${nextStep}`;
+
+  const where = finishedJob.result === undefined ? "" : ", and its result is in error.result";
+  return (
+    `${lost}. However, the job has finished${where}: do not repeat it. Another process may have started the same ` +
+    "work in the meantime, so check for duplicates"
+  );
+}
+
+interface LossText {
+  readonly why: string;
+  readonly nextStep: string;
+}
+
+const REACQUIRE = "stop the work, and acquire the lock again";
+
+const LOSS_TEXTS: Readonly<Record<LeaseLostError["reason"], LossText>> = {
+  expired: { why: "it was not extended in time", nextStep: REACQUIRE },
+  revoked: { why: "the lock was revoked (force-released, evicted or deleted)", nextStep: REACQUIRE },
+  closed: { why: "its locker was closed", nextStep: "release leases before you close the locker" },
+  released: { why: "it was released", nextStep: "acquire the lock again" },
+  "too-short": { why: "it has too little validity left", nextStep: "extend it first" },
+};
+
+function blockedText(ms: number): LossText {
+  return {
+    why:
+      `nothing ran in this process for ${(ms / 1_000).toFixed(1)} s, because a job blocked the event loop or the ` +
+      "process was stopped",
+    nextStep:
+      "stop the work, acquire the lock again, and move blocking code to a child process or a worker thread",
+  };
+}
+
+function durationText(ms: number): string {
+  return ms < 1000 ? `${Math.ceil(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
+}
