@@ -56,8 +56,8 @@ export function quarantinedText({ key, retryAfterMs }: AcquireFailureData, hint:
   const resumes =
     retryAfterMs === undefined ? "when their quarantine ends" : `in ${durationText(retryAfterMs)}`;
   return (
-    `lock ${formatValue(key)} cannot be granted yet: backends restarted and may have lost locks (a failover, eviction ` +
-    `or flush has the same effect). Locking resumes ${resumes}; ${hint}; tests that flush their store should use ` +
+    `lock ${formatValue(key)} cannot be granted yet: backends restarted and may have lost locks (a first use, failover, eviction ` +
+    `or flush looks the same). Locking resumes ${resumes}; ${hint}; tests that flush their store should use ` +
     `memory() or restartGuard: "off"`
   );
 }
