@@ -87,7 +87,7 @@ const ON_POSTGRES: readonly Obstacle[] = [
     name: "a table beside those of an application, which tools would drop",
     before: `CREATE ROLE app LOGIN; GRANT ALL ON SCHEMA public TO app; CREATE TABLE public.customers (id int);
       SET ROLE app; CREATE TABLE public.quorum_lock (key bytea PRIMARY KEY, owner text, fence bigint,
-      counter bigint NOT NULL, expires_at timestamptz NOT NULL, retain_until timestamptz NOT NULL, line text[])`,
+      counter bigint NOT NULL, expires_at timestamptz NOT NULL, retain_until timestamptz NOT NULL, wait_queue text[])`,
     user: "app",
     level: "warning",
     says: /drizzle-kit push and prisma db push would drop it/,

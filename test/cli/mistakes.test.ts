@@ -288,7 +288,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
         await askPostgres(
           url,
           `CREATE ROLE app LOGIN; CREATE TABLE ${table} (key bytea PRIMARY KEY, owner text, fence bigint,
-            counter bigint NOT NULL, expires_at timestamptz NOT NULL, retain_until timestamptz NOT NULL, line text[]);
+            counter bigint NOT NULL, expires_at timestamptz NOT NULL, retain_until timestamptz NOT NULL, wait_queue text[]);
           GRANT ALL ON ${table} TO app; ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY;
           CREATE POLICY everybody ON ${table} USING (true); CREATE POLICY tenants ON ${table} AS RESTRICTIVE USING (false)`,
         );
