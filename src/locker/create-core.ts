@@ -1,4 +1,4 @@
-/** Opens the backends of a locker, and puts the parts together that every operation uses. */
+/** Opens a locker's backends, and assembles the parts that every operation uses. */
 import type { ResolvedOptions } from "../options/locker.js";
 import type { System } from "../protocol/time.js";
 import { maxAttemptMs } from "../protocol/timing.js";
@@ -13,6 +13,8 @@ import { MembershipTracker } from "./membership/tracker.js";
 
 interface CoreContext {
   readonly system: System;
+  /** Returns true while the locker holds a valid lease. It is not called before `createCore` returns. */
+  readonly holdsLease: () => boolean;
   readonly warnOfWait?: WaitWarning | undefined;
   /** See `Reporter.alert`. */
   readonly warnProcess?: ((text: string, code: string) => void) | undefined;
@@ -20,7 +22,7 @@ interface CoreContext {
 
 export function createCore(
   resolved: ResolvedOptions,
-  { system, warnOfWait, warnProcess }: CoreContext,
+  { system, holdsLease, warnOfWait, warnProcess }: CoreContext,
 ): LockerCore {
   const reporter = new Reporter(resolved.logger, system, warnProcess);
   const clockWatch = new ClockWatch(resolved, system, reporter);
@@ -37,11 +39,11 @@ export function createCore(
     clockWatch,
     warnOfWait,
   };
-  const membership = new MembershipTracker(parts);
+  const membership = new MembershipTracker(parts, holdsLease);
   return { ...parts, membership, hedging: createHedging(parts, membership) };
 }
 
-/** When one backend refuses, those that were opened before it are closed. */
+/** If one backend can't be opened, those before it are closed again. */
 function openAll(context: EndpointContext): readonly Endpoint[] {
   const endpoints: Endpoint[] = [];
   try {

@@ -1,11 +1,11 @@
-/** The program of the renewal worker (`locker/hold/renewal-worker.ts`). It gets the leases in shared memory. */
+/** The script of the renewal worker (`locker/hold/renewal-worker.ts`). It reads the leases from shared memory. */
 import { parentPort, workerData } from "node:worker_threads";
 import { reopen } from "../config/reopen.js";
 import { describeError } from "../errors/errors.js";
 import {
   Extender,
   leaseClock,
-  POLL_INTERVAL_MS,
+  LEASE_POLL_INTERVAL_MS,
   openCore,
   type OpenedLocker,
 } from "../locker/hold/extender.js";
@@ -14,18 +14,18 @@ import type { LockerData } from "../locker/hold/renewal-worker.js";
 import { processSystem } from "../locker/time/system.js";
 
 const table = new LeaseTable(workerData as SharedArrayBuffer);
-/** By their numbers. */
+/** Indexed by locker number. */
 const known: LockerData[] = [];
 const system = leaseClock(table, processSystem);
 
-async function open(locker: number): Promise<OpenedLocker | undefined> {
+async function open(locker: number, holdsLease: () => boolean): Promise<OpenedLocker | undefined> {
   const data = known[locker];
   if (data === undefined) return undefined;
   try {
     const opened = await Promise.all(data.backends.map(reopen));
     const backends = opened.map(({ backend }) => backend);
     return {
-      core: openCore({ ...data.options, backends }, data.membership, system),
+      core: openCore({ ...data.options, backends }, data.membership, { system, holdsLease }),
       close: () => opened.forEach(({ close }) => void close?.()),
     };
   } catch (error) {
@@ -38,4 +38,4 @@ async function open(locker: number): Promise<OpenedLocker | undefined> {
 
 const extender = new Extender(table, { system, open });
 parentPort?.on("message", (data: LockerData) => known.push(data));
-setInterval(() => extender.look(), POLL_INTERVAL_MS);
+setInterval(() => extender.poll(), LEASE_POLL_INTERVAL_MS);

@@ -38,7 +38,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     expect(await cli(["run", ...backendsOf(servers), "--key", "k", "--", "true"]).exited).toBe(0);
     const run = cli(["run", ...backendsOf(servers.slice(0, 1)), "--key", "k", "--", "echo", "ran"]);
     expect(await refusal(run, 64)).toMatch(
-      /3 servers decide by now, and this program names 1 of them, too few to lock anything: name the others, too/,
+      /the membership now has 3 backends and this client lists 1 of them, too few for a quorum: add the others/,
     );
   });
 

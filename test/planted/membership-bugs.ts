@@ -83,18 +83,18 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "a win waits for servers that were not heard lately",
     edits: [edit(SPLIT_BRAIN_CHECK, "if (!missing.some(isDue)) return false;", "return false;")],
-    history: "an idle program gets no lock that an old list has on a restarted server, 5 ms away",
+    history: "an idle client gets no lock that a stale client holds on a restarted server, 5 ms away",
   },
   {
     without: "a late answer that shows another holder ends the lease",
     edits: [edit(SPLIT_BRAIN_CHECK, 'claim.lease?.lose("revoked");', "")],
-    history: "loses the lock as soon as it hears of the other holder; others took it back: false",
+    history: "loses the lock as soon as it learns of the other holder; the server was reclaimed: false",
   },
   {
     without: "a silent server that left the set is harmless only until it answers",
     edits: [edit(VIEW, "? endpoint.hasFailed :", "? true :")],
     history:
-      "a server that was taken out and begun anew ends a lease by its late answer, and no other one follows",
+      "a removed server that was bootstrapped again revokes a lease by its late reply, and no other lease follows",
   },
   {
     without: "an empty server proves nothing before its pause has ended",
@@ -114,7 +114,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "a holder does not leave its deployment",
     edits: [edit(VIEW, "if (holdsLease || ", "if (")],
-    history: "a holder that looks only after the pause stays with its only server",
+    history: "a holder that probes only after the pause stays with its only server",
   },
   {
     without: "a presumption about a silent endpoint is not final",

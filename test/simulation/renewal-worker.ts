@@ -1,6 +1,6 @@
 /** The renewal worker of a simulated process: it runs while the first one is blocked, and sleeps when the machine does. */
 import type { LockerOptions } from "../../src/index.js";
-import { Extender, leaseClock, POLL_INTERVAL_MS, openCore } from "../../src/locker/hold/extender.js";
+import { Extender, leaseClock, LEASE_POLL_INTERVAL_MS, openCore } from "../../src/locker/hold/extender.js";
 import { LeaseTable, type FoundLease } from "../../src/locker/hold/lease-table.js";
 import type { RenewalWorker } from "../../src/locker/hold/renewal-worker.js";
 import type { LockerCore } from "../../src/locker/core.js";
@@ -13,8 +13,8 @@ export type OnExtended = (owner: string, validUntil: Instant) => void;
 class WatchedTable extends LeaseTable {
   onExtended: OnExtended = () => undefined;
 
-  override move(lease: FoundLease, validUntil: Instant): boolean {
-    const isMoved = super.move(lease, validUntil);
+  override extendFromWorker(lease: FoundLease, validUntil: Instant): boolean {
+    const isMoved = super.extendFromWorker(lease, validUntil);
     if (isMoved) this.onExtended(lease.owner, validUntil);
     return isMoved;
   }
@@ -32,20 +32,22 @@ export function createSimThread(
   const system = leaseClock(table, process.system);
   const extender = new Extender(table, {
     system,
-    async open(locker) {
+    async open(locker, holdsLease) {
       const [core] = [...numbers].find(([, number]) => number === locker) ?? [];
-      return { core: openCore(optionsOf(locker), core?.membership.quorumConfig.membership, system) };
+      return {
+        core: openCore(optionsOf(locker), core?.membership.quorumConfig.membership, { system, holdsLease }),
+      };
     },
   });
-  const look = (): void => {
-    extender.look();
-    process.system.startTimer("watch", POLL_INTERVAL_MS, look);
+  const poll = (): void => {
+    extender.poll();
+    process.system.startTimer("watch", LEASE_POLL_INTERVAL_MS, poll);
   };
   let isRunning = false;
   return {
     keep(core, lease, validUntil) {
       table.aliveAt = core.system.now();
-      if (!isRunning) look();
+      if (!isRunning) poll();
       isRunning = true;
       const locker = numbers.get(core) ?? numbers.size;
       numbers.set(core, locker);

@@ -1,4 +1,4 @@
-/** Warns of wall clocks that are wrong, by answers that a locker gets anyway. */
+/** Warns about wrong wall clocks, using replies that the locker gets anyway. */
 import { majority } from "../../protocol/quorum.js";
 import type { ClockReading, System } from "../../protocol/time.js";
 import { hostWrongByMs, wrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
@@ -13,7 +13,8 @@ export class ClockWatch {
   readonly #allowedMs: number;
   readonly #system: System;
   readonly #reporter: Reporter;
-  readonly #leads: (ClockOffset | undefined)[];
+  /** How far each backend's clock is ahead of this host's. */
+  readonly #offsets: (ClockOffset | undefined)[];
   /** Each clock is reported once. */
   readonly #reported = new Set<string>();
 
@@ -22,10 +23,10 @@ export class ClockWatch {
     this.#allowedMs = deployment.clockSkewMs;
     this.#system = system;
     this.#reporter = reporter;
-    this.#leads = backends.map(() => undefined);
+    this.#offsets = backends.map(() => undefined);
   }
 
-  /** Called when a backend is asked. The returned function takes the clock that it shows. */
+  /** Call this when sending a request, and pass the clock reading in its reply to the returned function. */
   asked(index: number): (wall: ClockReading | undefined) => void {
     const sentMs = this.#system.wallMs();
     return (wall) => {
@@ -33,28 +34,30 @@ export class ClockWatch {
       const answeredMs = this.#system.wallMs();
       const offsetMs = (wall.atLeastMs + wall.atMostMs - sentMs - answeredMs) / 2;
       const uncertaintyMs = (wall.atMostMs - wall.atLeastMs + Math.abs(answeredMs - sentMs)) / 2;
-      this.#leads[index] = { offsetMs, uncertaintyMs };
-      if (Math.abs(offsetMs) > this.#allowedMs) this.#judge();
+      this.#offsets[index] = { offsetMs, uncertaintyMs };
+      if (Math.abs(offsetMs) > this.#allowedMs) this.#check();
     };
   }
 
-  /** The time of day for schedules: that of the servers, where most of them say that the clock of this host is wrong. */
+  /** The wall time for schedules. If most backends agree that this host's clock is wrong, it is corrected by theirs. */
   timeOfDayMs(): number {
-    return Math.round(calendarOf(this.#system).wallMs() + hostWrongByMs(this.#leads, this.#allowedMs));
+    return Math.round(calendarOf(this.#system).wallMs() + hostWrongByMs(this.#offsets, this.#allowedMs));
   }
 
-  #judge(): void {
-    const hostMs = hostWrongByMs(this.#leads, this.#allowedMs);
+  #check(): void {
+    const hostMs = hostWrongByMs(this.#offsets, this.#allowedMs);
     const [only = ""] = this.#names;
     if (hostMs !== 0) {
-      // With one backend nobody knows which of the two clocks is wrong.
+      // With a single backend, there is no way to know which of the two clocks is wrong.
       const others = this.#names.length === 1 ? only : "most backends";
       this.#report(HOST, -hostMs, others);
       return;
     }
-    const wrong = this.#leads.map((lead) =>
-      lead === undefined ? undefined : wrongByMs(lead, this.#allowedMs),
+
+    const wrong = this.#offsets.map((offset) =>
+      offset === undefined ? undefined : wrongByMs(offset, this.#allowedMs),
     );
+    // Blame a backend only if a majority agrees with this host.
     if (wrong.filter((ms) => ms === 0).length < majority(wrong.length)) return;
     for (const [i, ms = 0] of wrong.entries()) {
       if (ms !== 0) this.#report(this.#names[i] ?? "", ms, "this host and most backends");
@@ -64,9 +67,10 @@ export class ClockWatch {
   #report(whose: string, aheadMs: number, others: string): void {
     if (this.#reported.has(whose)) return;
     this.#reported.add(whose);
+
     const seconds = (Math.abs(aheadMs) / 1000).toFixed(1);
     const side = aheadMs > 0 ? "ahead of" : "behind";
-    const text = `the clock of ${whose} is ${seconds} s ${side} ${others}; run a time service (chrony, ntpd) there`;
+    const text = `the clock of ${whose} is ${seconds} s ${side} ${others}; synchronize it with NTP (chrony, ntpd)`;
     this.#reporter.warn(text);
   }
 }

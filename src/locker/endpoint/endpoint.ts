@@ -1,4 +1,7 @@
-/** One backend as the locker uses it: types errors, measures latency, and repeats what must arrive. */
+/**
+ * One entry in a locker's list of backends. It sends requests, turns failures into `BackendError`s, tracks health
+ * and latency, and retries what must arrive. Whether it is a member is up to `membership/`.
+ */
 import type { Backend, BackendIdentity, BackendSession } from "../../store/backend.js";
 import { openSession } from "../../store/session.js";
 import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
@@ -9,36 +12,37 @@ import { createCircuitBreaker, type CircuitBreaker } from "./circuit-breaker.js"
 import type { ClockWatch } from "./clock-watch.js";
 import { shortHash } from "../report/events.js";
 import type { Reporter } from "../report/reporter.js";
-import { OF_ONE_KEY, RetryQueue, type Delivery } from "./retry-queue.js";
+import { SINGLE_KEY_FAULTS, RetryQueue, type Delivery } from "./retry-queue.js";
 import type { BackendState, BackendStatus } from "../report/status.js";
 import { orTimeout } from "../time/waiting.js";
 
-/** No answer is suspiciously late before this, in milliseconds. */
+/** No reply counts as overdue before this. */
 const SUSPECT_MS = 100;
-/** The same for a backend that never answered: a new connection takes several round trips. */
+/** The same for a backend that has never replied, since a new connection takes several round trips. */
 const SUSPECT_UNKNOWN_MS = 1_000;
-/** The longest wait of a close for the last requests, and then for the session, in milliseconds. */
+/** How long `close` waits for the last requests, and then again for the session. */
 const CLOSE_WITHIN_MS = 1_000;
-/** A fault tells the state of a backend for this long, in milliseconds. */
+/** After this long without a request, a failed backend's state is reported as "unknown". */
 const MAX_FAULT_MS = 900_000;
-/** The factor by which the peak latency fades with every answer. */
-const FADING = 0.95;
+/** The factor by which the peak latency decays with each measurement. */
+const PEAK_DECAY = 0.95;
 /**
- * Faults of a connection whose server may be well. Firewalls and frozen processes drop connections, and a
- * silently dropped one looks like a hung server until the adapter gives it up.
+ * Faults of the connection, where the server itself may be healthy. Timeouts are included, because a connection
+ * that a firewall has silently dropped looks like a hung server until the adapter gives up on it.
  */
-const OF_CONNECTION: ReadonlySet<BackendErrorCode> = new Set([
+const CONNECTION_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_DISCONNECTED",
   "BACKEND_NOT_CONNECTED",
   "BACKEND_TIMEOUT",
 ]);
 
 /**
- * The answer of each member arrives in a later turn, as `onReply` or `onFault`; one that never answers calls
- * neither. An attempt is one such object for all its members, which saves two closures for each.
+ * A request to one or more endpoints. Each of them calls `onReply` or `onFault` asynchronously, or neither if it
+ * never replies. An attempt is a single such object for all of its endpoints, which saves two closures per
+ * endpoint.
  */
 export interface EndpointRequest<T> {
-  /** Sends it again when a working connection breaks. The repetition must change nothing. */
+  /** Resend the request once if a working connection breaks. It must be idempotent. */
   readonly repeats?: boolean;
   send(session: BackendSession, endpoint: Endpoint): Promise<T>;
   onReply(reply: T, endpoint: Endpoint): void;
@@ -60,48 +64,50 @@ export interface EndpointQuarantine {
 export class Endpoint {
   readonly index: number;
   readonly backend: Backend;
-  /** Names the server in the stored set, until the set knows it by another id. */
+  /** The member id that follows from the address. The membership may know the server by a different id. */
   readonly addressId: string;
-  /** The server that answered last; undefined before the first answer. */
+  /** The server that replied last. Undefined before the first reply, and while disconnected. */
   identity: BackendIdentity | undefined;
-  /** Another member that is the same server, and votes instead of this one. */
+  /** An earlier endpoint that leads to the same server, and votes instead of this one. */
   duplicateOf: Endpoint | undefined;
-  /** The quarantine in which it was by its last answer. */
+  /** The quarantine that the last reply showed. */
   quarantine: EndpointQuarantine | undefined;
   /**
-   * Keys that others had locked here before its quarantine, and until when by its last answer. Nobody gets a lock in a
-   * quarantine, so these are leases, maybe of programs with an old list.
+   * The keys that other owners hold on this backend during its quarantine, and until when. They may be the leases
+   * of a client with a stale endpoint list; see `vote/split-brain-check.ts`.
    */
-  readonly othersLocks: Map<string, Instant> = new Map();
-  /** The last measured latency; 0 before there is one. */
+  readonly locksInQuarantine: Map<string, Instant> = new Map();
+  /** The last measured latency, or 0 before the first. */
   latencyMs = 0;
-  /** The highest latency of late; undefined before the first answer. */
+  /** The highest recent latency. Undefined before the first reply. */
   peakLatencyMs: number | undefined;
-  /** The fault of the last request; undefined after an answer. */
+  /** The fault of the last request. Cleared by any reply. */
   lastFault: BackendError | undefined;
-  /** The requests without an answer. */
   inFlight = 0;
   readonly #session: BackendSession;
   readonly #system: System;
   readonly #reporter: Reporter;
   readonly #breaker: CircuitBreaker;
   readonly #retries: RetryQueue;
-  /** Shared by all refusals of one silence, since making an error costs more than a request. */
+  /**
+   * Shared by all requests that the open circuit breaker rejects, since creating an error costs more than a
+   * request.
+   */
   #unresponsiveFault: BackendError | undefined;
   #whenAllAnswered: (() => void) | undefined;
-  /** The time of the first request after the last answer. */
+  /** When the first request since the last reply was sent. */
   #awaitedSince: Instant | undefined;
-  /** Only the first request after each answer is timed. */
+  /** Only the first request after each reply is timed, which saves clock readings under load. */
   #measuresNext = true;
   #healthy: boolean | undefined;
   #failedAt: Instant | undefined;
-  /** The reported fault, if it lasts until somebody acts. */
+  /** The reported fault, if it is of a kind that persists until an operator acts. */
   #lastingFault: BackendErrorCode | undefined;
   #closed = false;
 
   constructor(backend: Backend, index: number, { resolved, system, reporter, clockWatch }: EndpointContext) {
     const { deployment, ttlMs } = resolved;
-    // A clock that is ahead must not end the lock of a valid lease.
+    // If several hosts judge a lock's expiry, the one whose clock is ahead must not expire it under a valid lease.
     const longerMs = backend.capabilities.severalClocks === true ? deployment.clockSkewMs : 0;
     this.index = index;
     this.backend = backend;
@@ -119,13 +125,14 @@ export class Endpoint {
     this.#retries = new RetryQueue(system, this);
   }
 
-  /** Sends a request. A backend that never answers calls neither `onReply` nor `onFault`. */
+  /** If the backend never replies, neither callback is called, so the caller needs its own deadline. */
   send<T>(request: EndpointRequest<T>): void {
     if (!this.#breaker.refuses(this.inFlight)) {
       this.#sendNow(request, undefined);
       return;
     }
-    this.#unresponsiveFault ??= this.#silent();
+
+    this.#unresponsiveFault ??= this.#unresponsiveError();
     const fault = this.#unresponsiveFault;
     void Promise.resolve().then(() => request.onFault(fault, this));
   }
@@ -138,18 +145,19 @@ export class Endpoint {
     this.send({ send: call, onReply, onFault });
   }
 
-  /** `before`: the fault of the first try, when this is the second. */
+  /** On a retry, `before` is the fault of the first try. */
   #sendNow<T>(request: EndpointRequest<T>, before: BackendError | undefined): void {
     this.#breaker.sent();
     const sentAt = this.#measuresNext ? this.#system.now() : undefined;
     this.#measuresNext = false;
     this.#awaitedSince ??= sentAt;
     this.inFlight++;
+
     let answer: T | Promise<T>;
     try {
       answer = request.send(this.#session, this);
     } catch (error) {
-      answer = Promise.reject<T>(this.#typed(error));
+      answer = Promise.reject<T>(this.#asBackendError(error));
     }
     Promise.resolve(answer).then(
       (reply) => this.#answered(request, sentAt, reply),
@@ -158,64 +166,70 @@ export class Endpoint {
   }
 
   #answered<T>(request: EndpointRequest<T>, sentAt: Instant | undefined, reply: T): void {
-    this.#landed();
+    this.#onSettled();
     this.#breaker.answered();
     if (sentAt !== undefined) {
       this.latencyMs = elapsedMs(sentAt, this.#system.now());
-      this.peakLatencyMs = Math.max(this.latencyMs, FADING * (this.peakLatencyMs ?? 0));
+      this.peakLatencyMs = Math.max(this.latencyMs, PEAK_DECAY * (this.peakLatencyMs ?? 0));
     }
+
     this.#awaitedSince = undefined;
     this.#measuresNext = true;
     this.#unresponsiveFault = undefined;
     this.lastFault = undefined;
-    // A backend of another deployment still answers releases. They say nothing about its metadata record.
-    const isForeign = this.#lastingFault === "BACKEND_METADATA_MISMATCH";
-    if (this.#healthy !== true && (!isForeign || hasIdentity(reply))) this.#becameHealthy();
+    // A backend with different settings still accepts releases. Their replies don't show that the mismatch is
+    // resolved.
+    const hasMismatch = this.#lastingFault === "BACKEND_METADATA_MISMATCH";
+    if (this.#healthy !== true && (!hasMismatch || hasIdentity(reply))) this.#becameHealthy();
+
     try {
       request.onReply(reply, this);
     } catch (error) {
-      // A reply outside the contract must not end the process.
-      request.onFault(this.#typed(error), this);
+      // A malformed reply from an adapter must not crash the process.
+      request.onFault(this.#asBackendError(error), this);
     }
   }
 
   #failed<T>(request: EndpointRequest<T>, before: BackendError | undefined, error: unknown): void {
-    this.#landed();
+    this.#onSettled();
     this.#failedAt = this.#system.now();
-    const last = this.#typed(error);
+    const last = this.#asBackendError(error);
     if (before === undefined && request.repeats === true && this.#isLostConnection(last)) {
       this.#sendNow(request, last);
       return;
     }
-    // The first try may still have been executed.
+
+    // If the first try may have been executed, report its fault. Otherwise the caller might skip a necessary
+    // release.
     const fault = before?.effect === "unknown" ? before : last;
     this.lastFault = fault;
+
     const isNews =
       this.#healthy !== false || (LASTING_FAULTS.has(fault.code) && fault.code !== this.#lastingFault);
-    // The close of the session ends requests too, which is no fault of the backend.
-    const isAboutBackend = !OF_ONE_KEY.has(fault.code) && !deniedJobRequests.has(fault);
+    // Closing the session fails pending requests too, which is not the backend's fault.
+    const isAboutBackend = !SINGLE_KEY_FAULTS.has(fault.code) && !deniedJobRequests.has(fault);
     if (isNews && !this.#closed && isAboutBackend) this.#becameFaulty(fault);
     request.onFault(fault, this);
   }
 
-  /** The connection worked a moment ago, so the server is probably well. */
+  /** The connection worked a moment ago, so the server is probably healthy and a retry is worthwhile. */
   #isLostConnection(fault: BackendError): boolean {
-    return this.#healthy === true && !this.#closed && OF_CONNECTION.has(fault.code);
+    return this.#healthy === true && !this.#closed && CONNECTION_FAULTS.has(fault.code);
   }
 
-  #landed(): void {
+  #onSettled(): void {
     if (--this.inFlight > 0) return;
     this.#awaitedSince = undefined;
     this.#measuresNext = true;
     this.#whenAllAnswered?.();
   }
 
-  #silent(): BackendError {
-    const what = `${this.inFlight} requests to it are unanswered, no more are sent`;
+  #unresponsiveError(): BackendError {
+    const what = `${this.inFlight} requests are unanswered, so no more are sent until it responds`;
     return new BackendError("BACKEND_UNRESPONSIVE", { backend: this.backend.name, what });
   }
 
-  #typed(error: unknown): BackendError {
+  #asBackendError(error: unknown): BackendError {
     if (error instanceof BackendError) return error;
     const what = messageOf(error);
     return new BackendError("BACKEND_REFUSED", { backend: this.backend.name, what }, error);
@@ -235,9 +249,9 @@ export class Endpoint {
     this.#reporter.emit("backendError", () => ({ backend: this.backend.name, error }));
   }
 
-  /** Notes a request that was not answered within `afterMs`. Returns the fault. */
+  /** Records that a request got no reply within `afterMs`, and returns the fault. */
   timedOut(afterMs: number): BackendError {
-    const what = `no answer within ${Math.round(afterMs)} ms (it may still act on the request)`;
+    const what = `timed out after ${Math.round(afterMs)} ms (it may still execute the request)`;
     const fault = new BackendError("BACKEND_TIMEOUT", { backend: this.backend.name, what });
     this.lastFault = fault;
     this.#failedAt = this.#system.now();
@@ -245,7 +259,7 @@ export class Endpoint {
     return fault;
   }
 
-  /** Sends a request again and again, until the backend acknowledges it or it no longer matters. */
+  /** Retries a request until the backend acknowledges it, or until it no longer matters. */
   deliver(delivery: Delivery): void {
     this.#retries.add(delivery, this.#healthy === false);
   }
@@ -254,12 +268,12 @@ export class Endpoint {
     return this.#session.watch !== undefined;
   }
 
-  /** Listens to wake-ups; see `BackendSession.watch`. Returns a function that stops listening. */
+  /** Subscribes to wake-ups; see `BackendSession.watch`. Returns a function that unsubscribes. */
   watch(listener: (ticket: string, inMs: number) => void): () => void {
     return this.#session.watch?.(listener) ?? (() => undefined);
   }
 
-  /** True for a backend that is known, healthy, in service and no duplicate. */
+  /** True if the backend is healthy, identified, not quarantined and not a duplicate. This ignores the membership. */
   isVoting(): boolean {
     return (
       this.#healthy === true &&
@@ -269,7 +283,7 @@ export class Endpoint {
     );
   }
 
-  /** The state by the last answers. Trouble that is old may be over, since an idle locker asks nobody. */
+  /** The state according to the last replies. An idle locker sends nothing, so old trouble is reported as "unknown". */
   state(): BackendState {
     const now = this.#system.now();
     if (this.duplicateOf !== undefined) return "faulty";
@@ -284,14 +298,16 @@ export class Endpoint {
     return { backend: this.backend.name, state: this.state(), latencyMs };
   }
 
+  /** How long the backend has been silent while it owes a reply. */
   awaitedMs(now: Instant): number {
     return this.#awaitedSince === undefined ? 0 : elapsedMs(this.#awaitedSince, now);
   }
 
   /**
-   * The milliseconds from `now` until the missing answer is suspiciously late; not positive when it is. That
-   * is after {@link SUSPECT_MS} and twice the peak latency. `doesNotWait`: after {@link SUSPECT_UNKNOWN_MS} for
-   * a backend that never answered. Only advice, since a process that was stalled has unread answers.
+   * The time until the pending reply is overdue, or at most 0 if it already is. A reply is overdue after
+   * {@link SUSPECT_MS} or twice the peak latency, whichever is longer. A caller that won't retry allows
+   * {@link SUSPECT_UNKNOWN_MS} for a backend that has never replied. This is only a hint, since a stalled process
+   * may have unread replies.
    */
   suspectInMs(now: Instant, doesNotWait: boolean): number {
     const isUnknown = this.peakLatencyMs === undefined && doesNotWait;
@@ -299,18 +315,21 @@ export class Endpoint {
     return suspectMs - this.awaitedMs(now);
   }
 
-  /** Sends what is left once more, and closes the session, within twice {@link CLOSE_WITHIN_MS}. */
+  /** Sends pending releases one last time and closes the session, within twice {@link CLOSE_WITHIN_MS}. */
   async close(): Promise<void> {
     if (this.#closed) return;
+
     const isPending = this.inFlight > 0 || !this.#retries.isEmpty;
     if (isPending && this.#healthy !== false) {
-      // A release that is settled by other backends may still be under way here.
+      // A release returns once a quorum has replied, so it may still be in flight to this backend.
       const flushed = this.#allAnswered().then(() => this.#retries.flush());
       await orTimeout(this.#system, CLOSE_WITHIN_MS, flushed);
     }
+
     this.#closed = true;
     this.#retries.close();
     this.#breaker.stop();
+    // The caller could do nothing about a session that fails to close.
     await orTimeout(this.#system, CLOSE_WITHIN_MS, this.#session.close()).catch(() => undefined);
   }
 
@@ -327,16 +346,20 @@ function hasIdentity(reply: unknown): boolean {
 }
 
 /**
- * Sentinel groups often have the same name, and so one address. Those are told apart by the names of the backends.
- * Beside servers of other machines, each machine has a `localhost` of its own.
+ * Derives a member id from the backend's address, so that all clients arrive at the same id. There are two special
+ * cases:
+ *
+ * - Sentinel groups often share a name, and therefore an address. The backend's name then distinguishes them.
+ * - In a list that also has remote servers, `localhost` means a different server on each host, so the host name
+ *   replaces it.
  */
 function addressIdOf(backend: Backend, { backends: all, hostName }: ResolvedOptions): string {
   const addressOf = ({ name, address = name }: Backend): string => address;
   const host = all.every((each) => LOOPBACK.test(addressOf(each))) ? "localhost" : hostName;
-  const placeOf = (each: Backend): string => addressOf(each).replace(LOOPBACK, host);
-  const place = placeOf(backend);
-  const isShared = all.some((other) => other !== backend && placeOf(other) === place);
-  return shortHash(isShared ? `${place} ${backend.name}` : place);
+  const locationOf = (each: Backend): string => addressOf(each).replace(LOOPBACK, host);
+  const location = locationOf(backend);
+  const isShared = all.some((other) => other !== backend && locationOf(other) === location);
+  return shortHash(isShared ? `${location} ${backend.name}` : location);
 }
 
 const deniedJobRequests = new WeakSet<BackendError>();
@@ -355,8 +378,9 @@ export function jobRequest<T>(request: Promise<T>): Promise<T> {
 const LOOPBACK = /^(localhost|127\.0\.0\.1|\[?::1\]?)(?=:\d)|^(?=\/)/;
 
 /**
- * The longest wait for a quorum, in milliseconds: longer when it is known to be far away. `doesNotWait`:
- * longer also when no latency is known yet, since no later attempt will know better.
+ * How long to wait for a quorum. The deadline grows if the quorum is known to be far away. With `doesNotWait` it
+ * also grows while latencies are still unknown, because there will be no later attempt to benefit from measuring
+ * them.
  */
 export function answersDeadlineMs(
   locker: { readonly endpoints: readonly Pick<Endpoint, "peakLatencyMs">[]; readonly quorum: number },
@@ -366,9 +390,11 @@ export function answersDeadlineMs(
   const { endpoints, quorum } = locker;
   const usualMs = requestDeadlineMs(ttlMs);
   const unknownMs = doesNotWait ? Infinity : 0;
+
   let quick = 0;
   for (const endpoint of endpoints) if (2 * (endpoint.peakLatencyMs ?? unknownMs) <= usualMs) quick++;
   if (quick >= quorum) return usualMs;
+
   const slowest = endpoints.map((endpoint) => endpoint.peakLatencyMs ?? unknownMs).sort((a, b) => a - b)[
     quorum - 1
   ];

@@ -1,4 +1,4 @@
-/** Releases that are sent to one backend until it acknowledges them. */
+/** Retries releases on one backend until it acknowledges them. A lost release would block its key for a whole TTL. */
 import type { BackendSession } from "../../store/backend.js";
 import type { Instant, System, Timer } from "../../protocol/time.js";
 import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
@@ -13,20 +13,20 @@ export interface Caller {
 }
 
 export interface Delivery {
-  /** A second delivery with the same id takes the place of the first. */
+  /** A later delivery with the same id replaces this one. */
   readonly id: string;
-  /** The end of its use; it is dropped then. */
+  /** After this time the delivery is pointless, and is dropped. */
   readonly until: Instant;
   readonly request: (session: BackendSession) => Promise<unknown>;
 }
 
-/** Beyond this the oldest delivery is dropped. The TTL of its lock makes that harmless. */
+/** Beyond this number, the oldest delivery is dropped. That is safe, because its lock expires anyway. */
 const MAX_DELIVERIES = 1_024;
 const DELIVERIES_AT_ONCE = 16;
 const MIN_RETRY_DELAY_MS = 50;
 const MAX_RETRY_DELAY_MS = 1_000;
-/** Faults of one key, which say nothing about the backend. */
-export const OF_ONE_KEY: ReadonlySet<BackendErrorCode> = new Set([
+/** Faults that concern a single key, and say nothing about the backend's health. */
+export const SINGLE_KEY_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_WRONG_TYPE",
   "BACKEND_COUNTER_CORRUPT",
 ]);
@@ -48,13 +48,15 @@ export class RetryQueue {
     return this.#deliveries.size === 0;
   }
 
-  /** Sends the delivery now, or later when the backend is known to fail (`isFaulty`). */
+  /** Sends the delivery now, or after a delay if the backend is known to be failing. */
   add(delivery: Delivery, isFaulty: boolean): void {
     if (this.#closed) return;
+
     if (!this.#deliveries.has(delivery.id) && this.#deliveries.size >= MAX_DELIVERIES) {
       const [oldest = ""] = this.#deliveries.keys();
       this.#deliveries.delete(oldest);
     }
+
     this.#deliveries.set(delivery.id, delivery);
     if (isFaulty) this.#retryIn(this.#delayMs);
     else this.#send(delivery);
@@ -64,7 +66,7 @@ export class RetryQueue {
     if (!this.isEmpty) this.#retryIn(0);
   }
 
-  /** Sends the first deliveries once more. Resolves when all of these were answered. */
+  /** Sends the oldest deliveries once more. Resolves when each has been answered or has failed. */
   async flush(): Promise<void> {
     const sent = [...this.#deliveries.values()].slice(0, DELIVERIES_AT_ONCE).map(
       ({ request }) =>
@@ -112,9 +114,9 @@ export class RetryQueue {
         this.#delayMs = Math.min(this.#delayMs * 2, MAX_RETRY_DELAY_MS);
         if (this.#deliveries.get(id) === delivery) {
           this.#deliveries.delete(id);
-          // A key that holds something else holds no lock of ours. Any other failed delivery goes to the end
-          // of the queue.
-          if (!OF_ONE_KEY.has(fault.code)) this.#deliveries.set(id, delivery);
+          // A key that contains other data doesn't hold our lock, so there is nothing to retry. Any other failed
+          // delivery moves to the end of the queue.
+          if (!SINGLE_KEY_FAULTS.has(fault.code)) this.#deliveries.set(id, delivery);
         }
         if (!this.isEmpty) this.#retryIn(this.#delayMs);
       },

@@ -3,7 +3,7 @@ import type { AcquireReply, ExtendReply } from "../../store/backend.js";
 import { BackendError, type VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "./endpoint.js";
 
-/** Undefined stands for an answer that is still missing after `elapsedMs`. */
+/** An undefined `answer` means that there was none within `elapsedMs`. */
 export function voteReport(
   endpoint: Endpoint,
   answer: AcquireReply | ExtendReply | BackendError | undefined,

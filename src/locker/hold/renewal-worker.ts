@@ -1,7 +1,9 @@
 /**
- * The renewal worker of this process: it extends kept leases while a job blocks the event loop (`extender.ts`). It
- * starts with the first such lease, before the job is called, since most jobs that block do so in their first turn. It
- * loads clients and connects only when a lease needs it, and ends some time after the last one.
+ * Manages the renewal worker, a thread that extends leases while a job blocks the event loop (`extender.ts`).
+ *
+ * The worker starts with the first such lease, before the job is called, because most jobs that block do so in
+ * their first tick. It loads clients and connects only when a lease needs it, and stops a while after the last
+ * lease has ended.
  */
 import type { Worker } from "node:worker_threads";
 import type { Backend, BackendData } from "../../store/backend.js";
@@ -12,52 +14,54 @@ import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import { processSystem } from "../time/system.js";
 import { helperEnvironment } from "./helper-environment.js";
-import { LeaseTable, type RenewedLease, type SharedEnd } from "./lease-table.js";
+import { LeaseTable, type RenewedLease, type SharedExpiry } from "./lease-table.js";
 
 /** Extends leases while the thread that holds them is blocked. */
 export interface RenewalWorker {
-  /** Undefined if nobody can extend the lease. */
-  keep(core: LockerCore, lease: RenewedLease, validUntil: Instant): SharedEnd | undefined;
-  /** The first thread runs. */
+  /** Hands the lease to the worker. Returns undefined if the worker can't extend it. */
+  keep(core: LockerCore, lease: RenewedLease, validUntil: Instant): SharedExpiry | undefined;
+  /** Records that the main thread is running. */
   alive(at: Instant): void;
 }
 
-/** A locker as data, from which the renewal worker makes one of its own. Lockers with the same data have one number. */
+/** A serializable description of a locker, from which the worker builds its own. Equal descriptions share a number. */
 export interface LockerData {
   readonly backends: readonly BackendData[];
   readonly options: Omit<LockerOptions, "backends" | "logger" | "system">;
-  /** The servers that decide, as far as the locker knows. Those that answer may tell of later ones. */
+  /** The membership as the locker knows it. The worker learns newer ones from the backends. */
   readonly membership: Membership | undefined;
 }
 
-const ENDS_AFTER_MS = 10_000;
-/** A password may be changed in the settings of a client at any time. */
-const TOLD_FOR_MS = 10_000;
+const IDLE_TIMEOUT_MS = 10_000;
+/** A locker's description is rebuilt after this long, because a client's password can be changed at any time. */
+const DESCRIPTION_MAX_AGE_MS = 10_000;
 
 interface KnownLocker {
-  /** Undefined if the thread cannot open it. */
+  /** Undefined if the worker can't open the locker. */
   readonly number: number | undefined;
-  readonly toldAt: Instant;
+  readonly describedAt: Instant;
   readonly worker: Worker | undefined;
 }
 
 class ProcessRenewalWorker implements RenewalWorker {
   readonly #lockers = new WeakMap<LockerCore, KnownLocker>();
-  /** The data that the thread has, and their numbers. */
-  readonly #told = new Map<string, number>();
+  /** The descriptions that were sent to the worker, and their numbers. */
+  readonly #sent = new Map<string, number>();
   #table: LeaseTable | undefined;
   #worker: Worker | undefined;
-  /** This process may start no thread, or its program is missing. */
+  /** This process may not start threads, or the worker's script is missing. */
   #isImpossible = false;
   #hasWarned = false;
   #usedAt: Instant | undefined;
 
-  keep(core: LockerCore, lease: RenewedLease, validUntil: Instant): SharedEnd | undefined {
+  keep(core: LockerCore, lease: RenewedLease, validUntil: Instant): SharedExpiry | undefined {
     if (this.#isImpossible) return undefined;
+
     const now = processSystem.now();
     const table = (this.#table ??= new LeaseTable());
-    // Before the thread starts, which takes this for its clock.
+    // Set this before the worker starts, since it derives its clock from it.
     table.aliveAt = now;
+
     const locker = this.#numberOf(core, now);
     if (locker === undefined) return undefined;
     const shared = table.add(locker, lease, validUntil);
@@ -71,21 +75,26 @@ class ProcessRenewalWorker implements RenewalWorker {
 
   #numberOf(core: LockerCore, now: Instant): number | undefined {
     const known = this.#lockers.get(core);
-    if (known !== undefined && known.worker === this.#worker && elapsedMs(known.toldAt, now) < TOLD_FOR_MS) {
+    if (
+      known !== undefined &&
+      known.worker === this.#worker &&
+      elapsedMs(known.describedAt, now) < DESCRIPTION_MAX_AGE_MS
+    ) {
       return known.number;
     }
+
     const data = dataOf(core);
-    const number = data !== undefined && this.#start(core) ? this.#tell(data) : undefined;
-    this.#lockers.set(core, { number, toldAt: now, worker: this.#worker });
+    const number = data !== undefined && this.#start(core) ? this.#send(data) : undefined;
+    this.#lockers.set(core, { number, describedAt: now, worker: this.#worker });
     return number;
   }
 
-  #tell(data: LockerData): number {
+  #send(data: LockerData): number {
     const { serialize } = process.getBuiltinModule("node:v8");
     const text = serialize(data).toString("latin1");
-    const number = this.#told.get(text) ?? this.#told.size;
-    if (number === this.#told.size) this.#worker?.postMessage(data);
-    this.#told.set(text, number);
+    const number = this.#sent.get(text) ?? this.#sent.size;
+    if (number === this.#sent.size) this.#worker?.postMessage(data);
+    this.#sent.set(text, number);
     return number;
   }
 
@@ -93,27 +102,28 @@ class ProcessRenewalWorker implements RenewalWorker {
     if (this.#worker !== undefined) return true;
     try {
       const { Worker: Thread } = process.getBuiltinModule("node:worker_threads");
-      const worker = new Thread(programFile(), {
+      const worker = new Thread(scriptFile(), {
         workerData: this.#table?.memory,
         execArgv: [],
         env: helperEnvironment(process.env),
         name: "quorum-lock",
-        // Its objects are few and short-lived. V8 would give them 10 MB more.
+        // The worker's objects are few and short-lived. V8's default would reserve 10 MB more.
         resourceLimits: { maxYoungGenerationSizeMb: 2 },
       });
       worker.on("error", (error) => this.#warnOnce(core, describeError(error)));
-      // Its only message is the reason why it could not open a client.
+      // The worker only sends a message if it can't open a client.
       worker.on("message", (reason: string) => this.#warnOnce(core, reason));
       worker.once("exit", () => {
         if (this.#worker === worker) this.#worker = undefined;
       });
       worker.unref();
-      this.#told.clear();
+
+      this.#sent.clear();
       this.#worker = worker;
-      this.#endLater(worker);
+      this.#stopWhenIdle(worker);
       return true;
     } catch (error) {
-      // No threads are allowed or known here, or a bundle has left the program out.
+      // The runtime doesn't allow or support threads, or a bundler has omitted the worker's script.
       this.#isImpossible = true;
       this.#warnOnce(core, describeError(error));
       return false;
@@ -131,36 +141,36 @@ class ProcessRenewalWorker implements RenewalWorker {
     );
   }
 
-  #endLater(worker: Worker): void {
-    processSystem.startTimer("watch", ENDS_AFTER_MS, () => {
+  #stopWhenIdle(worker: Worker): void {
+    processSystem.startTimer("watch", IDLE_TIMEOUT_MS, () => {
       const isIdle =
-        this.#table?.size === 0 && elapsedMs(this.#usedAt as Instant, processSystem.now()) >= ENDS_AFTER_MS;
+        this.#table?.size === 0 && elapsedMs(this.#usedAt as Instant, processSystem.now()) >= IDLE_TIMEOUT_MS;
       if (!isIdle) {
-        this.#endLater(worker);
+        this.#stopWhenIdle(worker);
         return;
       }
-      // It ends a little later, and could not extend a lease that begins meanwhile.
+      // Termination takes a moment. A lease that starts in the meantime must get a new worker.
       if (this.#worker === worker) this.#worker = undefined;
       void worker.terminate();
     });
   }
 }
 
-/** One for all lockers. */
+/** Shared by all lockers of the process. */
 export const processRenewalWorker: RenewalWorker = new ProcessRenewalWorker();
 
-/** The package finds itself by its name, also from inside of a bundle. */
-function programFile(): string {
+/** Resolves the package by its name, which also works from inside a bundle. */
+function scriptFile(): string {
   const { createRequire } = process.getBuiltinModule("node:module");
   const { dirname, join } = process.getBuiltinModule("node:path");
-  // esbuild leaves no URL in CommonJS.
+  // In CommonJS output from esbuild, `import.meta.url` is undefined.
   const here = (import.meta.url as string | undefined) ?? (process.argv[1] as string);
   const root = dirname(createRequire(here).resolve("quorum-lock/package.json"));
   return join(root, "dist", "bin", "renewal-worker.js");
 }
 
-/** Undefined for a client that needs a function. */
-function copied({ asData }: Backend): BackendData | undefined {
+/** Returns undefined if the client's settings can't be cloned, for instance because they contain a function. */
+function cloneableDataOf({ asData }: Backend): BackendData | undefined {
   try {
     return structuredClone(asData?.());
   } catch {
@@ -168,11 +178,11 @@ function copied({ asData }: Backend): BackendData | undefined {
   }
 }
 
-/** Undefined if fewer than a quorum of its backends can be opened in another thread. */
+/** Returns undefined if fewer than a quorum of the backends can be opened in another thread. */
 function dataOf({ resolved, membership }: LockerCore): LockerData | undefined {
   const { ttlMs, deployment, clockBounds } = resolved;
   const { maxTtlMs, clockSkewMs, restartGuard, tokenRetentionMs } = deployment;
-  const backends = resolved.backends.flatMap((backend) => copied(backend) ?? []);
+  const backends = resolved.backends.flatMap((backend) => cloneableDataOf(backend) ?? []);
   if (backends.length < membership.quorum) return undefined;
   const { driftPpm } = clockBounds;
   const options = { ttlMs, maxTtlMs, clockSkewMs, driftPpm, restartGuard, tokenRetentionMs };

@@ -1,8 +1,8 @@
 /**
- * Watches the leases of one locker to their end, and extends those that are to be kept. All leases share one
- * timer. Extensions that are due together are sent in one turn of the event loop, so that an adapter can put
- * them into one request, and in bounded portions, so that neither a server nor the event loop gets all of
- * them at once.
+ * Renews the leases of one locker, and notices when they expire. All leases share one timer.
+ *
+ * Extensions that are due together are sent in the same tick, so that an adapter can combine them into one request.
+ * They go out in bounded batches, so that ten thousand leases overwhelm neither a backend nor the event loop.
  */
 import { after, elapsedMs, instant, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { renewalDelayMs, requestDeadlineMs } from "../../protocol/timing.js";
@@ -11,66 +11,67 @@ import type { ExtensionOutcome } from "../vote/extend.js";
 
 export interface Extendable {
   readonly validUntil: Instant;
-  /** The time at which it counts as lost unless it is extended; see {@link lossInstant}. */
+  /** When the lease counts as lost unless it is extended; see {@link lossInstant}. */
   readonly lossAt: Instant;
-  /** `lateMs`: for how long nothing ran in this process. */
+  /** `lateMs` is how long the event loop was blocked. */
   lose(reason: "expired", lateMs: number): void;
-  /** Comes after an extension in flight. `now`: a reading before the call. Never rejects. */
+  /** Runs after any extension in flight. `now` is a clock reading from before the call. Never rejects. */
   extendOnce(ttlMs: number, now?: Instant): Promise<ExtensionOutcome>;
 }
 
 export interface Renewal<Lease extends Extendable = Extendable> {
   readonly lease: Lease;
   readonly ttlMs: number;
-  /** The whole millisecond at which it is due. */
+  /** Its key in the timetable, in whole milliseconds. */
   dueAt: number;
-  /** Extensions that failed since the last one that succeeded. */
+  /** The number of consecutive failed extensions. */
   failures: number;
   /** An extension is due or in flight. */
   extending: boolean;
   over: boolean;
 }
 
-/** The longest sleep in milliseconds. A timer does not notice that the machine was suspended. */
+/** The longest sleep. Timers stand still while the host is suspended, so we wake up this often to check the clock. */
 const SLICE_MS = 250;
-/** A lease counts as lost this long before its validity ends, in milliseconds, since timers may be late. */
+/** A lease counts as lost this long before it expires, because timers can fire late. */
 const LOSS_MARGIN_MS = 25;
-/** The extensions of one portion: a few milliseconds of work for this process. */
+/** The size of a batch, which is a few milliseconds of work for this process. */
 export const EXTENSIONS_AT_ONCE = 100;
-/** The pause between two portions in milliseconds, in which the answers that have arrived are read. */
-const PAUSE_MS = 1;
+/** The gap between two batches, which lets the event loop read replies. */
+const BATCH_GAP_MS = 1;
 /**
- * The bounds of the window of unanswered extensions. It grows by one for every extension that succeeds within
- * a quarter of its deadline, and shrinks by one for every slower one. So slow servers get no queue in which
- * every extension is too late, and servers that are far away but keep up are not held back.
+ * The bounds of the window of unanswered extensions, which works like TCP's congestion window. It grows by one for
+ * each extension that succeeds within a quarter of its deadline, and shrinks by one for each slower one. So an
+ * overloaded backend doesn't build up a queue in which every extension times out, and a distant but fast one isn't
+ * throttled.
  */
 export const UNANSWERED: { readonly min: number; readonly max: number } = { min: 1_000, max: 8_000 };
-const QUICK = 1 / 4;
-/** Extensions within this many milliseconds are sent together, at the beginning of that time. */
+const QUICK_FRACTION = 1 / 4;
+/** Due times are rounded down to buckets of at most this width, so that extensions can be batched. */
 const MAX_BUCKET_MS = 32;
-/** A bucket is at most this part of the pause before it. */
-const BUCKETS_IN_PAUSE = 64;
+/** A bucket is at most 1/64 of the delay before the extension. */
+const BUCKETS_PER_DELAY = 64;
 
 export class Renewer<Lease extends Extendable = Extendable> {
   readonly #system: System;
   readonly #clockBounds: ClockBounds;
   readonly #failoverMs: number;
-  /** All leases, by the millisecond at which each is due. */
+  /** All leases, grouped by the millisecond at which they are due. */
   readonly #timetable = new Map<number, Set<Renewal<Lease>>>();
   /** Nothing in the timetable is earlier than this. */
   #from: number;
   #size = 0;
   #timer: Timer | undefined;
   #firesAt = 0;
-  /** Leases whose extension waits to be sent, the first one first. */
+  /** The leases whose extensions are waiting to be sent, oldest first. */
   #due: Renewal<Lease>[] = [];
   #unanswered = 0;
   #maxUnanswered = UNANSWERED.min;
-  #pause: Timer | undefined;
-  #pausedAt: Instant | undefined;
+  #gapTimer: Timer | undefined;
+  #gapStartedAt: Instant | undefined;
   readonly #onRun: (now: Instant, lateMs: number) => void;
 
-  /** `onRun`: called at least every {@link SLICE_MS} while there are leases, and told by how much it is late. */
+  /** While there are leases, `onRun` is called at least every {@link SLICE_MS}, with how late the timer has fired. */
   constructor(
     system: System,
     { clockBounds, failoverMs }: { readonly clockBounds: ClockBounds; readonly failoverMs: number },
@@ -83,7 +84,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     this.#from = Math.floor(system.now());
   }
 
-  /** Watches a lease until it is removed, and extends it to `ttlMs` again and again unless that is 0. */
+  /** Watches a lease until it is removed, and keeps extending it to `ttlMs` unless that is 0. */
   add(lease: Lease, ttlMs: number): Renewal<Lease> {
     const renewal: Renewal<Lease> = { lease, ttlMs, dueAt: 0, failures: 0, extending: false, over: false };
     if (ttlMs > 0) this.#scheduleExtension(renewal);
@@ -91,24 +92,29 @@ export class Renewer<Lease extends Extendable = Extendable> {
     return renewal;
   }
 
-  /** The lease is over. An extension in flight goes on. */
+  /** Stops watching a lease. An extension in flight is not cancelled. */
   remove(renewal: Renewal<Lease>): void {
     renewal.over = true;
     this.#unschedule(renewal);
   }
 
-  /** Extends the leases that are kept, so that a backend that forgot them has them again. Not if they are many. */
+  /**
+   * Extends all renewed leases now, which restores their locks on a backend that lost them. Skipped if there are
+   * many.
+   */
   async extendNow(): Promise<void> {
     if (this.#size > EXTENSIONS_AT_ONCE) return;
-    const kept = [...this.#timetable.values()].flatMap((slot) => [...slot]).filter(({ ttlMs }) => ttlMs > 0);
-    await Promise.all(kept.map(({ lease, ttlMs }) => lease.extendOnce(ttlMs)));
+    const renewed = [...this.#timetable.values()]
+      .flatMap((slot) => [...slot])
+      .filter(({ ttlMs }) => ttlMs > 0);
+    await Promise.all(renewed.map(({ lease, ttlMs }) => lease.extendOnce(ttlMs)));
   }
 
   leases(): readonly Lease[] {
     return [...this.each()];
   }
 
-  /** The leases one by one, for a search that ends with the first match. */
+  /** Iterates lazily, for searches that stop at the first match. */
   *each(): Generator<Lease> {
     for (const slot of this.#timetable.values()) for (const { lease } of slot) yield lease;
   }
@@ -117,7 +123,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     return this.#size;
   }
 
-  /** For how long nothing ran in this process, in milliseconds; 0 while it keeps up. */
+  /** How overdue the timer is, which shows how long the event loop has been blocked. */
   lateMs(now: Instant): number {
     return this.#timer === undefined ? 0 : Math.max(0, now - this.#firesAt);
   }
@@ -128,8 +134,8 @@ export class Renewer<Lease extends Extendable = Extendable> {
     if (this.#timer !== undefined) this.#system.cancelTimer(this.#timer);
     this.#timer = undefined;
     this.#due = [];
-    if (this.#pause !== undefined) this.#system.cancelTimer(this.#pause);
-    this.#pause = undefined;
+    if (this.#gapTimer !== undefined) this.#system.cancelTimer(this.#gapTimer);
+    this.#gapTimer = undefined;
   }
 
   #scheduleExtension(renewal: Renewal<Lease>): void {
@@ -142,7 +148,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     this.#schedule(renewal, bucketOf(after(now, delayMs), delayMs));
   }
 
-  /** A lease is due at `wakeAt`, or earlier when it would be lost before. */
+  /** Schedules the lease for `wakeAt`, or for the time when it would be lost if that is earlier. */
   #schedule(renewal: Renewal<Lease>, wakeAt: Instant): void {
     const now = this.#system.now();
     this.#unschedule(renewal);
@@ -151,9 +157,10 @@ export class Renewer<Lease extends Extendable = Extendable> {
     if (slot === undefined) this.#timetable.set(renewal.dueAt, new Set([renewal]));
     else slot.add(renewal);
     this.#size++;
+
     const delayMs = Math.min(SLICE_MS, renewal.dueAt - now);
-    // A running timer fires within a slice, which is soon enough for most leases. After a suspend this clock
-    // is behind, so a lease that ends within the slice gets a timer of its own.
+    // A running timer fires within a slice, which is soon enough for most leases. But after a suspend this clock
+    // lags behind, so the timer is restarted for any lease that is due within the slice.
     if (this.#timer === undefined) this.#arm(now, delayMs);
     else if (delayMs < SLICE_MS) this.#arm(now, Math.min(delayMs, this.#firesAt - now));
   }
@@ -171,31 +178,33 @@ export class Renewer<Lease extends Extendable = Extendable> {
     this.#timer = this.#system.startTimer("watch", Math.max(0, delayMs), () => this.#handleDue());
   }
 
-  /** Ends the leases that are lost, and extends the others that are due. */
+  /** Ends the leases that have expired, and extends the others that are due. */
   #handleDue(): void {
     const now = this.#system.preciseNow();
     const lateMs = this.lateMs(now);
     this.#timer = undefined;
     this.#onRun(now, lateMs);
+
     const lost: Renewal<Lease>[] = [];
     const waiting = this.#due.length;
     for (const renewal of this.#takeDue(Math.floor(now))) {
       if (now >= renewal.lease.lossAt) lost.push(renewal);
       else {
         this.#schedule(renewal, renewal.lease.lossAt);
-        // A lease that is only watched is due when its end has moved.
+        // A lease that is only watched gets here if its holder has extended it manually.
         if (renewal.ttlMs === 0 || renewal.extending) continue;
         renewal.extending = true;
         this.#due.push(renewal);
       }
     }
+
     if (this.#size > 0) this.#arm(now, Math.min(SLICE_MS, this.#nextDueAt() - now));
-    // Last, since a listener of a loss may do anything, such as release other leases.
+    // This comes after the bookkeeping, because a listener may do anything, such as release other leases.
     for (const { lease } of lost) lease.lose("expired", lateMs);
-    if (this.#due.length > waiting && this.#pause === undefined) this.#sendDue();
+    if (this.#due.length > waiting && this.#gapTimer === undefined) this.#sendDue();
   }
 
-  /** Takes out all that is due until `now`, in the order of time. */
+  /** Removes and returns everything that is due by `now`, in order. */
   #takeDue(now: number): readonly Renewal<Lease>[] {
     const taken: Renewal<Lease>[] = [];
     for (const at of this.#timesUntil(now)) {
@@ -209,7 +218,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     return taken;
   }
 
-  /** All milliseconds since the last call, or those in the timetable if they are fewer. */
+  /** Every millisecond since the last call, or the timetable's due keys if that is the shorter list. */
   #timesUntil(now: number): readonly number[] {
     const passed = now - this.#from + 1;
     if (passed < this.#timetable.size) {
@@ -218,7 +227,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
     return [...this.#timetable.keys()].filter((at) => at <= now).sort((a, b) => a - b);
   }
 
-  /** The first millisecond within a slice at which something is due, or the end of the slice. */
+  /** The first millisecond at which something is due, or the end of the slice if that is earlier. */
   #nextDueAt(): number {
     let at = this.#from;
     while (at < this.#from + SLICE_MS && !this.#timetable.has(at)) at++;
@@ -227,9 +236,12 @@ export class Renewer<Lease extends Extendable = Extendable> {
 
   #sendDue(): void {
     if (this.#due.length === 0) return;
-    // One reading for all. A validity that counts from a little earlier is only shorter.
+
+    // One clock reading serves the whole batch. Counting from a little earlier only shortens the validity, which is
+    // safe.
     const now = this.#system.preciseNow();
-    const most = this.#portion(now);
+    const most = this.#batchSize(now);
+
     let passed = 0;
     let sent = 0;
     for (const renewal of this.#due) {
@@ -243,20 +255,21 @@ export class Renewer<Lease extends Extendable = Extendable> {
     this.#sendMoreSoon();
   }
 
-  /** More than one portion after a pause that was too long, so that a busy process does not fall behind. */
-  #portion(now: Instant): number {
-    const pauses = this.#pausedAt === undefined ? 1 : Math.floor(elapsedMs(this.#pausedAt, now) / PAUSE_MS);
-    this.#pausedAt = undefined;
-    return EXTENSIONS_AT_ONCE * Math.max(1, pauses);
+  /** If the last gap was longer than intended, sends several batches, so that a busy process doesn't fall behind. */
+  #batchSize(now: Instant): number {
+    const gaps =
+      this.#gapStartedAt === undefined ? 1 : Math.floor(elapsedMs(this.#gapStartedAt, now) / BATCH_GAP_MS);
+    this.#gapStartedAt = undefined;
+    return EXTENSIONS_AT_ONCE * Math.max(1, gaps);
   }
 
   #sendMoreSoon(): void {
-    if (this.#due.length === 0 || this.#pause !== undefined) return;
-    // Waits until a whole portion fits, since one request is worth while for many extensions.
+    if (this.#due.length === 0 || this.#gapTimer !== undefined) return;
+    // Wait until a whole batch fits into the window, since larger requests are more efficient.
     if (this.#unanswered + EXTENSIONS_AT_ONCE > this.#maxUnanswered) return;
-    this.#pausedAt = this.#system.now();
-    this.#pause = this.#system.startTimer("watch", PAUSE_MS, () => {
-      this.#pause = undefined;
+    this.#gapStartedAt = this.#system.now();
+    this.#gapTimer = this.#system.startTimer("watch", BATCH_GAP_MS, () => {
+      this.#gapTimer = undefined;
       this.#sendDue();
     });
   }
@@ -265,10 +278,12 @@ export class Renewer<Lease extends Extendable = Extendable> {
     this.#unanswered++;
     void renewal.lease.extendOnce(renewal.ttlMs, now).then((outcome) => {
       this.#unanswered--;
-      const isQuick = elapsedMs(now, this.#system.now()) <= QUICK * requestDeadlineMs(renewal.ttlMs);
-      // A quick failure (nobody can be reached) does not show that the servers are quick.
+
+      const isQuick = elapsedMs(now, this.#system.now()) <= QUICK_FRACTION * requestDeadlineMs(renewal.ttlMs);
+      // A quick failure, such as a refused connection, doesn't show that the backends can take more.
       if (!isQuick || outcome.kind === "extended") this.#adaptWindow(isQuick);
       this.#sendMoreSoon();
+
       renewal.extending = false;
       if (renewal.over) return;
       renewal.failures = outcome.kind === "extended" ? 0 : renewal.failures + 1;
@@ -282,12 +297,12 @@ export class Renewer<Lease extends Extendable = Extendable> {
   }
 }
 
-/** The instant at which a lease that is valid until `validUntil` counts as lost. */
+/** When a lease that expires at `validUntil` is reported as lost. `wholeMs` is its full validity. */
 export function lossInstant(validUntil: Instant, wholeMs: number): Instant {
   return after(validUntil, -Math.min(LOSS_MARGIN_MS, wholeMs / 10));
 }
 
 function bucketOf(at: Instant, delayMs: number): Instant {
-  const widthMs = Math.max(1, Math.min(MAX_BUCKET_MS, Math.floor(delayMs / BUCKETS_IN_PAUSE)));
+  const widthMs = Math.max(1, Math.min(MAX_BUCKET_MS, Math.floor(delayMs / BUCKETS_PER_DELAY)));
   return instant(Math.floor(at / widthMs) * widthMs);
 }

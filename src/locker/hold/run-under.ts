@@ -1,11 +1,11 @@
-/** A job that runs while a lease is held. */
+/** Runs a job while a lease is held. */
 import { LeaseLostError } from "../../errors/errors.js";
 import type { Lease } from "../report/lease.js";
 import { holding } from "../report/reporter.js";
 
 /**
- * Runs `job`, then gives the lease back with `release`. Settles only after the job did: with its result, with
- * its own error, or with `LEASE_LOST`, which carries the result, when the lease was lost meanwhile.
+ * Runs `job`, and then calls `release`. Settles only after the job has: with its result, with its own error, or
+ * with `LEASE_LOST` if the lease was lost in the meantime. That error carries the job's result.
  */
 export function runUnder<T, Held extends Pick<Lease, "assertHeld" | "release">>(
   lease: Held,
@@ -17,10 +17,11 @@ export function runUnder<T, Held extends Pick<Lease, "assertHeld" | "release">>(
     try {
       result = await job(lease);
     } catch (error) {
-      // The job's own error says more than anything about the lock.
+      // The job's own error is more useful to the caller than a lost lease.
       await release();
       throw error;
     }
+
     const loss = lossOf(lease);
     await release();
     if (loss === undefined || loss.reason === "released") return result;
@@ -28,7 +29,7 @@ export function runUnder<T, Held extends Pick<Lease, "assertHeld" | "release">>(
   });
 }
 
-/** The reason why a lease is not held for `forMs` more; undefined if it is. Reads the clocks first. */
+/** The error that `assertHeld(forMs)` would throw, or undefined if the lease is valid for that long. */
 export function lossOf(lease: Pick<Lease, "assertHeld">, forMs?: number): LeaseLostError | undefined {
   try {
     lease.assertHeld(forMs);

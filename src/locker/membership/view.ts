@@ -1,6 +1,17 @@
 /**
- * Holds the view of one locker (`protocol/membership-view.ts`), and caches what every lock operation reads of it.
- * It has no rules of its own.
+ * One locker's view of its endpoints: which membership it follows, and whose votes count.
+ *
+ * The rules, each with the scenario that it prevents, are pure functions in `protocol/membership-view.ts`. They are
+ * too slow to run for every lock, so this class runs them when a reply brings news, and caches the results.
+ *
+ * Invariants:
+ *
+ * 1. Only `#publish` replaces the view, and it recomputes every cached field.
+ * 2. Without a membership, nobody votes, every endpoint is asked, and no lock is granted.
+ * 3. Every voter is asked.
+ * 4. No endpoint is both `outdated` and `foreign`: a foreign member that we may reclaim counts as outdated.
+ * 5. `quorumConfig` is replaced only when it changes, so running attempts can compare it by identity.
+ * 6. While `brokenInvariant` is set, no lock is granted and no membership is installed.
  */
 import * as rules from "../../protocol/membership-view.js";
 import type { EndpointState, Reply, View } from "../../protocol/membership-view.js";
@@ -15,47 +26,64 @@ import {
   type Witness,
 } from "../../protocol/membership.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
+import {
+  add,
+  difference,
+  has,
+  intersection,
+  NO_ENDPOINTS,
+  type EndpointSet,
+} from "../endpoint/endpoint-set.js";
 
-/** Who decides. Replaced when it changes, so that an attempt notices it. */
+/** The membership and quorum under which votes are counted. */
 export interface QuorumConfig {
-  /** Undefined until a server has told. The list of the locker is the set then. */
+  /** Undefined until a backend has reported one. Until then, `size` and `quorum` follow from the endpoint list. */
   readonly membership: Membership | undefined;
+  /** The number of members, including any that this locker doesn't list. */
   readonly size: number;
   readonly quorum: number;
-  /** Bit i: member i is in the set, or may be. */
-  readonly asked: number;
-  /** The number of those. */
+  /** The endpoints that an acquire is sent to: the members, and those that may be members or obstacles. */
+  readonly asked: EndpointSet;
   readonly askedCount: number;
 }
 
+/**
+ * How long attempts wait for the membership to be installed on an outdated member. Without a limit, one member that
+ * replies but can't be repaired would make every attempt fail.
+ */
+const MAX_INSTALL_MS = 1_000;
+
 export class MembershipView {
-  /** True while this locker holds a lease. Set by the locker. */
-  holdsLease: () => boolean = () => false;
   quorumConfig: QuorumConfig;
-  /** False while a member may belong to another deployment, whose locks count, too. No lock is granted before. */
+  /** False while another deployment may hold locks on one of the endpoints. No lock is granted until it is true. */
   isSplitBrainRuledOut = false;
-  /** Bit i: the vote of member i counts. */
-  voters = 0;
-  /** Bit i: member i is in the set and has forgotten it, or knows an older one. */
-  outdated = 0;
-  /** Bit i: member i belongs to another deployment, beside which this locker goes on. */
-  foreign = 0;
-  /** The endpoints that are not members; undefined while the endpoint list matches the membership. */
+  /** The members that store the current membership. Only their votes count. */
+  voters: EndpointSet = NO_ENDPOINTS;
+  /** The members that need the membership installed: they are empty, store an older version, or may be reclaimed. */
+  outdated: EndpointSet = NO_ENDPOINTS;
+  /** The endpoints that serve another deployment, while this locker carries on with its own. */
+  foreign: EndpointSet = NO_ENDPOINTS;
+  /** The endpoints that looked unused before we heard of the deployment. They must reply again before we join it. */
+  stale: EndpointSet = NO_ENDPOINTS;
+  /** The indexes of the endpoints that are not members; undefined while the endpoint list matches the membership. */
   listMismatch: readonly number[] | undefined;
-  /** Bit i: member i must reply once more before the locker may join. */
-  stale = 0;
-  /** While this is set, the locker takes no locks and installs nothing. A bug must not end the process. */
+  /** Recorded instead of thrown, because a bug in this library must not crash the application. */
   brokenInvariant: string | undefined;
   #view: View;
   readonly #ownQuorum: number;
+  readonly #holdsLease: () => boolean;
 
-  constructor(ids: readonly string[], quorum: number) {
-    this.#view = rules.initialView(ids);
+  /** `holdsLease` returns true while the locker holds a valid lease, which is evidence that its membership is recent. */
+  constructor(addressIds: readonly string[], quorum: number, holdsLease: () => boolean) {
+    this.#view = rules.initialView(addressIds);
     this.#ownQuorum = quorum;
+    this.#holdsLease = holdsLease;
     this.quorumConfig = this.#currentQuorumConfig();
   }
 
-  /** A member answered with another record than before, or for the first time. `text`: its set. */
+  // Events
+
+  /** Records an endpoint's first reply, or a reply with changed metadata. `text` is the membership that it stores. */
   update(
     index: number,
     text: string | undefined,
@@ -64,188 +92,216 @@ export class MembershipView {
     this.#observe(index, { stored: parseMembership(text), firstAskedAt: times.askedAt, ...times });
   }
 
-  /** A member answered as before. That is news only if it is empty, or its reply was stale. */
+  /** Records a reply with unchanged metadata. Nearly every reply takes this path. */
   confirm(index: number, askedAt: Instant): void {
     const reply = this.#endpoint(index).reply as Reply;
     if (askedAt < reply.askedAt) return;
+
+    // The time alone can change the outcome of the rules in two cases: an empty server may have served its pause, and
+    // a stale reply may have become fresh.
     if (reply.stored === undefined || this.isStale(index)) this.#observe(index, { ...reply, askedAt });
     else reply.askedAt = askedAt;
   }
 
+  /** Records that a request to the endpoint has failed. */
   failed(index: number): void {
     if (!this.#endpoint(index).hasFailed) this.#observe(index, "failed");
   }
 
-  /** For the renewal worker: pins it to the deployment in which the lease was won. */
-  bootstrapStarted(set: Membership): void {
-    this.#publish({ ...this.#view, membership: set, isPinned: true });
+  /** Pins the renewal worker to the deployment that granted its leases, so that it never extends them in another. */
+  pinTo(membership: Membership): void {
+    this.#publish({ ...this.#view, membership, isPinned: true });
   }
 
   #observe(index: number, event: Reply | "failed"): void {
-    this.#publish(rules.observe(this.#view, index, event, this.holdsLease()));
+    this.#publish(rules.observe(this.#view, index, event, this.#holdsLease()));
   }
 
   #publish(view: View): void {
-    this.brokenInvariant = rules.brokenInvariantOf(this.#view, view, this.holdsLease());
+    this.brokenInvariant = rules.brokenInvariantOf(this.#view, view, this.#holdsLease());
     this.#view = view;
-    const { membership: set, endpoints, isPinned } = view;
+
     const isSound = this.brokenInvariant === undefined;
     this.isSplitBrainRuledOut = isSound && rules.mayLock(view);
-    this.voters = set ? this.#where(({ reply }) => isVoter(set, reply?.stored)) : 0;
-    this.outdated = set && isSound ? this.#where((each) => rules.isOutdated(set, each, endpoints)) : 0;
-    // A client that neither is pinned nor holds a lease doesn't go on: it is refused with an error instead.
-    const goesOn = isPinned || this.holdsLease();
-    const foreign = set && goesOn ? this.#where((each) => rules.isForeign(set, each, endpoints)) : 0;
-    this.foreign = foreign & ~this.outdated;
-    this.stale =
-      set && !isPinned ? this.#where((each) => rules.standingOf(set, each, endpoints) === "stale") : 0;
+    this.voters = this.#matching((membership, { reply }) => isVoter(membership, reply?.stored));
+    this.outdated = isSound ? this.#matching(rules.isOutdated) : NO_ENDPOINTS;
+    this.stale = view.isPinned ? NO_ENDPOINTS : this.#matching(hasStaleReply);
     this.listMismatch = rules.listMismatchOf(view);
+
+    // A client that is neither pinned nor holds a lease doesn't carry on next to another deployment. It gets an error.
+    const carriesOn = view.isPinned || this.#holdsLease();
+    this.foreign = carriesOn ? difference(this.#matching(rules.isForeign), this.outdated) : NO_ENDPOINTS;
 
     const next = this.#currentQuorumConfig();
     if (!isSameQuorumConfig(next, this.quorumConfig)) this.quorumConfig = next;
   }
 
   #currentQuorumConfig(): QuorumConfig {
-    const { membership: set, endpoints } = this.#view;
+    const { membership, endpoints } = this.#view;
     const isAsked = (each: EndpointState): boolean => rules.mustAsk(this.#view, each);
     return {
-      membership: set,
-      size: set?.ids.length ?? endpoints.length,
-      quorum: set === undefined ? this.#ownQuorum : quorumOf(set),
+      membership,
+      size: membership?.ids.length ?? endpoints.length,
+      quorum: membership === undefined ? this.#ownQuorum : quorumOf(membership),
       asked: this.#where(isAsked),
       askedCount: endpoints.filter(isAsked).length,
     };
   }
 
-  /** A mask with bit i set if endpoint i passes the test. */
-  #where(test: (endpoint: EndpointState) => boolean): number {
-    return this.#view.endpoints.reduce((bits, each, i) => (test(each) ? bits | (1 << i) : bits), 0);
+  /** The endpoints that satisfy a rule under the current membership. Empty while there is no membership. */
+  #matching(
+    rule: (membership: Membership, endpoint: EndpointState, all: View["endpoints"]) => boolean,
+  ): EndpointSet {
+    const { membership, endpoints } = this.#view;
+    return membership === undefined ? NO_ENDPOINTS : this.#where((each) => rule(membership, each, endpoints));
+  }
+
+  #where(test: (endpoint: EndpointState) => boolean): EndpointSet {
+    return this.#view.endpoints.reduce(
+      (set, each, index) => (test(each) ? add(set, index) : set),
+      NO_ENDPOINTS,
+    );
   }
 
   #endpoint(index: number): EndpointState {
     return rules.endpointAt(this.#view, index);
   }
 
-  /** The id by which the set knows a member. */
+  // Questions about one endpoint
+
+  /** The endpoint's member id in the current membership. */
   idOf(index: number): string {
     const { membership, endpoints } = this.#view;
     const endpoint = this.#endpoint(index);
     return membership ? rules.idIn(membership, endpoint, endpoints) : endpoint.addressId;
   }
 
-  get ids(): readonly string[] {
-    return this.#view.endpoints.map((_, index) => this.idOf(index));
-  }
-
-  /** The id of the deployment that a member stores. */
+  /** The id of the deployment that the endpoint stores. */
   deploymentOf(index: number): string | undefined {
     return this.#endpoint(index).reply?.stored?.deploymentId;
   }
 
-  /** True for a member of the present set, or for any while there is none. */
+  /** While no membership is known, every endpoint counts as a member. */
   isMember(index: number): boolean {
     const { membership, endpoints } = this.#view;
     return membership === undefined || rules.isMember(membership, this.#endpoint(index), endpoints);
   }
 
   isStale(index: number): boolean {
-    return (this.stale & (1 << index)) !== 0;
+    return has(this.stale, index);
   }
 
   hasAnswered(index: number): boolean {
     return this.#endpoint(index).reply !== undefined;
   }
 
-  /** A stale reply doesn't count, since its endpoint has to be asked again. */
-  get haveAllAnswered(): boolean {
-    return this.stale === 0 && this.#view.endpoints.every(({ reply }) => reply !== undefined);
-  }
-
-  /** The member has answered, and stores no set. */
+  /** True if the endpoint has replied, and stores no membership. */
   isEmpty(index: number): boolean {
     return rules.isEmpty(this.#endpoint(index));
+  }
+
+  /** True if the endpoint stores a membership that has lost its quorum to other deployments. */
+  isLeftover(index: number): boolean {
+    const stored = this.#endpoint(index).reply?.stored;
+    return stored !== undefined && rules.isAbandoned(stored, this.#view.endpoints);
+  }
+
+  /** True if the endpoint belongs to another deployment that can still grant locks. */
+  isForeign(index: number): boolean {
+    const { membership, endpoints } = this.#view;
+    return membership !== undefined && rules.isForeign(membership, this.#endpoint(index), endpoints);
+  }
+
+  /** True for a member that is empty, or that a client with a stale endpoint list has bootstrapped again. */
+  hasLostData(index: number): boolean {
+    return (
+      has(this.outdated, index) && this.deploymentOf(index) !== this.quorumConfig.membership?.deploymentId
+    );
+  }
+
+  /** True if the endpoint has confirmed the current membership to a request sent in the last `withinMs`. */
+  wasConfirmed(index: number, now: Instant, withinMs: number): boolean {
+    const { reply } = this.#endpoint(index);
+    return has(this.voters, index) && reply !== undefined && elapsedMs(reply.askedAt, now) < withinMs;
+  }
+
+  /** The formatted membership to install on the endpoint. Undefined if it needs none, or if we may not install one. */
+  membershipToInstall(index: number, { hasWaited }: Pick<Witness, "hasWaited">): string | undefined {
+    if (this.brokenInvariant !== undefined) return undefined;
+    const stored = rules.membershipToInstall(this.#view, index, {
+      holdsLease: this.#holdsLease(),
+      hasWaited,
+    });
+    return stored && formatMembership(stored);
+  }
+
+  // Questions about all endpoints
+
+  get ids(): readonly string[] {
+    return this.#view.endpoints.map((_, index) => this.idOf(index));
+  }
+
+  /** A stale reply doesn't count, since its endpoint has to be asked again. */
+  get haveAllAnswered(): boolean {
+    return this.stale === NO_ENDPOINTS && this.#view.endpoints.every(({ reply }) => reply !== undefined);
   }
 
   get areAllEmpty(): boolean {
     return this.#view.endpoints.every(rules.isEmpty);
   }
 
-  /** The member stores a set that has lost its quorum to other deployments. */
-  isLeftover(index: number): boolean {
-    const stored = this.#endpoint(index).reply?.stored;
-    return stored !== undefined && rules.isAbandoned(stored, this.#view.endpoints);
-  }
-
-  /** The set was begun by a bootstrap, and may never have been complete. */
+  /** True if a bootstrap has started, and is not known to have reached all of its members. */
   get isBootstrapping(): boolean {
-    const { membership: set } = this.quorumConfig;
-    return set !== undefined && !isBootstrapped(set);
+    const { membership } = this.quorumConfig;
+    return membership !== undefined && !isBootstrapped(membership);
   }
 
+  /** True if only the bootstrap pause of an empty server keeps the locker from joining or leaving a deployment. */
   get awaitsPause(): boolean {
-    return rules.awaitsPause(this.#view, this.holdsLease());
+    return rules.awaitsPause(this.#view, this.#holdsLease());
   }
 
+  /** What `isSplitBrainRuledOut` would be if every endpoint repeated its reply after the bootstrap pause. */
   get isSplitBrainRuledOutAfterPause(): boolean {
-    return this.isSplitBrainRuledOut || rules.mayLock(rules.afterAskingAgain(this.#view, this.holdsLease()));
+    return this.isSplitBrainRuledOut || rules.mayLock(rules.afterAskingAgain(this.#view, this.#holdsLease()));
   }
 
-  /** The time until all empty members have served the pause. */
+  /** The time until all empty servers have served the bootstrap pause. */
   pauseLeftMs(now: Instant): number {
     const wiped = this.#view.endpoints.filter(rules.isWiped);
     return Math.max(0, ...wiped.map(({ reply }) => elapsedMs(now, (reply as Reply).pauseEndsAt)));
   }
 
-  /** The text to tell member number `index`; undefined if there is nothing to tell, or no right to. */
-  textFor(index: number, { hasWaited }: Pick<Witness, "hasWaited">): string | undefined {
-    if (this.brokenInvariant !== undefined) return undefined;
-    const stored = rules.membershipToInstall(this.#view, index, { holdsLease: this.holdsLease(), hasWaited });
-    return stored && formatMembership(stored);
-  }
+  /** The outdated members whose repair is still worth waiting for; see {@link MAX_INSTALL_MS}. */
+  recentlyOutdated(now: Instant): EndpointSet {
+    if (this.outdated === NO_ENDPOINTS) return NO_ENDPOINTS;
 
-  /** The member is in the set, and empty or in use by programs with an old list. */
-  hasLostData(index: number): boolean {
-    return (
-      (this.outdated & (1 << index)) !== 0 &&
-      this.deploymentOf(index) !== this.quorumConfig.membership?.deploymentId
-    );
-  }
-
-  /** As {@link MembershipView.outdated}, but without those that did not take the set for a while. Nobody waits for them. */
-  outdatedAt(now: Instant): number {
-    if (this.outdated === 0) return 0;
     const isRecent = ({ reply }: EndpointState): boolean =>
       reply !== undefined && elapsedMs(reply.firstAskedAt, now) < MAX_INSTALL_MS;
-    return this.#where(isRecent) & this.outdated;
+    return intersection(this.#where(isRecent), this.outdated);
   }
 
-  /** True if member number `index` has confirmed the present set in the last `withinMs`. */
-  wasConfirmed(index: number, now: Instant, withinMs: number): boolean {
-    const { reply } = this.#endpoint(index);
-    const votes = (this.voters & (1 << index)) !== 0;
-    return votes && reply !== undefined && elapsedMs(reply.askedAt, now) < withinMs;
-  }
-
-  /** The member names another deployment, which may be in use. */
-  isForeign(index: number): boolean {
-    const { membership, endpoints } = this.#view;
-    return membership !== undefined && rules.isForeign(membership, this.#endpoint(index), endpoints);
-  }
-
-  /** The first member that names another deployment, while no set is both trusted and in use. */
+  /**
+   * The index of an endpoint that belongs to another deployment and keeps this locker from locking, for error messages.
+   * That is any foreign endpoint until the locker may join, and after that only a member that it needs for a quorum.
+   */
   foreignEndpoint(): number | undefined {
     const { membership, endpoints } = this.#view;
     if (membership === undefined) return undefined;
+
     // If only a fresh reply is missing, a foreign member is about to be reclaimed and is no reason to refuse.
-    const mayJoin = this.isSplitBrainRuledOut || (this.stale !== 0 && this.isSplitBrainRuledOutAfterPause);
+    const mayJoin =
+      this.isSplitBrainRuledOut || (this.stale !== NO_ENDPOINTS && this.isSplitBrainRuledOutAfterPause);
     if (mayJoin && rules.hasQuorum(membership, endpoints)) return undefined;
+
     const index = endpoints.findIndex((_, i) => this.isForeign(i) && (!mayJoin || this.isMember(i)));
     return index < 0 ? undefined : index;
   }
 }
 
-/** The longest time in which locks wait until a server of the set knows it again, in milliseconds. */
-const MAX_INSTALL_MS = 1_000;
+function hasStaleReply(membership: Membership, endpoint: EndpointState, all: View["endpoints"]): boolean {
+  return rules.standingOf(membership, endpoint, all) === "stale";
+}
 
 function isSameQuorumConfig(a: QuorumConfig, b: QuorumConfig): boolean {
   if (a.quorum !== b.quorum || a.asked !== b.asked) return false;

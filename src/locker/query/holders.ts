@@ -1,4 +1,4 @@
-/** Finds out who holds a key, for the error of a refused acquire. */
+/** Finds out who holds a key, so that the error of a failed acquire can name the holder. */
 import type { LockerCore } from "../core.js";
 import type { BackendSession, KeyRecord } from "../../store/backend.js";
 import { keyStatus, type KeySighting, type KeyStatus } from "../../protocol/key-status.js";
@@ -8,18 +8,18 @@ import type { Holder } from "../../errors/errors.js";
 import { gather } from "./query.js";
 
 /**
- * A refusal asks this long before the end of its wait, in milliseconds, or after half of a shorter one. The answer of a
- * distant server, or to a busy program, may miss the end. So it asks early, and again since the holder may change.
+ * How long before the end of a wait the holder is looked up, but never before half of the wait has passed. The
+ * first lookup is early, so that even a slow reply arrives in time. The second one notices a change of holder.
  */
 const ASK_BEFORE_MS = { first: 5_000, last: 1_000 };
 
-/** The holder for a refusal at the end of a wait, as far as it is known by then. */
+/** A lookup that runs in the background of a wait. `known` is its latest result. */
 export interface HolderInTime {
   known: Holder | undefined;
   end(): void;
 }
 
-/** The searches of one locker. All waiters that give up on a key at the same time share one. */
+/** The lookups of one locker. Concurrent lookups of the same key share their requests. */
 export class Holders {
   readonly #core: LockerCore;
   readonly #running = new Map<string, Promise<Holder | undefined>>();
@@ -28,10 +28,11 @@ export class Holders {
     this.#core = core;
   }
 
-  /** The holder of a key. Undefined if no quorum shows one with a label. Never rejects. */
+  /** Resolves to undefined unless a quorum shows the same holder, and that holder has a label. Never rejects. */
   find(key: string): Promise<Holder | undefined> {
     const running = this.#running.get(key);
     if (running !== undefined) return running;
+    // The holder only adds detail to an error message, so a failed lookup is ignored.
     const found = this.#ask(key)
       .catch(() => undefined)
       .finally(() => this.#running.delete(key));
@@ -39,7 +40,7 @@ export class Holders {
     return found;
   }
 
-  /** Asks in time for a refusal after `waitMs`. */
+  /** Schedules lookups so that the holder is known when a wait of `waitMs` ends. */
   inTime(key: string, waitMs: number): HolderInTime {
     const { system } = this.#core;
     const holder: HolderInTime = { known: undefined, end: () => system.cancelTimer(timer) };
@@ -54,19 +55,19 @@ export class Holders {
 
   async #ask(key: string): Promise<Holder | undefined> {
     const { state, owner = "", token } = await heldStatus(this.#core, key);
-    // An orphan has an owner too, but nobody holds it.
+    // A lock on a minority of the backends has an owner too, but that owner is not a holder.
     const label = state === "held" ? labelOf(owner) : undefined;
     if (label === undefined) return undefined;
     return { label, since: grantedAt(token, this.#core.system.wallMs()) };
   }
 }
 
-/** False only if a quorum has answered, and no server that answered has a lock. Rejects with `CLOSED`. */
+/** False only if a quorum has replied, and none of the replies shows a lock. Rejects with `CLOSED`. */
 export async function mayBeHeld(core: LockerCore, key: string): Promise<boolean> {
   return (await heldStatus(core, key)).state !== "free";
 }
 
-/** Resolves as soon as a quorum shows one owner, or when all backends answered. Rejects with `CLOSED`. */
+/** Resolves as soon as a quorum shows one owner, or when all members have answered. Rejects with `CLOSED`. */
 function heldStatus(core: LockerCore, key: string): Promise<KeyStatus> {
   const inspect = (session: BackendSession): Promise<KeyRecord> => session.inspect(key);
   return gather(core, inspect, (answers) => {
@@ -78,13 +79,16 @@ function heldStatus(core: LockerCore, key: string): Promise<KeyStatus> {
   });
 }
 
-/** About when a token was granted, as far as the clocks agree. */
+/**
+ * Approximately when a token was granted. Tokens are derived from the wall clock, so this is as accurate as the
+ * clocks.
+ */
 export function grantedAt(token: bigint | undefined, wallMs: number): Date | undefined {
   const atMs = token === undefined ? undefined : grantedAtMs(token, wallMs);
   return atMs === undefined ? undefined : new Date(atMs);
 }
 
-/** `doubtful`: the backend may have forgotten a lock. */
+/** `doubtful` means that the backend may have lost a lock, so that "free" proves nothing. */
 export function sightingOf({ lock, counter }: KeyRecord, doubtful: boolean): KeySighting {
   return lock === undefined
     ? { kind: "free", counter, doubtful }

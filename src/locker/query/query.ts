@@ -1,4 +1,4 @@
-/** One question to one backend, answered within a deadline. */
+/** Requests outside the locking protocol, such as status checks and listings, each with a deadline. */
 import type { BackendSession, ListPage, PageRequest, PeekReply, StatusReply } from "../../store/backend.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { BackendError, ClosedError } from "../../errors/errors.js";
@@ -6,15 +6,15 @@ import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 import { Deadline } from "../time/waiting.js";
 
-/** A backend's reply, or the fault that came instead. */
+/** A backend's reply, or the fault that occurred instead. */
 export type Answer<T> =
   | { readonly kind: "reply"; readonly reply: T }
   | { readonly kind: "fault"; readonly error: BackendError };
 
 export interface QueryOptions {
-  /** The request must not be executed twice. By default it is repeated when the connection breaks. */
+  /** The request must not be executed twice. By default, it is resent if the connection breaks. */
   readonly once?: boolean;
-  /** Replaces the usual deadline, for a request that is known to take long. */
+  /** Overrides the usual deadline, for a request that is known to be slow. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -32,6 +32,7 @@ export function query<T>(
       reject(new ClosedError());
       return;
     }
+
     const sentAt = system.now();
     const deadline = new Deadline(system, { since: sentAt, deadlineMs }, () =>
       settle({ kind: "fault", error: endpoint.timedOut(elapsedMs(sentAt, system.now())) }),
@@ -45,6 +46,7 @@ export function query<T>(
       deadline.cancel();
       resolve(answer);
     };
+
     endpoint.send<T>({
       repeats: !once,
       send: call,
@@ -54,7 +56,7 @@ export function query<T>(
   });
 }
 
-/** Asks a backend for its state as a part of the usual work, so that it may be told the set. @internal */
+/** Asks a backend for its status. This may write its metadata record, and install the membership on it. @internal */
 export async function probe(core: LockerCore, endpoint: Endpoint): Promise<Answer<StatusReply>> {
   const { membership, system } = core;
   const askedAt = system.now();
@@ -64,7 +66,7 @@ export async function probe(core: LockerCore, endpoint: Endpoint): Promise<Answe
   return answer;
 }
 
-/** Asks a backend what it stores, and notes which server answered. Changes nothing on the backend. @internal */
+/** Like {@link probe}, but changes nothing on the backend. @internal */
 export async function peekAt(core: LockerCore, endpoint: Endpoint): Promise<Answer<PeekReply>> {
   const { membership, system } = core;
   const askedAt = system.now();
@@ -74,7 +76,10 @@ export async function peekAt(core: LockerCore, endpoint: Endpoint): Promise<Answ
   return answer;
 }
 
-/** The answers as votes. Who decides, and who is one server, is known only when all have answered. @internal */
+/**
+ * Turns replies that don't count as votes into faults. Call it once all have arrived, because a later reply can
+ * reveal a newer membership or a duplicate. @internal
+ */
 export function asVotes(
   { membership }: LockerCore,
   endpoints: readonly Endpoint[],
@@ -87,7 +92,7 @@ export function asVotes(
   });
 }
 
-/** Asks some backends whether they vote. @internal */
+/** Asks some backends whether they vote, without changing anything on them. @internal */
 export async function queryStatusOf(
   core: LockerCore,
   endpoints: readonly Endpoint[],
@@ -95,12 +100,15 @@ export async function queryStatusOf(
   return asVotes(core, endpoints, await Promise.all(endpoints.map((endpoint) => peekAt(core, endpoint))));
 }
 
-/** About how many keys a backend reads for one page. */
+/** Roughly how many keys a backend reads per page. */
 const PAGE_SIZE = 500;
-/** A longer list would never end. */
+/** Guards against a cursor that never reaches the end. */
 const MAX_PAGES = 200_000;
 
-/** The keys of one backend that begin with `prefix`, page by page. Rejects with its fault, or with `CLOSED`. @internal */
+/**
+ * Lists one backend's keys that begin with `prefix`, page by page. Rejects with its fault, or with `CLOSED`.
+ * @internal
+ */
 export function keysOn(
   core: LockerCore,
   endpoint: Endpoint,
@@ -127,20 +135,21 @@ export async function* pagesOn(
     if (cursor === undefined) return;
     if (cursor === from) break;
   }
-  const what = "its list of keys does not end";
+  const what = "its key listing does not terminate";
   throw new BackendError("BACKEND_REFUSED", { backend: endpoint.backend.name, what });
 }
 
 const KEYS_AT_ONCE = 64;
 
-/** Splits keys into portions that a backend may be asked for at once. @internal */
+/** Splits keys into batches that are small enough to request concurrently. @internal */
 export function* portionsOf(keys: readonly string[]): Generator<readonly string[]> {
   for (let i = 0; i < keys.length; i += KEYS_AT_ONCE) yield keys.slice(i, i + KEYS_AT_ONCE);
 }
 
 /**
- * Asks the servers that decide until `sum` of the answers so far is defined. There is one answer for each of them, and
- * "fault" for one that this locker does not name. Rejects with `CLOSED` only.
+ * Asks all members, and resolves as soon as `sum` returns a result for the answers so far. `sum` gets one entry per
+ * member. Members that this locker doesn't list count as "fault", so that a short list can't shrink the quorum.
+ * Rejects only with `CLOSED`.
  * @internal
  */
 export function gather<Reply, T extends object>(
@@ -156,17 +165,18 @@ export function gather<Reply, T extends object>(
     // Records of another deployment say nothing about this one.
     return endpoint === undefined || membership.mismatchOf(endpoint) !== undefined ? "fault" : undefined;
   });
+
   return new Promise((resolve, reject) => {
-    const look = (): void => {
+    const check = (): void => {
       const tally = sum(answers);
       if (tally !== undefined) resolve(tally);
     };
-    look();
+    check();
     voters.forEach((endpoint, i) => {
       if (answers[i] === "fault") return;
       query(core, endpoint, call, options).then((answer) => {
         answers[i] = answer.kind === "reply" ? answer.reply : "fault";
-        look();
+        check();
       }, reject);
     });
   });

@@ -1,6 +1,9 @@
 /**
- * Looks at every backend while this process holds a lease. So a backend that forgot learns soon that its
- * deployment exists, also when nobody extends the lease, and no new process starts the deployment anew.
+ * Probes every backend while this process holds a lease.
+ *
+ * Suppose all backends restart empty under a long lease that nobody extends. A new client would bootstrap them and
+ * get the same lock. The heartbeat finds them within the bootstrap pause, and installs the membership again. It
+ * also tries to end quarantines early.
  */
 import { after, type Instant, type Timer } from "../../protocol/time.js";
 import { heartbeatIntervalMs } from "../../protocol/timing.js";
@@ -8,8 +11,8 @@ import { endQuarantineEarly, mayEndEarly } from "./end-quarantine.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 
-/** The pause before the other backends are asked again about the same quarantine, in looks. */
-const ASK_AGAIN_AFTER = 20;
+/** The number of heartbeats between two tries to shorten the same quarantine. */
+const SHORTEN_RETRY_BEATS = 20;
 
 export interface HeldByLocker {
   readonly holdsLeases: () => boolean;
@@ -19,26 +22,27 @@ export interface HeldByLocker {
 export class Heartbeat {
   readonly #core: LockerCore;
   readonly #held: HeldByLocker;
-  readonly #everyMs: number;
-  /** When the others are asked again about the quarantine of a member. */
+  readonly #intervalMs: number;
+  /** When to try again to shorten each endpoint's quarantine. */
   readonly #askAt = new Map<Endpoint, Instant>();
   #timer: Timer | undefined;
 
   constructor(core: LockerCore, held: HeldByLocker) {
     this.#core = core;
     this.#held = held;
-    this.#everyMs = heartbeatIntervalMs(core.resolved.deployment.maxTtlMs);
+    this.#intervalMs = heartbeatIntervalMs(core.resolved.deployment.maxTtlMs);
   }
 
   /**
-   * Called with each new lease, and when a quarantine keeps this process from one. Looks at once, since the servers
-   * may have forgotten a lock that was won with late answers.
+   * Called for each new lease, and when a quarantine blocks an attempt. The first probe is immediate: if the grants
+   * were slow to arrive, the servers may already have lost the lock, and their bootstrap pause may be running.
    */
   start(): void {
     if (this.#timer !== undefined) return;
+
     const { endpoints, system } = this.#core;
     for (const endpoint of endpoints) this.#probe(endpoint);
-    this.#timer = system.startTimer("watch", this.#everyMs, () => {
+    this.#timer = system.startTimer("watch", this.#intervalMs, () => {
       this.#timer = undefined;
       if (this.#held.holdsLeases()) this.start();
     });
@@ -48,11 +52,14 @@ export class Heartbeat {
     if (this.#timer !== undefined) this.#core.system.cancelTimer(this.#timer);
   }
 
-  /** Asks a member at every second look, unless it has answered another request that was sent since and knew the set. */
+  /**
+   * Skips the request if the endpoint has recently confirmed the membership. An idle one is asked on every second
+   * beat.
+   */
   #probe(endpoint: Endpoint): void {
     const { membership, system } = this.#core;
     const askedAt = system.now();
-    if (!membership.view.wasConfirmed(endpoint.index, askedAt, 1.5 * this.#everyMs)) {
+    if (!membership.view.wasConfirmed(endpoint.index, askedAt, 1.5 * this.#intervalMs)) {
       endpoint.call(
         (session) => session.status(),
         (reply) => void membership.handleReply(endpoint, askedAt, reply),
@@ -64,15 +71,15 @@ export class Heartbeat {
   }
 
   /**
-   * Asks at once, since in a rolling restart the next backend may soon forget, too. Processes look at different
-   * times, so that most of them find that another was faster.
+   * The first try is immediate, because in a rolling restart the next backend is about to go down too. Processes
+   * beat at different times, so most of them find that another has already done the work.
    */
   #endQuarantineWhenDue(endpoint: Endpoint): void {
     const now = this.#core.system.now();
     const askAt = this.#askAt.get(endpoint);
     if (askAt !== undefined && now < askAt) return;
-    this.#askAt.set(endpoint, after(now, ASK_AGAIN_AFTER * this.#everyMs));
-    // The locks of this process need no waiting for, once the backend has them again.
+    this.#askAt.set(endpoint, after(now, SHORTEN_RETRY_BEATS * this.#intervalMs));
+    // Restore this process's own locks on the backend first, so that the quarantine need not wait for them.
     void this.#held.extendLeases().then(() => endQuarantineEarly(this.#core, endpoint));
   }
 }

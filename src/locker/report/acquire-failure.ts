@@ -1,4 +1,4 @@
-/** A lock that could not be had, as a value and not as an error. */
+/** A failed acquire as a value instead of an error. */
 import {
   LockHeldError,
   NoQuorumError,
@@ -7,21 +7,21 @@ import {
 } from "../../errors/errors.js";
 import type { AcquireFailureReason } from "../../protocol/tally.js";
 
-/** The reason why `tryAcquire` gave no lease. `acquired` tells it from a lease. */
+/** Why `tryAcquire` didn't get the lock. Check `acquired` to distinguish it from a lease. */
 export interface AcquireFailure extends AcquireFailureData {
   readonly acquired: false;
   /**
-   * - "held": another owner has the lock.
-   * - "contended": several tried at once, and perhaps nobody has it.
-   * - "no-quorum": too few backends answered.
-   * - "quarantined": too few backends may vote yet.
+   * - "held": another owner holds the lock.
+   * - "contended": several clients tried at once, and perhaps none of them got it.
+   * - "no-quorum": too few backends responded.
+   * - "quarantined": too many backends have restarted, and may not vote yet.
    */
   readonly reason: AcquireFailureReason;
   /** The error that `acquire` would have thrown. */
   readonly error: LockHeldError | NoQuorumError | QuarantinedError;
 }
 
-/** Resolves to the refusal if `acquiring` rejects with one. Other errors stay errors. */
+/** Resolves to an {@link AcquireFailure} if the lock is unavailable. Any other error is rethrown. */
 export async function orAcquireFailure<T>(acquiring: Promise<T>): Promise<T | AcquireFailure> {
   try {
     return await acquiring;

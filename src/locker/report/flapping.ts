@@ -1,14 +1,14 @@
-/** Keeps a backend that fails and recovers again and again from filling the log. */
+/** Keeps a flapping backend from flooding the log. */
 import type { System, Timer } from "../../protocol/time.js";
 import { LASTING_FAULTS, type BackendError, type BackendErrorCode } from "../../errors/errors.js";
 
-/** A backend must answer for this long before the log says that it is back, in milliseconds. */
+/** A backend must stay healthy for this long before its recovery is logged. */
 export const STEADY_MS = 30_000;
 
 interface Failing {
-  /** The faults since the line that said that it failed. */
+  /** The number of faults since its failure was logged. */
   faults: number;
-  /** The last fault in the log that lasts until somebody acts. */
+  /** The last logged fault of a kind that needs an operator. */
   lasting: BackendErrorCode | undefined;
   steady: Timer | undefined;
 }
@@ -21,7 +21,7 @@ export class Flapping {
     this.#system = system;
   }
 
-  /** True when the log does not say yet that the backend failed, or that somebody must act. */
+  /** Counts a fault, and returns true if it should be logged: it is the first, or a new one that needs an operator. */
   isNews(backend: string, { code }: BackendError): boolean {
     const lasting = LASTING_FAULTS.has(code) ? code : undefined;
     const known = this.#failing.get(backend) ?? { faults: 0, lasting, steady: undefined };
@@ -32,7 +32,7 @@ export class Flapping {
     return isNews;
   }
 
-  /** Calls `onSteady` with the number of faults, unless the backend fails again before. */
+  /** Calls `onSteady` with the number of faults after {@link STEADY_MS}, unless the backend fails again first. */
   recovered(backend: string, onSteady: (faults: number) => void): void {
     const known = this.#failing.get(backend);
     if (known === undefined) return;

@@ -1,6 +1,6 @@
 /**
- * Tells listeners, the log, observers and Node's tracing channels what happens to the locks of a locker.
- * Without anybody who wants to know, each costs one comparison.
+ * Reports what happens to a locker's locks to listeners, the log, observers and Node's tracing channels. Each of
+ * these costs one comparison while it is unused.
  */
 import { tracingChannel, type TracingChannel } from "node:diagnostics_channel";
 import type { Logger } from "../../options/locker.js";
@@ -20,7 +20,7 @@ export class Reporter {
   readonly #listeners = new Map<LockerEventName, ReadonlySet<(event: never) => void>>();
   #observers: readonly LockObserver[] = [];
 
-  /** `warnProcess` gets the alerts that nobody listens to. */
+  /** `warnProcess` receives alerts if there is neither a logger nor a listener. */
   constructor(
     logger: Logger | undefined,
     system: System,
@@ -45,13 +45,14 @@ export class Reporter {
     return this.#listeners.has(name) || this.#log?.logs(name) === true;
   }
 
-  /** `build` is called only when somebody wants the event. */
+  /** `build` is only called if the event has a listener or will be logged. */
   emit<Name extends LockerEventName>(name: Name, build: () => LockerEvents[Name]): void {
     const listeners = this.#listeners.get(name) as
       | ReadonlySet<(event: LockerEvents[Name]) => void>
       | undefined;
     const isLogged = this.#log?.logs(name) === true;
     if (listeners === undefined && !isLogged) return;
+
     const event = build();
     for (const listener of listeners ?? []) quietly(() => listener(event));
     if (isLogged) this.#log?.write(name, event);
@@ -61,19 +62,17 @@ export class Reporter {
     this.emit("warning", () => ({ text }));
   }
 
-  /** A warning that must also reach somebody who has neither a logger nor a listener. */
+  /** A warning that must also reach applications that have neither a logger nor a listener. */
   alert(text: string, code = "QUORUM_LOCK_MEMBERSHIP"): void {
     if (this.hasListeners("warning")) this.warn(text);
     else this.#warnProcess?.(text, code);
   }
 
-  /** True for a lease that breaks no invariant. Otherwise people are asked to report it. */
+  /** Checks a lease's invariants. If one is violated, warns and returns false. */
   isSound(lease: Promised): boolean {
     const broken = brokenBy(lease);
     if (broken === undefined) return true;
-    this.warn(
-      `a lease was given up, since quorum-lock broke its own rule that ${broken}. Please report this`,
-    );
+    this.warn(`a lease was dropped: ${brokenInvariantText(broken)}`);
     return false;
   }
 
@@ -89,9 +88,9 @@ export class Reporter {
     return this.#observers.length > 0;
   }
 
-  /** An event costs ten times as much to build as a lock costs to count. */
-  notifyObservers(tell: (observer: LockObserver) => void): void {
-    for (const observer of this.#observers) quietly(() => tell(observer));
+  /** Metrics use observers instead of events, because building an event costs ten times as much as counting a lock. */
+  notifyObservers(notify: (observer: LockObserver) => void): void {
+    for (const observer of this.#observers) quietly(() => notify(observer));
   }
 
   acquiring<L extends Lease | readonly Lease[]>(
@@ -111,20 +110,24 @@ export class Reporter {
       return await acquire();
     } catch (error) {
       const waitedMs = elapsedMs(startedAt, this.#system.now());
-      // A call for several keys fails because of one.
+      // A call for several keys fails on one of them, and its error says which.
       const { key: refused = key } = error as { readonly key?: string };
       this.notifyObservers((observer) => observer.failed(refused, error, waitedMs));
       throw error;
     }
   }
 
-  /** Cancels its timers. Events are still reported. */
+  /** Cancels the reporter's timers. Events are still reported. */
   stop(): void {
     this.#log?.stop();
   }
 }
 
-/** Runs a job under its lock, to the end of the release. */
+export function brokenInvariantText(invariant: string): string {
+  return `quorum-lock violated its invariant that ${invariant}. Please report this bug`;
+}
+
+/** Traces a job that runs under a lock, up to the end of its release. */
 export function holding<T>(lease: HoldMessage["lease"], run: () => Promise<T>): Promise<T> {
   return holdChannel.hasSubscribers ? holdChannel.tracePromise(run, { lease }) : run();
 }

@@ -1,12 +1,12 @@
-/** Tells somebody who has no log that a call waits, and for what. */
+/** Explains a long wait through a process warning, for applications that have no logger. */
 import type { AcquireFailureReason } from "../../protocol/tally.js";
 
-/** `build` makes the text, when it is needed. */
+/** `build` is only called if the warning is emitted. */
 export type WaitWarning = (reason: AcquireFailureReason, build: () => string) => void;
 
 /**
- * Warns once, since the errors of later calls say the same. A service may wait for a busy lock all day, so
- * that is told only to a terminal.
+ * Warns only once, since the errors of later calls give the same information. A service may wait for a busy lock
+ * all day, so that case is only reported on a terminal.
  */
 export function createWaitWarning(): WaitWarning {
   let hasWarned = false;

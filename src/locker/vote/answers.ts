@@ -1,13 +1,14 @@
-/** The answers of the members to one round of requests. */
+/** The replies and faults of one round of requests, with their timing. */
 import type { AcquireReply, ExtendReply } from "../../store/backend.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import type { BackendError, VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { voteReport } from "../endpoint/vote-report.js";
 import type { LockerCore } from "../core.js";
+import { has, type EndpointSet } from "../endpoint/endpoint-set.js";
 
 export class Answers<Reply extends AcquireReply | ExtendReply> {
-  /** By the index of the member. */
+  /** Indexed by endpoint. */
   readonly all: (Reply | BackendError | undefined)[];
   readonly #core: LockerCore;
   readonly #sentAt: Instant;
@@ -26,26 +27,26 @@ export class Answers<Reply extends AcquireReply | ExtendReply> {
     this.#tookMs[index] = elapsedMs(this.#sentAt, now);
   }
 
-  /** When a member answered. */
+  /** When an endpoint answered. */
   at(index: number): Instant {
     return after(this.#sentAt, this.#tookMs[index] ?? 0);
   }
 
-  /** The faults of those that were asked and have not answered. `asked`: bit i for member i. */
-  timeOut(asked: number): readonly (readonly [Endpoint, BackendError])[] {
+  /** Marks the endpoints that were asked and haven't answered as timed out, and returns their faults. */
+  timeOut(asked: EndpointSet): readonly (readonly [Endpoint, BackendError])[] {
     const { endpoints, system } = this.#core;
     const afterMs = elapsedMs(this.#sentAt, system.now());
     return endpoints
-      .filter(({ index }) => this.all[index] === undefined && (asked & (1 << index)) !== 0)
+      .filter(({ index }) => this.all[index] === undefined && has(asked, index))
       .map((endpoint) => [endpoint, endpoint.timedOut(afterMs)]);
   }
 
-  reports(asked: number): readonly VoteReport[] {
+  reports(asked: EndpointSet): readonly VoteReport[] {
     const { endpoints, system } = this.#core;
     const waitedMs = elapsedMs(this.#sentAt, system.now());
     return endpoints.map((endpoint, i) => {
       const answer = this.all[i];
-      if (answer !== undefined || (asked & (1 << i)) !== 0) {
+      if (answer !== undefined || has(asked, i)) {
         return voteReport(endpoint, answer, this.#tookMs[i] || waitedMs);
       }
       return { backend: endpoint.backend.name, vote: "not-asked", elapsedMs: waitedMs };

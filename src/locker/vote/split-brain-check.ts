@@ -1,7 +1,17 @@
 /**
- * Keeps an attempt from winning a key that a program with an old list of servers holds. Such a program may have begun
- * anew with a server that had forgotten the set. The others take the server back, and its locks count from then on,
- * although it does not vote.
+ * Keeps an attempt from winning a key that another deployment has granted on one of our members.
+ *
+ * Suppose the members are A, B and C, and A restarts empty. A client whose stale list names only A bootstraps it, and
+ * takes a lock there. B and C are still a quorum, so by the tally alone we would grant the same key to a second holder.
+ * Three rules prevent that:
+ *
+ * 1. Wait. An attempt that has its quorum briefly waits for members that haven't been heard from lately
+ *    ({@link SplitBrainCheck.awaitsOthers}). If A's reply comes later still and shows another holder, the lease is
+ *    revoked ({@link SplitBrainCheck.onHeldLate}).
+ * 2. Repair first. If A's reply shows that it lacks our membership, the attempt installs it and starts over
+ *    ({@link SplitBrainCheck.repliedWithoutMembership}).
+ * 3. Respect A's locks. Reclaiming A quarantines it, so the stale client gets no new locks there. Those that it has
+ *    block our attempts until they are gone, although A has no vote ({@link SplitBrainCheck.mayBeHeldElsewhere}).
  */
 import type { AcquireReply, KeyRecord } from "../../store/backend.js";
 import type { Membership } from "../../protocol/membership.js";
@@ -9,25 +19,26 @@ import type { Tally } from "../../protocol/tally.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import { formatValue } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
+import { add, has, intersection, NO_ENDPOINTS, union, type EndpointSet } from "../endpoint/endpoint-set.js";
 import type { LockerCore } from "../core.js";
 import type { Hedged } from "../membership/hedging.js";
 import { Deadline } from "../time/waiting.js";
 import type { Claim } from "./claim.js";
 import type { Undecided } from "./straggler-wait.js";
 
-/** A win leaves at least this much time to the other servers, in milliseconds. */
-const OTHERS_MS = 5;
+/** The shortest wait for the remaining members, however fast the quorum was. */
+const MIN_GRACE_MS = 5;
 
 export class SplitBrainCheck {
   readonly #core: LockerCore;
   readonly #claim: Claim;
   readonly #attempt: Hedged & Undecided;
-  /** Bit i: member i has answered. */
-  #answered = 0;
-  /** Bit i: member i did not know the present set then. */
-  #unaware = 0;
-  /** The wait of a win for the other answers; "over" after it. */
-  #awaiting: Deadline | "over" | undefined;
+  /** The endpoints that have replied to this attempt. */
+  #replied: EndpointSet = NO_ENDPOINTS;
+  /** Those among them that didn't store our membership when they replied. */
+  #repliedAsNonVoter: EndpointSet = NO_ENDPOINTS;
+  /** The wait for the remaining members. An attempt waits only once. */
+  #grace: "not-started" | Deadline | "over" = "not-started";
 
   constructor(core: LockerCore, claim: Claim, attempt: Hedged & Undecided) {
     this.#core = core;
@@ -36,101 +47,124 @@ export class SplitBrainCheck {
   }
 
   /**
-   * Returns the answer as it counts. Nobody gets a lock in a quarantine, so a lock that an answer shows there is a
-   * lease. It counts until an answer shows none.
+   * Records a reply, and returns it as the tally should count it.
+   *
+   * A quarantined server grants nothing, so a lock that it reports is no passing vote of a rival attempt. It is treated
+   * as a lease, and the reply counts as "held". The lock is remembered on the endpoint, so that it also blocks later
+   * attempts whose quorum is faster than this server.
    */
-  record(answer: AcquireReply, { index, othersLocks }: Endpoint, now: Instant): AcquireReply {
-    this.#answered |= 1 << index;
-    this.#unaware |= (1 << index) & ~this.#core.membership.view.voters;
-    if (answer.kind !== "quarantined") {
-      // V8 makes a new table also for an empty map.
-      if (othersLocks.size > 0) othersLocks.clear();
-    } else if (answer.lockedMs === undefined) othersLocks.delete(this.#claim.key);
-    else {
-      othersLocks.set(this.#claim.key, after(now, answer.lockedMs));
-      return { kind: "held", remainingMs: answer.lockedMs, identity: answer.identity };
+  record(reply: AcquireReply, { index, locksInQuarantine }: Endpoint, now: Instant): AcquireReply {
+    this.#replied = add(this.#replied, index);
+    if (!has(this.#core.membership.view.voters, index))
+      this.#repliedAsNonVoter = add(this.#repliedAsNonVoter, index);
+
+    if (reply.kind !== "quarantined") {
+      // V8 allocates a new table even when it clears an empty map.
+      if (locksInQuarantine.size > 0) locksInQuarantine.clear();
+      return reply;
     }
-    return answer;
-  }
-
-  /** The servers of the set that did not know it when they answered. Their answers tell nothing of the locks there. */
-  unawareAt(now: Instant): number {
-    return (this.#answered & this.#core.membership.view.outdatedAt(now)) | this.installedSince;
-  }
-
-  /** The servers that were told the set after their answers, and so may vote in the next attempt. */
-  get installedSince(): number {
-    return this.#unaware & this.#core.membership.view.voters;
-  }
-
-  /** True if a server has answered this attempt too early for the locker to join. Its next answer will be fresh. */
-  get gotStaleReply(): boolean {
-    return (this.#answered & this.#core.membership.view.stale) !== 0;
-  }
-
-  /** True if another deployment may have the key, by what is known now. */
-  mayHaveKey(now: Instant): boolean {
-    return this.#core.endpoints.some((endpoint) => this.#mayHaveKeyOn(endpoint, now));
-  }
-
-  #mayHaveKeyOn({ othersLocks }: Endpoint, now: Instant): boolean {
-    const until = othersLocks.size === 0 ? undefined : othersLocks.get(this.#claim.key);
-    return now < (until ?? now) || !this.#core.membership.view.isSplitBrainRuledOut;
+    if (reply.lockedMs === undefined) {
+      locksInQuarantine.delete(this.#claim.key);
+      return reply;
+    }
+    locksInQuarantine.set(this.#claim.key, after(now, reply.lockedMs));
+    return { kind: "held", remainingMs: reply.lockedMs, identity: reply.identity };
   }
 
   /**
-   * A win waits for the answers of servers that may have forgotten the set: as long again as the quorum took. A later
-   * answer can still end the lease. Returns whether it waits.
+   * The members that lacked our membership when they replied, whether or not they have been repaired since. Such a
+   * reply rules nothing out: until the membership is installed, a stale client can still take locks on that server.
+   */
+  repliedWithoutMembership(now: Instant): EndpointSet {
+    const stillOutdated = intersection(this.#replied, this.#core.membership.view.recentlyOutdated(now));
+    return union(stillOutdated, this.repairedSinceReply);
+  }
+
+  /** The members that have received the membership since they replied, and so can vote in the next attempt. */
+  get repairedSinceReply(): EndpointSet {
+    return intersection(this.#repliedAsNonVoter, this.#core.membership.view.voters);
+  }
+
+  /** True if an endpoint replied to this attempt too early for the locker to join. Its next reply will be fresh. */
+  get gotStaleReply(): boolean {
+    return intersection(this.#replied, this.#core.membership.view.stale) !== NO_ENDPOINTS;
+  }
+
+  /** True if another deployment may hold the key, going by what is known now. */
+  mayBeHeldElsewhere(now: Instant): boolean {
+    return this.#core.endpoints.some((endpoint) => this.#mayBeHeldOn(endpoint, now));
+  }
+
+  #mayBeHeldOn({ locksInQuarantine }: Endpoint, now: Instant): boolean {
+    const lockedUntil = locksInQuarantine.size === 0 ? undefined : locksInQuarantine.get(this.#claim.key);
+    const isLocked = lockedUntil !== undefined && now < lockedUntil;
+    return isLocked || !this.#core.membership.view.isSplitBrainRuledOut;
+  }
+
+  /**
+   * Returns true if an attempt that has its quorum must wait for more replies. In that case it also asks any endpoints
+   * that hedging has deferred. The attempt decides again on the next reply, or when the wait is over.
    */
   awaitsOthers({ states, winBefore }: Tally, startedAt: Instant, now: Instant): boolean {
     const { endpoints, membership, system } = this.#core;
     const missing = endpoints.filter(({ index }) => states[index] === "unanswered");
     if (missing.length === 0) return false;
-    if (missing.some((endpoint) => this.#mayHaveKeyOn(endpoint, now))) {
+
+    // With a concrete reason for suspicion, only a reply can clear the endpoint, so wait until the attempt's deadline.
+    if (missing.some((endpoint) => this.#mayBeHeldOn(endpoint, now))) {
       this.#attempt.askDeferred();
       return true;
     }
-    if (this.#awaiting !== undefined) return this.#awaiting !== "over";
+    if (this.#grace !== "not-started") return this.#grace !== "over";
+
+    // Otherwise wait as long again as the quorum took. With a longer wait, one hung server would slow down every lock.
     const tookMs = elapsedMs(startedAt, now);
-    const waitMs = Math.min(Math.max(tookMs, OTHERS_MS), elapsedMs(now, winBefore) / 2);
-    // One that has owed an answer for longer hangs or is far away.
+    const graceMs = Math.min(Math.max(tookMs, MIN_GRACE_MS), elapsedMs(now, winBefore) / 2);
+    // An endpoint that has already been silent for longer than that is hung or far away, and won't reply in time.
     const isDue = (endpoint: Endpoint): boolean =>
-      membership.isAwaited(endpoint, now) && endpoint.awaitedMs(now) < tookMs + waitMs;
+      membership.isAwaited(endpoint, now) && endpoint.awaitedMs(now) < tookMs + graceMs;
     if (!missing.some(isDue)) return false;
+
     this.#attempt.askDeferred();
-    this.#awaiting = new Deadline(system, { since: now, deadlineMs: waitMs }, () => {
-      this.#awaiting = "over";
+    this.#grace = new Deadline(system, { since: now, deadlineMs: graceMs }, () => {
+      this.#grace = "over";
       this.#attempt.decideAgain();
     });
     return true;
   }
 
   stop(): void {
-    if (this.#awaiting instanceof Deadline) this.#awaiting.cancel();
+    if (this.#grace instanceof Deadline) this.#grace.cancel();
   }
 
   /**
-   * A member shows a lock after the win. If it may be that of an old list, the lease ends. The server is asked again
-   * first, since a release may have been under way. `setBefore`: the set by which the attempt has counted.
+   * Handles a reply that shows another owner's lock after the attempt has won under the membership `wonUnder`.
+   *
+   * Usually that lock is the vote of a rival attempt that lost, and is harmless. But on a server that is quarantined or
+   * was bootstrapped again, it may be a stale client's lease, and then our lease is revoked. The server is asked once
+   * more first, because the previous holder's release may still have been in flight.
    */
-  onHeldLate(answer: AcquireReply, endpoint: Endpoint, setBefore: Membership | undefined): void {
+  onHeldLate(reply: AcquireReply, endpoint: Endpoint, wonUnder: Membership | undefined): void {
     const { membership, reporter } = this.#core;
-    const claim = this.#claim;
     const { view } = membership;
-    const isBootstrappedAgain =
+    const claim = this.#claim;
+
+    const mayServeOthers =
       view.hasLostData(endpoint.index) ||
       !view.isSplitBrainRuledOut ||
-      view.quorumConfig.membership?.deploymentId !== setBefore?.deploymentId;
-    if (answer.kind !== "quarantined" && !(isBootstrappedAgain && answer.identity.membership !== undefined))
-      return;
+      view.quorumConfig.membership?.deploymentId !== wonUnder?.deploymentId;
+    const isBootstrappedAgain = mayServeOthers && reply.identity.membership !== undefined;
+    if (reply.kind !== "quarantined" && !isBootstrappedAgain) return;
+
     const onRecord = ({ lock }: KeyRecord): void => {
       if (claim.over || lock === undefined || lock.owner === claim.owner) return;
-      const text =
-        `another program has the lock ${formatValue(claim.key)} on ${endpoint.backend.name}, which had lost its data. Perhaps it was ` +
-        "started with an old list of servers";
-      reporter.warn(text);
+      reporter.warn(
+        `another client holds lock ${formatValue(claim.key)} on ${endpoint.backend.name}, which had lost its data. ` +
+          "Check whether that client uses an outdated list of backends",
+      );
       claim.lease?.lose("revoked");
     };
+    // If the request fails, nothing confirms the suspicion, and the lease still has its quorum.
     const ignore = (): void => undefined;
     endpoint.call((session) => session.inspect(claim.key), onRecord, ignore);
   }

@@ -1,4 +1,7 @@
-/** How long an attempt without a quorum waits for the answers that are missing. */
+/**
+ * Decides how long an attempt without a quorum waits for the remaining replies. This affects only speed and error
+ * messages, not safety.
+ */
 import type { AcquireReply } from "../../store/backend.js";
 import { failureReason, type Tally, type VoteState } from "../../protocol/tally.js";
 import type { Instant, Timer } from "../../protocol/time.js";
@@ -6,7 +9,7 @@ import { BackendError } from "../../errors/errors.js";
 import type { LockerCore } from "../core.js";
 import { READ_MS } from "../time/waiting.js";
 
-/** An attempt, as the rules see it that make it wait. */
+/** An attempt that is waiting for a timer. */
 export interface Undecided {
   decideAgain(): void;
 }
@@ -16,11 +19,11 @@ const OPEN: ReadonlySet<VoteState> = new Set(["unanswered", "granted", "behind",
 
 export class StragglerWait {
   readonly #core: LockerCore;
-  /** The attempt may be the only one of its caller. */
+  /** The caller may not make another attempt. */
   readonly #doesNotWait: boolean;
   readonly #attempt: Undecided;
   #timer: Timer | undefined;
-  /** The process has read its sockets since the answers became late. After a stall all answers lie unread. */
+  /** Whether the process has read its sockets since the replies became late. After a stall, they may only be unread. */
   #wereRead = false;
 
   constructor(core: LockerCore, doesNotWait: boolean, attempt: Undecided) {
@@ -29,15 +32,23 @@ export class StragglerWait {
     this.#attempt = attempt;
   }
 
-  /** Two attempts that wait for the same silent members would block each other until their deadlines. */
+  /**
+   * True if the attempt should release its votes, because it could only win with a backend whose reply is overdue.
+   * Otherwise starts a timer for when that will be so.
+   *
+   * Suppose A votes for us, B votes for a rival, and C hangs. Both attempts could still win with C, so they would
+   * block each other until their deadlines.
+   */
   mustYield({ states, quorum }: Tally, now: Instant): boolean {
     if (!states.includes("held")) return false;
+
+    // The attempt can do without `spare` of the missing replies, so it is the next one that matters.
     const spare = states.filter((state) => OPEN.has(state)).length - quorum;
     const lateInMs = this.#lateInMs(states, now, this.#doesNotWait)[spare];
     return lateInMs !== undefined && !this.#waits(lateInMs);
   }
 
-  /** True if an attempt that is lost needs the other answers nevertheless. */
+  /** True if an attempt that has lost should still wait for the remaining replies. May start a timer. */
   awaitsRest(
     tally: Tally,
     answers: readonly (AcquireReply | BackendError | undefined)[],
@@ -45,11 +56,14 @@ export class StragglerWait {
   ): boolean {
     const { states } = tally;
     if (!states.includes("unanswered")) return false;
+
     const mayBeNew = (state: VoteState, i: number): boolean =>
       state === "unanswered" || state === "quarantined" || isNotAMember(answers[i]);
-    // New servers start only when all of them were seen.
+    // A bootstrap needs a reply from every endpoint, so giving up now would fail the call instead of starting one.
     if (this.#core.membership.mayBootstrap && states.every(mayBeNew)) return true;
-    // The only attempt of a caller must know whether it had votes: that tells a split vote from a held lock.
+
+    // A caller that doesn't wait retries after a split vote, but not if the lock is held. It can only distinguish
+    // the two by knowing whether it got any votes itself.
     if (!this.#doesNotWait || failureReason(tally) !== "held") return false;
     return this.#waits(Math.max(...this.#lateInMs(states, now, false)));
   }
@@ -58,7 +72,7 @@ export class StragglerWait {
     if (this.#timer !== undefined) this.#core.system.cancelTimer(this.#timer);
   }
 
-  /** The times until the missing answers are suspiciously late, the shortest first. */
+  /** For each missing reply, the time until it is overdue, in ascending order. */
   #lateInMs(states: Tally["states"], now: Instant, doesNotWait: boolean): readonly number[] {
     return this.#core.endpoints
       .filter(({ index }) => states[index] === "unanswered")
@@ -66,10 +80,11 @@ export class StragglerWait {
       .sort((a, b) => a - b);
   }
 
-  /** Lets the attempt decide again when an answer is late. Returns false if it is late already. */
+  /** Has the attempt decide again once a reply is overdue. Returns false if it already is. */
   #waits(lateInMs: number): boolean {
     const isLate = lateInMs <= 0;
     if (isLate && this.#wereRead) return false;
+
     this.stop();
     this.#timer = this.#core.system.startTimer("work", isLate ? READ_MS : lateInMs, () => {
       this.#wereRead = isLate;

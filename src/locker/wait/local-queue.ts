@@ -1,8 +1,8 @@
-/** Waiters of one locker for the same key. Only the first of them asks the backends. */
+/** Queues the calls of one locker that wait for the same key. Only the first of them sends requests. */
 import type { System } from "../../protocol/time.js";
 import type { Interruption } from "../time/waiting.js";
 
-/** One queue for each key. `Shown` is what the first waiter of a key learned last. */
+/** One queue per key. `Shown` is the first waiter's latest result, which the others use for their errors. */
 export class LocalQueue<Shown> {
   readonly system: System;
   readonly keys: Map<string, WaitersOfKey<Shown>> = new Map();
@@ -21,7 +21,7 @@ interface WaitersOfKey<Shown> {
   shown: Shown | undefined;
 }
 
-/** It must leave exactly once. */
+/** Each waiter must call `leave` exactly once. */
 export class LocalWaiter<Shown> {
   readonly #queue: LocalQueue<Shown>;
   readonly #key: string;
@@ -39,10 +39,11 @@ export class LocalWaiter<Shown> {
     return this.#ofKey.waiting[0] === this;
   }
 
-  /** Resolves to true when it is first; to false after `withinMs`, or when it is interrupted. */
+  /** Resolves to true when this waiter is first, or to false after `withinMs` or an interruption. */
   turn(withinMs: number, interruption: Interruption): Promise<boolean> {
     if (interruption.interrupted()) return Promise.resolve(false);
     if (this.isFirst()) return Promise.resolve(true);
+
     const { system } = this.#queue;
     return new Promise((resolve) => {
       const settle = (isFirst: boolean): void => {

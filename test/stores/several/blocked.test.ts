@@ -80,7 +80,7 @@ function expectKept({ said, nextAtMs }: Awaited<ReturnType<typeof play>>): void 
   expect(end).toMatchObject({ isHeld: true, isAborted: false });
   expect(nextAtMs).toBeGreaterThanOrEqual(end?.atMs ?? Infinity);
   expect(closed?.warnings?.join()).toMatch(
-    /nothing ran in this process for \d+\.\d s: .* A renewal worker extended 1 lock meanwhile/,
+    /this process was stalled for \d+\.\d s: .* The renewal worker extended 1 lock in the meantime/,
   );
 }
 
@@ -117,7 +117,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
     expect(said[1]).toMatchObject({ isHeld: false });
     expect(said[2]).toMatchObject({ code: "LEASE_LOST" });
     expect(said[2]?.message).toMatch(/nothing ran in this process for 1\d\.\d s/);
-    expect(said[2]?.warnings?.join()).toContain("1 lock ended, since nobody extended it");
+    expect(said[2]?.warnings?.join()).toContain("1 lock expired because it was not extended");
   });
 
   it.runIf(isNightly)("loses its lock after the TTL if the whole process is stopped", async () => {

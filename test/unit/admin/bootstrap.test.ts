@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { Deployment } from "../../../src/adapter.js";
 import type { Locker, QuarantinedError } from "../../../src/index.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
-import { createStage, forgetful, startedClient, startedStage } from "../locker/stage.js";
+import { createStage, makeVolatile, startedClient, startedStage } from "../locker/stage.js";
 
 describe("first contact with a new deployment", () => {
   it('takes eight round trips under "auto" and no pause', async () => {
@@ -114,7 +114,7 @@ describe("first contact with a new deployment", () => {
 
 describe("bootstrap()", () => {
   it.each([
-    ["hang", /b2 failed \(no answer within/],
+    ["hang", /b2 failed \(timed out after/],
     ["kill", /b2 failed \(connection refused\)/],
   ] as const)("rejects with NO_QUORUM and the cause after the %s of a backend", async (fault, words) => {
     const stage = createStage();
@@ -133,7 +133,7 @@ describe("bootstrap()", () => {
     starting.catch(() => undefined);
     await stage.time.advance(7);
     links[1]?.hang();
-    expect((await stage.error(starting)).message).toMatch(/b2 failed \(no answer within/);
+    expect((await stage.error(starting)).message).toMatch(/b2 failed \(timed out after/);
   });
 
   it("rejects with CLOSED after close()", async () => {
@@ -249,7 +249,7 @@ it.each<[string, (locker: Locker) => Promise<unknown>]>([
   "the start of new backends is no part of the wait for %s, of the first call and the second",
   async (_, call) => {
     const stage = createStage();
-    forgetful(stage);
+    makeVolatile(stage);
     const { locker, links } = stage.client();
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     const called = Promise.all([call(locker), call(locker)]);
@@ -260,7 +260,7 @@ it.each<[string, (locker: Locker) => Promise<unknown>]>([
 
 it('the start pause is no excuse for a longer wait under "strict", where nobody starts the deployment', async () => {
   const stage = createStage();
-  forgetful(stage);
+  makeVolatile(stage);
   const { locker } = stage.client({ restartGuard: "strict", waitMs: 300 });
   expect(await stage.lasting(locker.acquire("key").catch(() => undefined))).toBeLessThan(500);
 });

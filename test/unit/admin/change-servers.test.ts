@@ -11,7 +11,7 @@ import { parseMembership } from "../../../src/protocol/membership.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
-  forgetful,
+  makeVolatile,
   startedClient,
   type Client,
   type Stage,
@@ -75,7 +75,7 @@ async function oneInUse(n: number): Promise<{ readonly stage: Stage; readonly ol
 describe("a deployment with more servers", () => {
   it("is not started anew with a new server that keeps its data, while the old one restarts empty", async () => {
     const stage = createStage({ n: 3 });
-    forgetful(stage);
+    makeVolatile(stage);
     const [first, , last] = stage.memories as readonly [MemoryBackend, MemoryBackend, MemoryBackend];
     Object.assign(last, { capabilities: { ...last.capabilities, durable: true } });
     const lease = await gets(stage, stage.client({ of: [0], ttlMs: 10_000 }).locker);
@@ -90,7 +90,7 @@ describe("a deployment with more servers", () => {
     young.links[2]?.kill();
     const error = await stage.error(young.locker.acquire("job", { waitMs: 5_000 }));
     expect(error.message).toMatch(
-      /must answer once, since other programs may lock there; or leave it out of the list/,
+      /must respond once, because other clients may hold locks there; or remove it from the list/,
     );
     young.links[2]?.revive();
     await gets(stage, young.locker);
@@ -146,7 +146,7 @@ describe("changeServers()", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
     const refused = await stage.error(old.locker.acquire("other"));
     expect(refused).toMatchObject({ code: "CONFIG_MISMATCH" });
-    expect(refused.message).toContain("3 servers decide by now, and this program names 1 of them");
+    expect(refused.message).toContain("the membership now has 3 backends and this client lists 1 of them");
     young.links[0]?.kill();
     await stage.time.advance(10_000);
     expect(lease.remainingMs).toBeGreaterThan(0);
@@ -308,7 +308,7 @@ describe("changeServers()", () => {
 
   it("leaves one holder, although the servers that forget it are all that an old list names of them", async () => {
     const stage = createStage({ n: 4 });
-    forgetful(stage);
+    makeVolatile(stage);
     const long = { ttlMs: 30_000, maxTtlMs: 30_000, clockSkewMs: 0, waitMs: 10_000 };
     const old = { ...long, of: [0, 1, 3] };
     await stage.wait(stage.client(old).locker.withLock("warm", () => undefined));
@@ -567,7 +567,7 @@ describe("a bootstrap", () => {
 
   it("that was never complete gives no second holder when the server in use restarts empty", async () => {
     const stage = createStage({ n: 3 });
-    forgetful(stage);
+    makeVolatile(stage);
     const [one, three] = [stage.client({ ...QUICK, of: [0] }), stage.client(QUICK)];
     // The first program takes the server between the look of the other one and its start.
     three.links[0]?.setDelay({ toMs: [50, 50], backMs: [1, 1] });
@@ -644,7 +644,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
 
   it("are not told the old set by a server that was never in it", async () => {
     const stage = createStage({ n: 4 });
-    forgetful(stage);
+    makeVolatile(stage);
     await stage.wait(stage.client({ ...QUICK, of: [0] }).locker.withLock("warm", () => undefined));
     await stage.wait(stage.client({ ...QUICK, of: [0, 1] }).locker.withLock("job", () => undefined));
     const present = stage.client({ ...QUICK, of: [0, 2, 3] });

@@ -1,9 +1,9 @@
-/** A running locker tells of clocks that are wrong, once for each. */
+/** A running locker warns about each wrong clock once. */
 import { expect, it } from "vitest";
 import { createStage, startedStage, type Client, type Stage } from "./stage.ts";
 
 const HOUR = 3_600_000;
-const ADVICE = "; run a time service (chrony, ntpd) there";
+const ADVICE = "; synchronize it with NTP (chrony, ntpd)";
 
 async function warningsOf(stage: Stage, host: Client): Promise<readonly string[]> {
   for (let i = 0; i < 3; i++) {

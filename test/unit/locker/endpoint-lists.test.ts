@@ -4,13 +4,20 @@ import { openSession } from "../../../src/store/session.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
 import { LIST_WARNING } from "../../../src/locker/membership/problems.js";
 import type { FaultyBackend } from "../../../src/testing/index.js";
-import { ANY_DEPLOYMENT, createStage, forgetful, startedClient, type Client, type Stage } from "./stage.js";
+import {
+  ANY_DEPLOYMENT,
+  createStage,
+  makeVolatile,
+  startedClient,
+  type Client,
+  type Stage,
+} from "./stage.js";
 
 const OPTIONS = { ttlMs: 30_000, maxTtlMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
 
 function createForgetfulStage(n: number): Stage {
   const stage = createStage({ n });
-  forgetful(stage);
+  makeVolatile(stage);
   return stage;
 }
 
@@ -104,7 +111,9 @@ describe("a client that lists three servers while one votes", () => {
     const { stage } = await grown();
     const { locker, links } = stage.client(OPTIONS);
     links[2]?.kill();
-    expect((await stage.error(locker.acquire("job"))).message).toMatch(/b3 must answer once.*change-servers/);
+    expect((await stage.error(locker.acquire("job"))).message).toMatch(
+      /b3 must respond once.*change-servers/,
+    );
   });
 
   it("lets a new process get a free lock in its only try", async () => {
@@ -128,7 +137,7 @@ it("a client that lists two members of three is warned too", async () => {
   await startedClient(stage, OPTIONS);
   const client = stage.client({ ...OPTIONS, of: [0, 1] });
   await stage.wait(client.locker.acquire("job"));
-  expect(warningsOf(client)).toEqual([expect.stringContaining("lists 2 servers and the membership has 3")]);
+  expect(warningsOf(client)).toEqual([expect.stringContaining("lists 2 backends and the membership has 3")]);
 });
 
 it("two clients whose requests cross two separate bootstraps do not join different deployments", async () => {
@@ -202,7 +211,7 @@ describe("a new process that has to ask a non-member twice", () => {
     await stage.time.advance(5);
     links[1]?.kill();
 
-    const message: unknown = expect.stringContaining("b2 must answer once");
+    const message: unknown = expect.stringContaining("b2 must respond once");
     expect(await stage.wait(refused)).toMatchObject({ attempts: 2, message });
   });
 });

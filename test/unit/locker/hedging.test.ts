@@ -1,4 +1,4 @@
-/** Whom an attempt asks at first, and when it asks the others. */
+/** Which backends an attempt asks first, and when it asks the others. */
 import { describe, expect, it } from "vitest";
 import type { FanOut } from "../../../src/index.js";
 import {
@@ -12,7 +12,7 @@ import {
 
 const QUICK = { toMs: [1, 1], backMs: [1, 1] } as const;
 
-/** The first attempt of each second asks all; those that follow now do not. */
+/** The first attempt of each second asks all backends. The attempts after this call don't. */
 async function thriftyClient(stage: Stage, options: ClientOptions): Promise<Client> {
   const client = await startedClient(stage, options);
   for (const link of client.links) link.setDelay(QUICK);
@@ -30,17 +30,17 @@ async function thriftyClients(stage: Stage, count: number): Promise<readonly Cli
 
 const asked = ({ links }: Client): readonly number[] => links.map(({ calls }) => calls.acquire);
 
-/** What `run` adds to how often each backend was asked for a lock. */
+/** How many acquires each backend receives during `run`. */
 async function askedBy(client: Client, run: () => Promise<unknown>): Promise<readonly number[]> {
   const before = asked(client);
   await run();
   return asked(client).map((calls, i) => calls - (before[i] ?? 0));
 }
 
-describe("an attempt on near backends", () => {
+describe("an attempt on nearby backends", () => {
   const options = { fanOut: "auto", ttlMs: 10_000 } as const;
 
-  it("asks as many backends as decide, and gives back to them alone", async () => {
+  it("asks only a quorum, and releases only there", async () => {
     const stage = createStage({ n: 5 });
     const client = await thriftyClient(stage, options);
     const releases = client.links.map(({ calls }) => calls.release);
@@ -54,7 +54,7 @@ describe("an attempt on near backends", () => {
     expect(await stage.owners("key")).toEqual(Array.from({ length: 5 }));
   });
 
-  it("says of the others that they were not asked", async () => {
+  it("reports the others as not asked", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     const lease = await stage.wait(client.locker.acquire("key"));
@@ -77,7 +77,7 @@ describe("an attempt on near backends", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("asks the others at once when one of the first is dead, and goes on without sparing", async () => {
+  it("asks the others at once if one of the quorum is dead, and then stops hedging", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     client.links[1]?.kill();
@@ -89,7 +89,7 @@ describe("an attempt on near backends", () => {
     expect(counts).toEqual([1, 1, 1]);
   });
 
-  it("loses 20 milliseconds once when one of the first hangs, and nothing from then on", async () => {
+  it("loses 20 milliseconds once if one of the quorum hangs, and nothing after that", async () => {
     for (const hung of [0, 1, 2]) {
       const stage = createStage();
       const client = await thriftyClient(stage, options);
@@ -101,7 +101,7 @@ describe("an attempt on near backends", () => {
     }
   });
 
-  it("asks all once a second, so that it shows when one of them is gone", async () => {
+  it("asks all backends once a second, so that a dead one is noticed", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     const counts = await askedBy(client, async () => {
@@ -115,7 +115,7 @@ describe("an attempt on near backends", () => {
     expect(sum).toBeLessThanOrEqual(2 * 35 + 4);
   });
 
-  it("tells a lock of somebody else from a vote of somebody else", async () => {
+  it("distinguishes another client's lock from another client's vote", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     const other = stage.client({ ttlMs: 10_000 });
@@ -129,7 +129,7 @@ describe("an attempt on near backends", () => {
     }
   });
 
-  it("asks all once more behind a wait for somebody else, and then a quorum again", async () => {
+  it("asks all backends once more after waiting for another holder, and then a quorum again", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     const other = stage.client({ ttlMs: 10_000 });
@@ -147,20 +147,20 @@ describe("an attempt on near backends", () => {
     }
   });
 
-  it("spares nobody where a backend is in quarantine", async () => {
+  it("defers no backend while one is quarantined", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     stage.memories[2]?.restart("lost");
     for (const key of ["a", "b", "c"]) await stage.wait(client.locker.acquire(key));
     await stage.time.advance(50);
-    const looks = (): number => client.links[2]?.calls.read ?? 0;
-    const before = looks();
+    const reads = (): number => client.links[2]?.calls.read ?? 0;
+    const before = reads();
     expect(await askedBy(client, () => stage.wait(client.locker.acquire("d")))).toEqual([1, 1, 0]);
-    // A session that knows of a quarantine looks whether it is over.
-    expect(looks()).toBe(before + 1);
+    // A session that knows of a quarantine first checks whether it is over.
+    expect(reads()).toBe(before + 1);
   });
 
-  it("gets the backend back that a waiter was quicker to ask, also after a stall", async () => {
+  it("regains a backend that a waiter reached first, even after a stall", async () => {
     for (const stallMs of [0, 300]) {
       const stage = createStage();
       const [waiter, client] = [await thriftyClient(stage, options), await thriftyClient(stage, options)];
@@ -173,7 +173,7 @@ describe("an attempt on near backends", () => {
     }
   });
 
-  it("keeps its lease over the death of any backend while many wait for it", async () => {
+  it("keeps its lease when any one backend dies while many clients wait", async () => {
     for (const dead of [0, 1, 2]) {
       const stage = createStage();
       const crowd = await thriftyClients(stage, 8);
@@ -188,7 +188,7 @@ describe("an attempt on near backends", () => {
     }
   });
 
-  it("is won after a stall in which one of those that it asked hung, and blames nobody else", async () => {
+  it("wins after a stall in which one of its quorum hung, and blames no other backend", async () => {
     for (const hung of [0, 1, 2]) {
       const stage = createStage();
       const client = await thriftyClient(stage, options);
@@ -202,7 +202,7 @@ describe("an attempt on near backends", () => {
     }
   });
 
-  it("leaves no lock behind when an attempt is aborted while backends are spared", async () => {
+  it("leaves no lock behind if it is aborted while backends are deferred", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     for (const link of client.links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -218,22 +218,22 @@ describe("an attempt on near backends", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("spares nobody where too little time is left to ask the others", async () => {
+  it("defers no backend if there is too little time to ask it later", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
     const counts = await askedBy(client, () => stage.wait(client.locker.acquire("key", { ttlMs: 150 })));
     expect(counts).toEqual([1, 1, 1]);
   });
 
-  it("asks everybody where a quorum is everybody", async () => {
+  it("asks all backends if the quorum is all of them", async () => {
     const stage = createStage({ n: 2 });
     const client = await thriftyClient(stage, options);
     expect(await askedBy(client, () => stage.wait(client.locker.acquire("key")))).toEqual([1, 1]);
   });
 });
 
-describe("a locker with much or little to do", () => {
-  /** How often each backend is asked for a lock, while so many cycles of acquire and release are always under way. */
+describe("a locker under light or heavy load", () => {
+  /** How many acquires each backend receives while this many acquire-release cycles run concurrently. */
   async function load(
     atOnce: number,
     roundTripsMs: readonly [number, number, number],
@@ -257,7 +257,7 @@ describe("a locker with much or little to do", () => {
   }
 
   it.each([1, 16, 128])(
-    "asks a majority of near backends, each about as often (%i at once)",
+    "asks a majority of nearby backends, each about equally often (%i at once)",
     async (atOnce) => {
       for (const share of await load(atOnce, [2, 2, 2])) {
         expect(share).toBeGreaterThan(0.5);
@@ -266,12 +266,12 @@ describe("a locker with much or little to do", () => {
     },
   );
 
-  it("asks all where they are far away, since then the quickest should decide", async () => {
-    // The first attempts do not know yet.
+  it("asks all backends if they are far away, so that the fastest decide", async () => {
+    // The first attempts don't know the latencies yet.
     for (const share of await load(16, [20, 20, 20])) expect(share).toBeGreaterThan(0.95);
   });
 
-  it("spares the one that is far away, or slow", async () => {
+  it("defers the backend that is far away or slow", async () => {
     const [far, ...near] = await load(4, [30, 2, 2]);
     expect(near).toEqual([1, 1]);
     expect(far).toBeLessThan(0.5);

@@ -38,7 +38,7 @@ it("acquire fails within the wait limit when two of three backends hang, and nam
   for (const name of ["b1", "b2", "b3"]) expect(error.message).toContain(name);
 });
 
-// One hung backend of three slows acquire to its timeout, or for ever (redlock-universal, redis-semaphore).
+// One hung backend of three delays acquire until its timeout, or forever (redlock-universal, redis-semaphore).
 it.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and release", async (hung) => {
   const { stage, locker, links } = await startedStage();
   for (const link of links) link.setDelay({ toMs: [3, 3], backMs: [3, 3] });
@@ -52,19 +52,19 @@ it("a majority that answers after the validity is refused, and what it granted i
   for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
   const trying = locker.tryAcquire("key", { ttlMs: 200 });
   await stage.time.advance(6);
-  // The replies are there before the deadline's timer, and the process hears of them when it is too late.
+  // The replies arrive before the deadline's timer fires, but the process reads them too late.
   process.stall(198);
   expect((await stage.wait(trying)).acquired).toBe(false);
   await stage.time.advance(20);
   expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
 });
 
-// A retry counts its own key of the attempt before as foreign and blocks itself (redlock).
-it("a retry is not blocked by what the attempt before left behind", async () => {
+// A retry mistakes the previous attempt's key for another owner's, and blocks itself (redlock).
+it("a retry is not blocked by what the previous attempt left behind", async () => {
   const { stage, locker, links, events } = await startedStage();
   links[1]?.kill();
   links[2]?.kill();
-  // Those before met a quarantine, which leaves nothing behind.
+  // The earlier attempts met a quarantine, which leaves nothing behind.
   const before = links[0]?.calls.acquire ?? 0;
   const acquiring = locker.acquire("key", { ttlMs: 60_000, waitMs: 10_000 });
   await stage.time.advance(500);
@@ -116,10 +116,10 @@ it("renewal at ttl 1000 sends at most one extend in 300 ms while all is well, an
 it("no failed renewal, release, abort or close leaves a rejection unhandled", async () => {
   const { stage, locker, links, events } = await startedStage();
   await stage.wait(locker.acquire("kept", { ttlMs: 300, keepAlive: true }));
-  const forgotten = await stage.wait(locker.acquire("forgotten"));
+  const unawaited = await stage.wait(locker.acquire("unawaited"));
   for (const link of links) link.refuse(new TypeError("not what anybody expects"));
   await stage.time.advance(1_000);
-  void forgotten.release();
+  void unawaited.release();
   await stage.time.advance(1_000);
   expect(events("lost").map(({ key }) => key)).toContain("kept");
   expect(events("backendError")[0]?.error).toMatchObject({ code: "BACKEND_REFUSED" });
@@ -149,7 +149,7 @@ it("the release of an expired lease leaves the next owner's lock alone, with mem
   expect(await stage.wait(theirs.extend())).toBeGreaterThan(900);
 });
 
-it("a counter is forgotten after its retention, and the next token is larger all the same", async () => {
+it("a counter is purged after its retention, and the next token is still larger", async () => {
   const stage = createStage();
   const figures = { maxTtlMs: 1_000, clockSkewMs: 100, tokenRetentionMs: 5_000 };
   const { locker } = await startedClient(stage, figures);

@@ -12,7 +12,7 @@ describe("a label", () => {
     expect(lease.toJSON().label).toBe(`${hostname()}:${process.pid}`.slice(-64));
   });
 
-  it("of one lock overrules that of its locker", async () => {
+  it("of one lock overrides that of its locker", async () => {
     const { stage, locker, events } = await startedStage({ label: "web-1" });
     await stage.wait(locker.withLock("key", { label: "job 17, größer" }, () => undefined));
     await stage.wait(locker.runOnce("daily", { everyMs: 1_000, label: "job 18" }, () => undefined));
@@ -22,21 +22,21 @@ describe("a label", () => {
 
   it.each([
     ["nothing", ""],
-    ["blanks", "  "],
+    ["spaces", "  "],
     ["a number", 5 as never],
     ["65 characters", "x".repeat(65)],
     ["33 characters of two bytes", "ü".repeat(33)],
     ["a terminal sequence", "\u001b[31m"],
     ["two lines", "a\nb"],
     ["half a character", "\ud800"],
-  ])("of %s is refused", (_, label) => {
+  ])("of %s is rejected", (_, label) => {
     expect(() => createLocker({ backends: [memory()], label })).toThrow(
       expect.objectContaining({ code: "INVALID_OPTION", option: "label", value: label }),
     );
   });
 });
 
-describe("a refusal", () => {
+describe("a LOCK_HELD error", () => {
   /** A key that "web-1" holds, and another process that wants it. */
   async function heldKey(): Promise<{ readonly stage: Stage; readonly since: Date; readonly other: Client }> {
     const { stage, ...holder } = await startedStage({ label: "web-1" });
@@ -58,7 +58,7 @@ describe("a refusal", () => {
     return Promise.all(waits);
   }
 
-  it("names the holder and the time since when, within the wait", async () => {
+  it("names the holder and since when it has held the lock, within the wait", async () => {
     const { stage, since, other } = await heldKey();
     const [asked, behind] = await refusals(other, [500, 400], stage);
     for (const error of [asked, behind]) {
@@ -69,7 +69,7 @@ describe("a refusal", () => {
     }
   });
 
-  it("asks for the name once for all waiters that give up, and never without a wait", async () => {
+  it("looks up the holder once for all waiters that give up, and never without a wait", async () => {
     const { stage, other } = await heldKey();
     const before = other.links.map(({ calls }) => calls.read);
     const inspections = (): readonly number[] =>
@@ -82,7 +82,7 @@ describe("a refusal", () => {
     expect(inspections()).toEqual([1, 1, 1]);
   });
 
-  it("names the holder although the servers are far away, and not if the wait is too short for an answer", async () => {
+  it("names the holder on distant backends, unless the wait is too short for a reply", async () => {
     const { stage, other } = await heldKey();
     for (const link of other.links) link.setDelay({ toMs: [60, 60], backMs: [60, 60] });
     const [error, short] = await refusals(other, [500, 150], stage);

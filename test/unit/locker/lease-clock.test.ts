@@ -4,7 +4,7 @@ import { LeaseTable } from "../../../src/locker/hold/lease-table.js";
 import { processSystem } from "../../../src/locker/time/system.js";
 import { instant } from "../../../src/protocol/time.js";
 
-it("the renewal worker's clock is never ahead of that of the leases, and comes nearer each time that it sees it", () => {
+it("the renewal worker's clock is never ahead of the main thread's, and gets closer with each check-in", () => {
   const table = new LeaseTable();
   let own = 0;
   const clock = leaseClock(table, { ...processSystem, now: () => instant(own) });

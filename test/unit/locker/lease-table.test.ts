@@ -17,7 +17,7 @@ function createTables(): { readonly first: LeaseTable; readonly second: LeaseTab
   return { first, second: new LeaseTable(first.memory) };
 }
 
-it.each(["job", "a key with blanks", "two\nlines", "café ☕ 鍵", "é".repeat(256)])(
+it.each(["job", "a key with spaces", "two\nlines", "café ☕ 鍵", "é".repeat(256)])(
   "the other thread reads the lease of %j",
   (key) => {
     const { first, second } = createTables();
@@ -29,7 +29,7 @@ it.each(["job", "a key with blanks", "two\nlines", "café ☕ 鍵", "é".repeat(
   },
 );
 
-it("the other thread reads all leases of a process, each with its own key and end", () => {
+it("the other thread reads all leases of a process, each with its own key and expiry", () => {
   const { first, second } = createTables();
   for (const [i, key] of ["one", "two", "three"].entries()) {
     first.add(LOCKER, { ...LEASE, key }, instant(1_000 + i));
@@ -42,18 +42,18 @@ it("the other thread reads all leases of a process, each with its own key and en
   ]);
 });
 
-it("both threads move the end of a lease", () => {
+it("both threads can extend a lease", () => {
   const { first, second } = createTables();
   const shared = first.add(LOCKER, LEASE, instant(1_000));
   const [found] = second.held(instant(0));
-  expect(second.move(found!, instant(2_000))).toBe(true);
+  expect(second.extendFromWorker(found!, instant(2_000))).toBe(true);
   expect(shared?.validUntil).toBe(2_000);
-  expect(second.move(found!, instant(3_000))).toBe(false);
+  expect(second.extendFromWorker(found!, instant(3_000))).toBe(false);
   shared!.validUntil = instant(4_000);
   expect([...second.held(instant(0))]).toMatchObject([{ validUntil: 4_000 }]);
 });
 
-it("an extension of a lease that is over does not move the next one in its place", () => {
+it("extending a lease that is over does not affect the next lease in its slot", () => {
   const { first, second } = createTables();
   first.add(LOCKER, LEASE, instant(1_000))?.leave();
   const before = first.add(LOCKER, LEASE, instant(1_000));
@@ -61,11 +61,11 @@ it("an extension of a lease that is over does not move the next one in its place
   before?.leave();
   expect([...second.held(instant(0))]).toEqual([]);
   const next = first.add(LOCKER, { ...LEASE, key: "other" }, instant(1_000));
-  expect(second.move(found!, instant(9_000))).toBe(false);
+  expect(second.extendFromWorker(found!, instant(9_000))).toBe(false);
   expect(next?.validUntil).toBe(1_000);
 });
 
-it("leases beyond its places are not shared", () => {
+it("leases beyond the number of slots are not shared", () => {
   const { first } = createTables();
   const all = Array.from({ length: 1_025 }, () => first.add(LOCKER, LEASE, instant(1)));
   expect(all.filter((each) => each === undefined)).toHaveLength(1);

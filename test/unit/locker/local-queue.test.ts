@@ -1,4 +1,4 @@
-/** Waiting: who comes first goes first, in one locker and across processes, and nobody asks again and again. */
+/** Waiters are served in order of arrival, within a locker and across processes, and without busy polling. */
 import { describe, expect, it } from "vitest";
 import { QuorumLockError, type Lease, type LockHeldError } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "./stage.js";
@@ -7,10 +7,10 @@ const DELAY = { toMs: [1, 1], backMs: [1, 1] } as const;
 const FAR = { toMs: [4, 5], backMs: [4, 5] } as const;
 const FAR_ROUND_TRIP_MS = 10;
 const TURNS = 10;
-/** The first of them meet backends of which nobody knows yet that they are silent. */
+/** The first waiters meet backends that are not yet known to be silent. */
 const SETTLING_MS = 400;
 
-/** So many processes on one world, each with links of a millisecond in each direction. */
+/** Several processes in one world, each with a latency of one millisecond in each direction. */
 function processes(stage: Stage, count: number, options: Parameters<Stage["client"]>[0] = {}): Client[] {
   return Array.from({ length: count }, () => {
     const client = stage.client({ ttlMs: 10_000, waitMs: 60_000, ...options });
@@ -30,7 +30,7 @@ function acquires(clients: readonly Client[]): number {
   return clients.flatMap(({ links }) => links).reduce((sum, { calls }) => sum + calls.acquire, 0);
 }
 
-/** Puts the deployment into service, and lets every process hear a call once, so that it knows that calls arrive. */
+/** Bootstraps the deployment, and gives every process one wake-up, so that it knows that wake-ups arrive. */
 async function warmUp(stage: Stage, clients: readonly Client[]): Promise<void> {
   for (const client of clients) {
     const [first = client] = clients.filter((other) => other !== client);
@@ -56,14 +56,14 @@ describe("waiters of one locker", () => {
       await lease.release();
     });
     await stage.time.advance(500);
-    // One on each of three backends; the other nineteen asked nobody.
+    // One request to each of three backends. The other nineteen waiters sent none.
     expect(acquires([client]) - before).toBe(3);
     await stage.wait(held.release());
     await stage.wait(Promise.all(waits));
     expect(order).toEqual(Array.from({ length: 20 }, (_, i) => i));
   });
 
-  it("go before somebody of another locker who came later, also those who have not asked the backends yet", async () => {
+  it("go before a later waiter of another locker, even if they have not asked the backends yet", async () => {
     const { stage, ...holder } = await startedStage();
     const [one, other] = [await startedClient(stage), await startedClient(stage)];
     const held = await stage.wait(holder.locker.acquire("k"));
@@ -87,7 +87,7 @@ describe("waiters of one locker", () => {
     expect(order).toEqual(["first", "second", "third", "fourth"]);
   });
 
-  it("whose time is over while others are in front of them learn what those learnt, in time", async () => {
+  it("that time out behind others get what those have learned, in time", async () => {
     const stage = createStage();
     const [holder, client] = processes(stage, 2) as [Client, Client];
     await stage.wait(holder.locker.acquire("k"));
@@ -102,7 +102,7 @@ describe("waiters of one locker", () => {
     expect((await stage.wait(first)).code).toBe("LOCK_HELD");
   });
 
-  it("tell an outage from a held lock, also behind others", async () => {
+  it("distinguish an outage from a held lock, even behind others", async () => {
     const stage = createStage();
     const [client] = processes(stage, 1) as [Client];
     await stage.wait((await stage.wait(client.locker.acquire("k"))).release());
@@ -113,7 +113,7 @@ describe("waiters of one locker", () => {
     expect((await stage.wait(first)).code).toBe("NO_QUORUM");
   });
 
-  it("leave the line when they are aborted or closed, and the next one moves up", async () => {
+  it("leave the queue when they are aborted or closed, and the next one moves up", async () => {
     const stage = createStage();
     const [holder, client] = processes(stage, 2) as [Client, Client];
     const held = await stage.wait(holder.locker.acquire("k"));
@@ -131,7 +131,7 @@ describe("waiters of one locker", () => {
     expect((await stage.wait(fourth)).code).toBe("CLOSED");
   });
 
-  it("whose signal was aborted before are refused at once, also behind others", async () => {
+  it("whose signal is already aborted reject at once, even behind others", async () => {
     const stage = createStage();
     const [holder, client] = processes(stage, 2) as [Client, Client];
     await stage.wait(holder.locker.acquire("k"));
@@ -144,7 +144,7 @@ describe("waiters of one locker", () => {
 });
 
 describe("waiters of several processes", () => {
-  it("stand in line with their first attempt once their locker has met a lock of somebody else", async () => {
+  it("join the queue with their first attempt once their locker has met a held lock", async () => {
     const stage = createStage();
     const clients = processes(stage, 2) as [Client, Client];
     await warmUp(stage, clients);
@@ -159,7 +159,7 @@ describe("waiters of several processes", () => {
     expect(acquires([client]) - before).toBe(6);
   });
 
-  it("take their ticket back from a backend that says held behind the win, and from no other", async () => {
+  it("withdraw their ticket from a backend that replies held after the win, and from no other", async () => {
     const stage = createStage();
     const clients = processes(stage, 2) as [Client, Client];
     await warmUp(stage, clients);
@@ -172,7 +172,7 @@ describe("waiters of several processes", () => {
     await stage.time.advance(100);
     expect(leaves(), "all granted, one of them late").toEqual(before);
     await stage.wait(free.release());
-    // A free key was the last that it asked for, and it would ask for the next one without a ticket.
+    // The last key that it asked for was free, so it would ask for the next one without a ticket.
     client.links[2]?.setDelay(DELAY);
     await warmUp(stage, clients);
     client.links[2]?.setDelay(slow);
@@ -186,7 +186,7 @@ describe("waiters of several processes", () => {
     expect(leaves()).toEqual(before.map((count, i) => (i === 2 ? count + 1 : count)));
   });
 
-  it("get the lock without any call, too: by its expiry, and when calls are lost", async () => {
+  it("get the lock without a wake-up too: when it expires, and when wake-ups are lost", async () => {
     const stage = createStage();
     const clients = processes(stage, 2, { ttlMs: 1_000 }) as [Client, Client];
     await warmUp(stage, clients);
@@ -204,7 +204,7 @@ describe("waiters of several processes", () => {
     expect(await stage.lasting(waits)).toBeLessThan(1_500);
   });
 
-  it("that give up leave no ticket behind: the next release frees the key for anybody", async () => {
+  it("that give up leave no ticket behind, so that the next release frees the key for anyone", async () => {
     const stage = createStage();
     const clients = processes(stage, 3) as [Client, Client, Client];
     await warmUp(stage, clients);
@@ -222,7 +222,7 @@ describe("waiters of several processes", () => {
     ["one of three is down", 3, 1],
     ["one of three hangs", 3, 2],
   ] as const)(
-    "have a turn in a few round trips each where all backends that vote must agree, and each is nearer to some of them: %s",
+    "each get a turn within a few round trips if all live backends must agree, and each waiter is closer to some: %s",
     async (_what, n, gone) => {
       const stage = createStage({ n });
       const clients = processes(stage, 8);
@@ -244,13 +244,13 @@ describe("waiters of several processes", () => {
     },
   );
 
-  it("ask now and then only while somebody else has the lock on the other backends for long", async () => {
+  it("poll only occasionally while another client holds the lock on the other backends", async () => {
     const stage = createStage();
     const clients = processes(stage, 3) as [Client, Client, Client];
     await warmUp(stage, clients);
     const [holder, first, second] = clients;
     const lease = await stage.wait(holder.locker.acquire("k"));
-    // The holder's lock is gone on one of three: whoever waits is granted there, and gives it back, and is called.
+    // The holder's lock is gone on one of three backends. A waiter gets that vote, releases it, and is woken again.
     await stage.session(0).forceRelease("k");
     const before = acquires(clients);
     const waits = [first, second].map((client) => client.locker.acquire("k"));

@@ -1,4 +1,7 @@
-/** The keeper with many leases: no network, no locker; what it sends and which timers it starts, in virtual time. */
+/**
+ * The renewer with many leases, without a network or a locker: what it sends and which timers it starts, in virtual
+ * time.
+ */
 import { describe, expect, it } from "vitest";
 import { renewalDelayMs } from "../../../src/protocol/timing.js";
 import { after, elapsedMs, type Instant, type System, type Timer } from "../../../src/protocol/time.js";
@@ -30,7 +33,7 @@ interface FakeLease extends Extendable {
 
 interface Answers {
   readonly afterMs: number;
-  /** So much later for each lease that was held before. */
+  /** The added delay for each lease that was held earlier. */
   readonly perLeaseMs?: number;
   readonly kind: ExtensionOutcome["kind"];
 }
@@ -38,16 +41,16 @@ interface Answers {
 interface Bench {
   readonly time: VirtualTime;
   readonly process: VirtualProcess;
-  readonly keeper: Renewer<FakeLease>;
+  readonly renewer: Renewer<FakeLease>;
   readonly sent: readonly Sent[];
-  /** How long an extension takes from now on, and how it ends; undefined: it is not answered. */
+  /** How long extensions take from now on, and their outcome. Undefined means that they get no reply. */
   answers: Answers | undefined;
   /** Timers that have neither fired nor been cancelled. */
   timers(): number;
   timersStarted(): number;
-  hold(options: { readonly ttlMs: number; readonly kept?: boolean }): {
+  hold(options: { readonly ttlMs: number; readonly renewal?: boolean }): {
     lease: FakeLease;
-    kept: Renewal<FakeLease>;
+    renewal: Renewal<FakeLease>;
   };
 }
 
@@ -77,19 +80,19 @@ function createBench(seed = 1): Bench {
       process.cancelTimer(timer);
     },
   };
-  const keeper = new Renewer<FakeLease>(system, { clockBounds: BOUNDS, failoverMs: 0 });
+  const renewer = new Renewer<FakeLease>(system, { clockBounds: BOUNDS, failoverMs: 0 });
   const sent: Sent[] = [];
   let leases = 0;
 
   const bench: Bench = {
     time,
     process,
-    keeper,
+    renewer,
     sent,
     answers: { afterMs: 2, kind: "extended" },
     timers: () => running.size,
     timersStarted: () => started,
-    hold({ ttlMs, kept: isKept = true }) {
+    hold({ ttlMs, renewal: isKept = true }) {
       const wholeMs = validityMs(ttlMs, BOUNDS);
       const lease: FakeLease = {
         number: leases++,
@@ -100,7 +103,7 @@ function createBench(seed = 1): Bench {
         },
         lose(): void {
           lease.lostAtMs = process.now();
-          keeper.remove(kept);
+          renewer.remove(renewal);
         },
         async extendOnce(): Promise<ExtensionOutcome> {
           const sentAt = process.now();
@@ -112,35 +115,35 @@ function createBench(seed = 1): Bench {
           return { kind: answers.kind, votes: () => [] };
         },
       };
-      const kept = keeper.add(lease, isKept ? ttlMs : 0);
-      return { lease, kept };
+      const renewal = renewer.add(lease, isKept ? ttlMs : 0);
+      return { lease, renewal };
     },
   };
   return bench;
 }
 
-/** How many were sent in each millisecond in which any was. */
+/** The number of extensions in each millisecond that had any. */
 function perMs(sent: readonly Sent[]): readonly number[] {
   const counts = new Map<number, number>();
   for (const { atMs } of sent) counts.set(Math.floor(atMs), (counts.get(Math.floor(atMs)) ?? 0) + 1);
   return [...counts.values()];
 }
 
-describe("a keeper of a thousand leases", () => {
+describe("a renewer with a thousand leases", () => {
   it.each([
     ["kept", true],
     ["watched only", false],
-  ] as const)("has one timer for all of them: %s", async (_, kept) => {
+  ] as const)("has one timer for all of them: %s", async (_, renewal) => {
     const bench = createBench();
     for (let i = 0; i < 1_000; i++) {
-      bench.hold({ ttlMs: 30_000, kept });
+      bench.hold({ ttlMs: 30_000, renewal });
       await bench.time.advance(0.1);
       expect(bench.timers()).toBeLessThanOrEqual(1);
     }
     const before = bench.timersStarted();
     await bench.time.advance(5_000);
     expect(bench.timers()).toBe(1);
-    // Four looks at the clock in a second, and those that move entries down the wheel.
+    // Four clock checks a second, plus those that move entries down the wheel.
     expect(bench.timersStarted() - before).toBeLessThan(150);
   });
 
@@ -165,23 +168,26 @@ describe("a keeper of a thousand leases", () => {
     }
   });
 
-  it.each([50, 120, 1_000])("keeps those with a TTL of %i ms as well as those of 30 s", async (ttlMs) => {
-    const bench = createBench();
-    const held = Array.from({ length: 20 }, (_, i) => bench.hold({ ttlMs: i % 2 === 0 ? ttlMs : 30_000 }));
-    await bench.time.advance(100 * ttlMs);
-    expect(held.map(({ lease }) => lease.lostAtMs)).toEqual(held.map(() => undefined));
-    const mine = bench.sent.filter(({ lease }) => lease.number === 0).length;
-    expect(mine).toBeGreaterThan(250);
-    expect(mine).toBeLessThan(400);
-  });
+  it.each([50, 120, 1_000])(
+    "renews leases with a TTL of %i ms as reliably as those with 30 s",
+    async (ttlMs) => {
+      const bench = createBench();
+      const held = Array.from({ length: 20 }, (_, i) => bench.hold({ ttlMs: i % 2 === 0 ? ttlMs : 30_000 }));
+      await bench.time.advance(100 * ttlMs);
+      expect(held.map(({ lease }) => lease.lostAtMs)).toEqual(held.map(() => undefined));
+      const mine = bench.sent.filter(({ lease }) => lease.number === 0).length;
+      expect(mine).toBeGreaterThan(250);
+      expect(mine).toBeLessThan(400);
+    },
+  );
 
-  it("sends a bounded number in one turn, however many come due at once", async () => {
+  it("sends a bounded number per tick, however many are due at once", async () => {
     const bench = createBench();
     const held = Array.from({ length: 1_000 }, () => bench.hold({ ttlMs: 1_000 }));
     await bench.time.advance(1_000);
     expect(Math.max(...perMs(bench.sent))).toBeLessThanOrEqual(EXTENSIONS_AT_ONCE);
     expect(new Set(bench.sent.map(({ lease }) => lease)).size).toBe(1_000);
-    // All at the very same time, since nothing ran for a while.
+    // All are due at once, because the process was stalled.
     (bench.sent as Sent[]).length = 0;
     bench.process.stall(500);
     await bench.time.advance(505);
@@ -191,7 +197,7 @@ describe("a keeper of a thousand leases", () => {
     expect(held.filter(({ lease }) => lease.lostAtMs !== undefined)).toEqual([]);
   });
 
-  it("sends more at once when its turns are long, so that it does not fall behind", async () => {
+  it("sends larger batches when its ticks are slow, so that it does not fall behind", async () => {
     const bench = createBench();
     for (let i = 0; i < 1_000; i++) bench.hold({ ttlMs: 1_000 });
     bench.process.stall(500);
@@ -202,7 +208,7 @@ describe("a keeper of a thousand leases", () => {
     expect(bench.sent.length).toBeGreaterThanOrEqual(5 * EXTENSIONS_AT_ONCE);
   });
 
-  it("leaves a bounded number unanswered, and goes on as answers come", async () => {
+  it("bounds the number of unanswered extensions, and continues as replies arrive", async () => {
     const bench = createBench();
     const count = UNANSWERED.min + 500;
     for (let i = 0; i < count; i++) bench.hold({ ttlMs: 30_000 });
@@ -213,7 +219,7 @@ describe("a keeper of a thousand leases", () => {
     expect(new Set(bench.sent.map(({ lease }) => lease)).size).toBe(count);
   });
 
-  it("ends leases in time whose extension waits for its turn", async () => {
+  it("ends leases on time even if their extension is still queued", async () => {
     const bench = createBench();
     const held = Array.from({ length: UNANSWERED.min + 500 }, () => bench.hold({ ttlMs: 30_000 }));
     bench.answers = undefined;
@@ -227,29 +233,31 @@ describe("a keeper of a thousand leases", () => {
   it("sends nothing for a lease that was dropped, whether its extension was far off, due or failing", async () => {
     const bench = createBench();
     const held = Array.from({ length: 1_000 }, () => bench.hold({ ttlMs: 30_000 }));
-    held.slice(0, 300).forEach(({ kept }) => bench.keeper.remove(kept));
+    held.slice(0, 300).forEach(({ renewal }) => bench.renewer.remove(renewal));
     await bench.time.advance(9_000);
     bench.process.stall(2_000);
     await bench.time.advance(2_000.5);
     const early = bench.sent.length;
     expect(early).toBeGreaterThan(0);
     const sent = new Set(bench.sent.map(({ lease }) => lease.number));
-    held.filter(({ lease }) => !sent.has(lease.number)).forEach(({ kept }) => bench.keeper.remove(kept));
+    held
+      .filter(({ lease }) => !sent.has(lease.number))
+      .forEach(({ renewal }) => bench.renewer.remove(renewal));
     await bench.time.advance(4_000);
     expect(bench.sent.length).toBe(early);
     for (const { lease } of bench.sent) expect(lease.number).toBeGreaterThanOrEqual(300);
     bench.answers = { afterMs: 2, kind: "failed" };
     await bench.time.advance(5_000);
     expect(bench.sent.length).toBeGreaterThan(early);
-    held.forEach(({ kept }) => bench.keeper.remove(kept));
+    held.forEach(({ renewal }) => bench.renewer.remove(renewal));
     const late = bench.sent.length;
     await bench.time.advance(60_000);
     expect(bench.sent.length).toBe(late);
     expect(bench.timers()).toBe(0);
-    expect(bench.keeper.leases()).toEqual([]);
+    expect(bench.renewer.leases()).toEqual([]);
   });
 
-  it("forgets a lease at once that is dropped, in flight or not, and comes to rest within a slice", async () => {
+  it("drops a removed lease at once, in flight or not, and goes idle within a slice", async () => {
     const bench = createBench();
     bench.answers = { afterMs: 1_000, kind: "extended" };
     const held = Array.from({ length: 100 }, () => bench.hold({ ttlMs: 30_000 }));
@@ -257,15 +265,15 @@ describe("a keeper of a thousand leases", () => {
     const inFlight = bench.sent.length;
     expect(inFlight).toBeGreaterThan(10);
     expect(inFlight).toBeLessThan(90);
-    for (const { kept } of held) bench.keeper.remove(kept);
-    expect(bench.keeper.leases()).toEqual([]);
+    for (const { renewal } of held) bench.renewer.remove(renewal);
+    expect(bench.renewer.leases()).toEqual([]);
     await bench.time.advance(1_000);
-    expect(bench.keeper.leases()).toEqual([]);
+    expect(bench.renewer.leases()).toEqual([]);
     expect(bench.timers()).toBe(0);
     expect(bench.sent.length).toBe(inFlight);
   });
 
-  it("repeats what failed as the protocol says", async () => {
+  it("retries failed extensions as the protocol says", async () => {
     const bench = createBench();
     const wholeMs = validityMs(10_000, BOUNDS);
     bench.answers = { afterMs: 1, kind: "failed" };
@@ -290,8 +298,8 @@ describe("a keeper of a thousand leases", () => {
     bench.process.stall(500);
     await bench.time.advance(500.5);
     expect(bench.timers()).toBe(2);
-    for (const lease of bench.keeper.leases()) lease.lose("expired", 0);
-    bench.keeper.stop();
+    for (const lease of bench.renewer.leases()) lease.lose("expired", 0);
+    bench.renewer.stop();
     expect(bench.timers()).toBe(0);
     const sent = bench.sent.length;
     await bench.time.advance(5_000);

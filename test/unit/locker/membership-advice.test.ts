@@ -1,4 +1,4 @@
-/** Each refusal that is about the servers that decide names a deed. Who does it gets a lock. */
+/** Every error about the membership names a remedy, and following that remedy leads to a lock. */
 import { expect, it } from "vitest";
 import { diagnose, findingsOf } from "../../../src/cli/check/diagnose.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js";
@@ -7,23 +7,23 @@ const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
 
 interface AcquireFailure {
   readonly name: string;
-  /** Resolves to the refused program. */
+  /** Resolves to the client that is refused. */
   readonly arrange: (stage: Stage) => Promise<Client>;
-  /** What is refused. Default: a lock. */
+  /** The operation that is refused. Default: acquiring a lock. */
   readonly call?: (client: Client) => Promise<unknown>;
   readonly says: string;
-  /** Resolves to the program that gets a lock. */
+  /** Resolves to the client that gets a lock. */
   readonly follow: (stage: Stage, refused: Client) => Promise<Client>;
 }
 
-/** A program of these servers, after it had a lock. */
+/** A client of these backends that has already had a lock. */
 async function used(stage: Stage, of: readonly number[]): Promise<Client> {
   const client = stage.client({ ...QUICK, of });
   await stage.wait(client.locker.withLock("warm", () => undefined));
   return client;
 }
 
-/** Three servers decide. The last one is dead, and the others have forgotten it. */
+/** There are three members. The last one is dead, and the others have lost their data. */
 async function forgottenByTwo(stage: Stage): Promise<Client> {
   await used(stage, [0, 1, 2]);
   for (const i of [0, 1]) stage.memories[i]?.restart("lost");
@@ -43,7 +43,7 @@ async function cutOff(stage: Stage): Promise<Client> {
   return stage.client({ ...QUICK, of: [0] });
 }
 
-/** The first server was tried alone after a restart, and then the last one died. */
+/** The first server was bootstrapped alone after a restart, and then the last one died. */
 async function triedAlone(stage: Stage): Promise<Client> {
   await used(stage, [0, 1, 2]);
   stage.memories[0]?.restart("lost");
@@ -65,12 +65,12 @@ async function init(stage: Stage, client: Client): Promise<Client> {
 
 const REFUSALS: readonly AcquireFailure[] = [
   {
-    name: "an old list",
+    name: "a stale endpoint list",
     arrange: async (stage) => {
       await used(stage, [0, 1, 2]);
       return stage.client({ ...QUICK, of: [0] });
     },
-    says: "name the others, too",
+    says: "too few for a quorum: add the others",
     follow: (stage) => Promise.resolve(stage.client(QUICK)),
   },
   {
@@ -79,14 +79,14 @@ const REFUSALS: readonly AcquireFailure[] = [
       await used(stage, [0, 1, 2]);
       return stage.client({ ...QUICK, of: [0] });
     },
-    says: "If they are stopped for good, run quorum-lock change-servers",
+    says: "If they are permanently gone, run quorum-lock change-servers",
     follow: async (stage, refused) => {
       await stage.wait(refused.locker.changeServers({ othersAreStopped: true }));
       return refused;
     },
   },
   {
-    name: "an old list with a server that is dead and was replaced",
+    name: "a stale endpoint list with a dead server that was replaced",
     arrange: async (stage) => {
       await used(stage, [0, 1]);
       await stage.wait(
@@ -96,7 +96,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       client.links[0]?.kill();
       return client;
     },
-    says: "2 servers decide by now, and this program names 1 of them",
+    says: "the membership now has 2 backends and this client lists 1 of them",
     follow: (stage) => Promise.resolve(stage.client({ ...QUICK, of: [1, 2] })),
   },
   {
@@ -107,7 +107,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       client.links[2]?.kill();
       return client;
     },
-    says: "b3 must answer once",
+    says: "b3 must respond once",
     follow: (_, refused) => {
       refused.links[2]?.revive();
       return Promise.resolve(refused);
@@ -131,37 +131,37 @@ const REFUSALS: readonly AcquireFailure[] = [
       for (const i of [0, 1]) await used(stage, [i]);
       return stage.client(QUICK);
     },
-    says: "For each one that was only tried, run quorum-lock quarantine",
+    says: "For each one that was only used for a test, run quorum-lock quarantine",
     follow: (stage, refused) => quarantine(stage, refused, "b2"),
   },
   {
     name: "a server that was tried alone, while another one is dead",
     arrange: triedAlone,
-    says: "For each one that was only tried, run quorum-lock quarantine",
+    says: "For each one that was only used for a test, run quorum-lock quarantine",
     follow: (stage, refused) => quarantine(stage, refused, "b1"),
   },
   {
     name: "a change of such servers",
     arrange: triedAlone,
     call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
-    says: "For each one that was only tried, run quorum-lock quarantine",
+    says: "For each one that was only used for a test, run quorum-lock quarantine",
     follow: (stage, refused) => quarantine(stage, refused, "b1"),
   },
   {
-    name: "a server that was taken out, after the only other one is stopped",
+    name: "a removed server, after the only member has stopped",
     arrange: async (stage) => {
       const { locker } = await used(stage, [0, 1]);
       await stage.wait(locker.changeServers({ without: ["b1"] }));
       return stage.client({ ...QUICK, of: [0] });
     },
-    says: "run quorum-lock quarantine for each server of a list without them, and start the programs anew",
+    says: "run quorum-lock quarantine for each backend of a list without them, and restart the clients",
     follow: async (stage, refused) => {
       await quarantine(stage, refused, "b1");
       return stage.client({ ...QUICK, of: [0] });
     },
   },
   {
-    name: "a server that restarted empty, after the only other one was stopped, while lists name one that was taken out",
+    name: "a server that restarted empty after the only other member stopped, while lists name a removed one",
     arrange: async (stage) => {
       const { locker } = await used(stage, [0, 1, 2]);
       await stage.wait(locker.changeServers({ without: ["b2"] }));
@@ -170,14 +170,14 @@ const REFUSALS: readonly AcquireFailure[] = [
       await stage.time.advance(5_000);
       return client;
     },
-    says: "run quorum-lock quarantine for each server of a list without them, and start the programs anew",
+    says: "run quorum-lock quarantine for each backend of a list without them, and restart the clients",
     follow: async (stage, refused) => {
       for (const name of ["b1", "b2"]) await quarantine(stage, refused, name);
       return stage.client({ ...QUICK, of: [0, 1] });
     },
   },
   {
-    name: "the only server after it restarted empty, while lists still name the one before it",
+    name: "the only server after it restarted empty, while lists still name its predecessor",
     arrange: async (stage) => {
       const { locker } = await used(stage, [0]);
       await stage.wait(locker.close());
@@ -193,26 +193,26 @@ const REFUSALS: readonly AcquireFailure[] = [
     },
   },
   {
-    name: "a bootstrap that was cut off",
+    name: "an interrupted bootstrap",
     arrange: cutOff,
-    says: "name all of them",
+    says: "list all of them",
     follow: (stage) => Promise.resolve(stage.client(QUICK)),
   },
   {
-    name: "a bootstrap that was cut off, of servers that are stopped",
+    name: "an interrupted bootstrap whose other servers are stopped",
     arrange: cutOff,
-    says: "If some are stopped for good, run quorum-lock init",
+    says: "If some are permanently gone, run quorum-lock init",
     follow: init,
   },
   {
-    name: "servers that forgot, while the last one is dead",
+    name: "servers that lost their data, while the last one is dead",
     arrange: forgottenByTwo,
     says: "run quorum-lock init",
     follow: init,
   },
   {
-    // The last attempt ends with the refusal of the dead one.
-    name: "one of two servers that forgot, while the other one is dead",
+    // The last attempt ends with the fault of the dead server.
+    name: "one of two servers that lost its data, while the other is dead",
     arrange: async (stage) => {
       await used(stage, [0, 1]);
       stage.memories[1]?.restart("lost");
@@ -228,7 +228,7 @@ const REFUSALS: readonly AcquireFailure[] = [
     },
   },
   {
-    name: "a change of servers that forgot",
+    name: "a change of servers that lost their data",
     arrange: forgottenByTwo,
     call: ({ locker }) => locker.changeServers({ without: ["b3"], othersAreStopped: true }),
     says: "run quorum-lock init with your application's options, and then run this command again",
@@ -249,7 +249,7 @@ it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follo
   await stage.wait(locker.withLock("job", () => undefined));
 });
 
-it("check finds a problem where programs are refused, since the servers were started separately", async () => {
+it("check finds a problem if clients are refused because the servers were bootstrapped separately", async () => {
   const stage = createStage();
   for (const i of [0, 1]) await used(stage, [i]);
   const report = diagnose(
@@ -265,7 +265,7 @@ it.each([
   [2, 1, 0],
   [1, 2, 0],
 ])(
-  "check says which server other programs have taken, in whatever order they answer: %i %i %i",
+  "check names the server that other clients have taken, in whatever order the replies arrive: %i %i %i",
   async (...of) => {
     const stage = createStage({ n: 5 });
     await used(stage, [0, 1, 2]);
@@ -275,8 +275,8 @@ it.each([
     for (const [i, link] of client.links.entries()) link.setDelay({ toMs: [i, i], backMs: [0, 0] });
     const check = async (): Promise<readonly (string | undefined)[]> => {
       const { backends } = diagnose(await stage.wait(client.locker.checkHealth()), ANY_DEPLOYMENT, new Map());
-      return backends.flatMap(({ findings: notes }) =>
-        notes.flatMap(({ topic, remedy }) => (topic === "state" && remedy) || []),
+      return backends.flatMap(({ findings }) =>
+        findings.flatMap(({ topic, remedy }) => (topic === "state" && remedy) || []),
       );
     };
     expect(await check()).toEqual(["if it was only tried, run quorum-lock quarantine b3"]);

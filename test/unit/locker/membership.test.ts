@@ -39,7 +39,7 @@ it.each([
   },
 );
 
-describe("clients that are configured otherwise", () => {
+describe("clients with different settings", () => {
   it.each([
     ["a shorter maxTtlMs", { maxTtlMs: 30_000 }, "maxTtlMs 30000"],
     ["a longer maxTtlMs", { maxTtlMs: 70_000 }, "maxTtlMs 70000"],
@@ -53,7 +53,7 @@ describe("clients that are configured otherwise", () => {
     expect((error.cause as { code: string }).code).toBe("BACKEND_METADATA_MISMATCH");
   });
 
-  it("are told of by bootstrap() too", async () => {
+  it("get the same error from bootstrap()", async () => {
     const stage = createStage();
     await stage.wait(stage.client({ maxTtlMs: 2_000, clockSkewMs: 0 }).locker.tryAcquire("key"));
     const { locker } = stage.client({ maxTtlMs: 3_000, clockSkewMs: 0 });
@@ -83,7 +83,7 @@ describe("clients that are configured otherwise", () => {
   });
 });
 
-describe("one backend with the figures of somebody else", () => {
+describe("one backend with another client's settings", () => {
   /** Production over three backends, the first of which came back empty and was met by a stray client. */
   async function strayed() {
     const { stage, ...client } = await startedStage({ maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 500 });
@@ -103,13 +103,13 @@ describe("one backend with the figures of somebody else", () => {
       await stage.wait(lease.release());
       await stage.time.advance(50);
     }
-    const told = events("backendError").filter(({ error }) => error.code === "BACKEND_METADATA_MISMATCH");
-    expect(told).toHaveLength(1);
-    expect(told[0]?.error.message).toMatch(/does not vote.*run quorum-lock quarantine b1/);
+    const reported = events("backendError").filter(({ error }) => error.code === "BACKEND_METADATA_MISMATCH");
+    expect(reported).toHaveLength(1);
+    expect(reported[0]?.error.message).toMatch(/does not vote.*run quorum-lock quarantine b1/);
     expect(events("backendRecovered")).toEqual([]);
   });
 
-  it("is a CONFIG_MISMATCH where another one is down as well, but a wait goes on until that one is back", async () => {
+  it("is a CONFIG_MISMATCH if another backend is down too, but a wait continues until that one is back", async () => {
     const { stage, locker, links } = await strayed();
     links[1]?.kill();
     const error = await stage.error(locker.acquire("key"));
@@ -122,7 +122,7 @@ describe("one backend with the figures of somebody else", () => {
     expect((await stage.wait(waiting)).acquired).toBe(true);
   });
 
-  it("is no CONFIG_MISMATCH where a lock is held, or a quarantine has to pass", async () => {
+  it("is no CONFIG_MISMATCH if the lock is held, or a quarantine has to pass", async () => {
     const { stage, locker } = await strayed();
     const lease = await stage.wait(locker.acquire("key"));
     expect(await stage.wait(locker.tryAcquire("key"))).toMatchObject({ reason: "held" });
@@ -131,7 +131,7 @@ describe("one backend with the figures of somebody else", () => {
     expect(await stage.wait(locker.tryAcquire("key"))).toMatchObject({ reason: "quarantined" });
   });
 
-  it("keeps a new deployment from being started, since its programs may still run", async () => {
+  it("prevents a bootstrap, since its clients may still be running", async () => {
     const stage = createStage();
     await stage.wait(stage.client({ of: [0] }).locker.withLock("test", async () => undefined));
     const { locker, events } = stage.client({ maxTtlMs: 2_000, clockSkewMs: 0 });
@@ -142,7 +142,7 @@ describe("one backend with the figures of somebody else", () => {
     expect((await stage.error(locker.acquire("key"))).code).toBe("CONFIG_MISMATCH");
   });
 
-  it("keeps its locks when somebody else's are released by force", async () => {
+  it("keeps its locks when another deployment's locks are force-released", async () => {
     const { stage, locker } = await strayed();
     const other = stage.client({ of: [0] }).locker;
     const theirs = await stage.wait(other.acquire("key"));
@@ -151,7 +151,7 @@ describe("one backend with the figures of somebody else", () => {
     expect((await stage.wait(other.inspect("key"))).token).toBe(theirs.token);
   });
 
-  it("votes again one quarantine after its metadata record was put right", async () => {
+  it("votes again one quarantine after its metadata record was corrected", async () => {
     const { stage, locker, links, events } = await strayed();
     await stage.wait(locker.withLock("key", async () => undefined));
     const { remainingMs } = await stage.wait(locker.quarantine("b1"));
@@ -164,21 +164,21 @@ describe("one backend with the figures of somebody else", () => {
   });
 });
 
-describe("a look", () => {
-  it("leaves an empty backend as it is, whoever looks", async () => {
+describe("a read-only command", () => {
+  it("leaves an empty backend unchanged, whichever client runs it", async () => {
     const { stage, locker } = await startedStage();
     stage.memories[0]?.restart("lost");
-    const stranger = stage.client({ of: [0] }).locker;
-    expect((await stage.wait(stranger.inspect("key"))).views).toMatchObject([{ kind: "free", unused: true }]);
-    for await (const report of stranger.list()) expect(report).toBeUndefined();
-    expect(await stage.wait(stranger.checkHealth())).toMatchObject([
+    const newcomer = stage.client({ of: [0] }).locker;
+    expect((await stage.wait(newcomer.inspect("key"))).views).toMatchObject([{ kind: "free", unused: true }]);
+    for await (const report of newcomer.list()) expect(report).toBeUndefined();
+    expect(await stage.wait(newcomer.checkHealth())).toMatchObject([
       { status: { reply: { kind: "unused" } } },
     ]);
     expect(await stage.session(0).peek()).toEqual({ kind: "unused" });
     expect((await stage.wait(locker.acquire("key"))).acquired).toBe(true);
   });
 
-  it("tells no backend the set", async () => {
+  it("installs the membership on no backend", async () => {
     const { stage, locker } = await startedStage();
     stage.memories[0]?.restart("lost");
     const session = stage.session(0);
@@ -193,8 +193,8 @@ describe("a look", () => {
   });
 });
 
-describe("a backend whose address comes to lead to another one's server", () => {
-  it("does not count beside it in an extension, in whatever order they answer", async () => {
+describe("a backend whose address starts to lead to another backend's server", () => {
+  it("does not count twice in an extension, in whatever order the replies arrive", async () => {
     const { stage, locker: other } = await startedStage();
     let moved = false;
     const process = stage.time.process();
@@ -264,7 +264,7 @@ describe("a silent backend", () => {
     expect(owners.flat().filter((owner) => owner !== undefined)).toEqual([]);
   });
 
-  it("is asked once in a while, and used again though it never settles what was lost", async () => {
+  it("is probed occasionally, and used again although the lost requests never settle", async () => {
     const { stage, locker, links, events } = await startedStage();
     links[0]?.loseReplies(1);
     for (let i = 0; i < 60; i++) {
@@ -281,7 +281,7 @@ describe("a silent backend", () => {
   });
 });
 
-describe("an answer outside the contract", () => {
+describe("a malformed reply", () => {
   async function besideOneThat(answers: Partial<FastPath>) {
     const { stage, links } = await startedStage();
     const [good, alsoGood, bad] = links;
@@ -316,7 +316,7 @@ describe("an answer outside the contract", () => {
     },
   );
 
-  it("to an extension keeps the lease neither from the next one nor from its release", async () => {
+  it("to an extension prevents neither the next extension nor the release", async () => {
     const { stage, locker } = await besideOneThat({ extend: () => undefined as never });
     const lease = await stage.wait(locker.acquire("key"));
     for (let i = 0; i < 2; i++) expect(await stage.wait(lease.extend())).toBeGreaterThan(0);

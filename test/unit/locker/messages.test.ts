@@ -5,7 +5,7 @@ import { startedClient, startedStage, type Client } from "./stage.js";
 
 type Counts = Client["links"][number]["calls"];
 
-/** What each backend was asked while something ran, and in the half second after it. */
+/** The requests that each backend received during an operation, and in the half second after it. */
 async function asked(
   client: Client,
   run: () => Promise<unknown>,
@@ -17,7 +17,7 @@ async function asked(
   return client.links.map(({ calls }, i) => difference(calls, before[i] ?? calls));
 }
 
-/** What is not zero. */
+/** Drops the counts that are zero. */
 function difference(now: Counts, before: Counts): object {
   const names = Object.keys(now) as (keyof Counts)[];
   const changes = names.map((name) => [name, now[name] - before[name]] as const);
@@ -45,7 +45,7 @@ describe.each([1, 3, 5, 7])("with %i backends", (n) => {
     const refused = await asked(rival, () => stage.wait(rival.locker.tryAcquire("key")), settled);
     const releases = refused.filter((each) => "release" in each).length;
     expect(refused.map((each) => ({ ...each, release: 0 }))).toEqual(all({ acquire: 1, release: 0 }));
-    // All were heard, and none of them granted anything.
+    // All have replied, and none of them granted anything.
     expect(releases).toBe(0);
     const released = await asked(client, () => stage.wait(lease?.release() ?? Promise.reject()), settled);
     expect(released).toEqual(all({ release: 1 }));
@@ -56,7 +56,7 @@ describe.each([1, 3, 5, 7])("with %i backends", (n) => {
     const waiter = await startedClient(stage);
     for (const link of [...holder.links, ...waiter.links]) link.setDelay({ toMs: [1, 2], backMs: [1, 2] });
     const settled = (): Promise<void> => stage.time.advance(500);
-    // The first wait makes known that calls arrive.
+    // The first wait shows the locker that wake-ups arrive.
     for (let i = 0; i < 2; i++) {
       const lease = await stage.wait(holder.locker.acquire("key"));
       const handOver = async (): Promise<void> => {
@@ -68,7 +68,7 @@ describe.each([1, 3, 5, 7])("with %i backends", (n) => {
       const seen = await asked(waiter, handOver, settled);
       if (i === 0) continue;
       for (const each of seen as readonly Partial<Record<string, number>>[]) {
-        // Refused, refused in line, granted.
+        // Held, held with a ticket, granted.
         expect(each["acquire"]).toBeGreaterThanOrEqual(2);
         expect(each["acquire"]).toBeLessThanOrEqual(3);
         expect(each["raise"]).toBe(undefined);

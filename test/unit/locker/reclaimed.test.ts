@@ -1,22 +1,22 @@
-/** A server restarts empty, and a program with an old list begins anew there, before the others take it back. */
+/** A server restarts empty, and a client with a stale endpoint list bootstraps it before the others reclaim it. */
 import { describe, expect, it } from "vitest";
 import { openSession } from "../../../src/store/session.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
 import { createLocker, type Lease, type Locker, type LockHeldError } from "../../../src/index.js";
-import { ANY_DEPLOYMENT, createStage, forgetful, startedClient, type Stage } from "./stage.js";
+import { ANY_DEPLOYMENT, createStage, makeVolatile, startedClient, type Stage } from "./stage.js";
 
 const OPTIONS = { ttlMs: 30_000, maxTtlMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
 
 /** Its servers can lose their data. */
 function createForgetfulStage(seed = 1): Stage {
   const stage = createStage({ seed });
-  forgetful(stage);
+  makeVolatile(stage);
   return stage;
 }
 
-// A program that holds a lease extends it there, and looks whether the quarantine may end early.
+// A client that holds a lease extends it there, and checks whether the quarantine may end early.
 it.each([false, true])(
-  "nobody else gets the lock of that program; the others hold a lease: %s",
+  "nobody else gets the stale client's lock; the others hold a lease: %s",
   async (holds) => {
     const stage = createForgetfulStage();
     const { locker } = await startedClient(stage, OPTIONS);
@@ -38,19 +38,19 @@ it.each([false, true])(
   },
 );
 
-it("a program that waits for that lock asks about once a second", async () => {
+it("a client that waits for that lock asks about once a second", async () => {
   const stage = createForgetfulStage();
   const { locker, links } = await startedClient(stage, OPTIONS);
   stage.memories[0]?.restart("lost");
   const old = stage.client({ ...OPTIONS, of: [0] });
   await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
-  // Without a pause it would ask every 2 ms.
+  // Without a backoff, it would ask every 2 ms.
   for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
   const { attempts } = (await stage.error(locker.acquire("job"))) as LockHeldError;
   expect(attempts).toBeLessThan(50);
 });
 
-it("a new program tells the server the set before it wins, also if that one answers first", async () => {
+it("a new client installs the membership on the server before it wins, even if that server replies first", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
   stage.memories[0]?.restart("lost");
@@ -61,9 +61,9 @@ it("a new program tells the server the set before it wins, also if that one answ
   expect((await session.status()).identity.membership).toBeDefined();
 });
 
-describe("a program to which that server is far away", () => {
+describe("a client that is far from that server", () => {
   it.each([false, true])(
-    "loses the lock as soon as it hears of the other holder; others took it back: %s",
+    "loses the lock as soon as it learns of the other holder; the server was reclaimed: %s",
     async (isReclaimed) => {
       const stage = createForgetfulStage();
       const { locker, links } = await startedClient(stage, OPTIONS);
@@ -83,7 +83,7 @@ describe("a program to which that server is far away", () => {
     },
   );
 
-  it("keeps the lock if nobody has it there", async () => {
+  it("keeps the lock if nobody holds it there", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
     stage.memories[0]?.restart("lost");
@@ -95,7 +95,7 @@ describe("a program to which that server is far away", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
 
-  it("keeps the lock if the other holder has released it since that answer", async () => {
+  it("keeps the lock if the other holder has released it since that reply", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
     stage.memories[0]?.restart("lost");
@@ -103,7 +103,7 @@ describe("a program to which that server is far away", () => {
     const first = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
     links[0]?.setDelay({ toMs: [100, 100], backMs: [100, 100] });
     const lease = await stage.wait(locker.acquire("job", { keepAlive: true }));
-    // The answer that shows it is on its way back.
+    // The reply that shows the other lock is in flight.
     await stage.time.advance(350);
     await stage.wait(first.release());
     await stage.time.advance(1_500);
@@ -111,20 +111,20 @@ describe("a program to which that server is far away", () => {
   });
 });
 
-it("a refused program gets no lock when the server in use restarts, and only the tried ones remember", async () => {
+it("a refused client gets no lock when the server in use restarts, and only the tried ones keep their data", async () => {
   const stage = createForgetfulStage();
   const lease = await stage.wait(
     stage.client({ ...OPTIONS, of: [0] }).locker.acquire("job", { keepAlive: true }),
   );
   await startedClient(stage, { ...OPTIONS, of: [1, 2] });
   const { locker } = stage.client(OPTIONS);
-  expect((await stage.error(locker.acquire("job"))).message).toContain("started separately");
+  expect((await stage.error(locker.acquire("job"))).message).toContain("bootstrapped separately");
   stage.memories[0]?.restart("lost");
-  expect((await stage.error(locker.acquire("job"))).message).toContain("started separately");
+  expect((await stage.error(locker.acquire("job"))).message).toContain("bootstrapped separately");
   expect(lease.remainingMs).toBeGreaterThan(0);
 });
 
-it("a server that was taken out and begun anew ends a lease by its late answer, and no other one follows", async () => {
+it("a removed server that was bootstrapped again revokes a lease by its late reply, and no other lease follows", async () => {
   const stage = createForgetfulStage();
   await stage.wait((await startedClient(stage, OPTIONS)).locker.changeServers({ without: ["b1"] }));
   stage.memories[0]?.restart("lost");
@@ -134,10 +134,10 @@ it("a server that was taken out and begun anew ends a lease by its late answer, 
   const second = await stage.wait(locker.acquire("job"));
   await stage.time.advance(200);
   expect(second.signal.aborted).toBe(true);
-  expect((await stage.error(locker.acquire("job"))).message).toContain("started separately");
+  expect((await stage.error(locker.acquire("job"))).message).toContain("bootstrapped separately");
 });
 
-it("a holder stays with its only server when that restarts, although others have begun with the rest of its list", async () => {
+it("a holder stays with its only server when that restarts, although others have bootstrapped the rest of its list", async () => {
   const stage = createForgetfulStage();
   const old = await startedClient(stage, { ...OPTIONS, of: [0] });
   await stage.wait(stage.client(OPTIONS).locker.acquire("job", { keepAlive: true }));
@@ -167,7 +167,7 @@ it.each([false, true])(
   },
 );
 
-it("a holder that looks only after the pause stays with its only server", async () => {
+it("a holder that probes only after the pause stays with its only server", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, { ...OPTIONS, of: [0] });
   const holder = stage.client(OPTIONS);
@@ -193,10 +193,10 @@ it("a client does not join by what a server said long ago", async () => {
   await stage.wait(stage.client(both).locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1] });
   idle.links[0]?.setDelay({ toMs: [20, 20], backMs: [20, 20] });
-  expect((await stage.error(idle.locker.acquire("job"))).message).toContain("started separately");
+  expect((await stage.error(idle.locker.acquire("job"))).message).toContain("bootstrapped separately");
 });
 
-it("a server that was tried alone under another address is taken back, also if it answers first", async () => {
+it("a server that was tried alone under another address is reclaimed, even if it replies first", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
   stage.memories[0]?.restart("lost");
@@ -206,26 +206,26 @@ it("a server that was tried alone under another address is taken back, also if i
   const { locker, links } = stage.client(OPTIONS);
   for (const link of links.slice(1)) link.setDelay({ toMs: [2, 2], backMs: [2, 2] });
   await stage.wait(locker.withLock("job", () => undefined));
-  expect((await stage.error(alone.acquire("job"))).message).toContain("3 servers decide");
+  expect((await stage.error(alone.acquire("job"))).message).toContain("the membership now has 3 backends");
 });
 
-it("an operator overrules the set that a forgotten program brings back", async () => {
+it("an operator overrules the membership that an overlooked client brings back", async () => {
   const stage = createForgetfulStage();
   const figures = { maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 10_000 };
-  const forgotten = stage.client(figures).locker;
+  const overlooked = stage.client(figures).locker;
   const team = stage.client({ ...figures, of: [0] }).locker;
   const lock = (locker: Locker): Promise<void> => stage.wait(locker.withLock("job", () => undefined));
-  await lock(forgotten);
+  await lock(overlooked);
   stage.memories[0]?.restart("lost");
   await lock(team);
-  await lock(forgotten);
-  expect((await stage.error(team.acquire("job"))).message).toContain("3 servers decide");
+  await lock(overlooked);
+  expect((await stage.error(team.acquire("job"))).message).toContain("the membership now has 3 backends");
   await stage.wait(team.bootstrap({ skipUnreachable: true }));
   await lock(team);
   const lease = await stage.wait(team.acquire("job", { keepAlive: true }));
   for (let i = 0; i < 10; i++) {
     const { locker, links } = stage.client(figures);
-    // The others answer before the server that was taken from them.
+    // The others reply before the server that was taken from them.
     links[0]?.setDelay({ toMs: [i / 2, i / 2], backMs: [0, 0] });
     const second = await stage.wait(locker.tryAcquire("job").catch(() => undefined));
     await stage.time.advance(10);
@@ -245,7 +245,7 @@ it("the bootstrap of a restarted server by an operator overrules nobody, and wai
     stage.memories[0]?.restart("lost");
     const alone = stage.client({ ...OPTIONS, of: [0] }).locker;
     const start = stage.wait(alone.bootstrap());
-    if (holds) await expect(start).rejects.toThrow("3 servers decide");
+    if (holds) await expect(start).rejects.toThrow("the membership now has 3 backends");
     else expect(await start).toEqual(["b1"]);
     const other = await stage.wait(alone.tryAcquire("job").catch(() => undefined));
     expect(other?.acquired === true).toBe(!holds);
@@ -256,7 +256,7 @@ it("the bootstrap of a restarted server by an operator overrules nobody, and wai
 });
 
 it.each([1, 5, 20, 60])(
-  "an idle program gets no lock that an old list has on a restarted server, %i ms away",
+  "an idle client gets no lock that a stale client holds on a restarted server, %i ms away",
   async (ms) => {
     for (const at of [0, 1, 2]) {
       const stage = createForgetfulStage();
@@ -279,7 +279,7 @@ it.each([1, 5, 20, 60])(
 );
 
 it.each([false, true])(
-  "a quarantine ends early only if the others know of no step to another set; a server has noted one: %s",
+  "a quarantine ends early only if no reconfiguration step is pending; one server has a pending step: %s",
   async (isNoted) => {
     const stage = createForgetfulStage();
     const { locker } = await startedClient(stage, OPTIONS);
@@ -304,20 +304,20 @@ it.each([false, true])(
   },
 );
 
-it("a program that told the server before its votes were counted sees that lock, too", async () => {
+it("a client that repaired the server before its votes were counted sees that lock too", async () => {
   const stage = createForgetfulStage();
   const { locker, links } = await startedClient(stage, OPTIONS);
   stage.memories[1]?.restart("lost");
   const old = stage.client({ ...OPTIONS, of: [1] });
   const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
-  // The restarted server answers first, and is told while the others are on their way.
+  // The restarted server replies first, and is repaired while the other replies are in flight.
   for (const link of [links[0], links[2]]) link?.setDelay({ toMs: [30, 30], backMs: [30, 30] });
   const second = await stage.wait(locker.tryAcquire("job").catch(() => undefined));
   expect(second?.acquired === true && lease.remainingMs > 0).toBe(false);
 });
 
 it.each([0, 2, 20])(
-  "beside a far server, a win waits as long again as the quorum took (%i ms), at least 5 ms",
+  "with a distant server, a win waits as long again as the quorum took (%i ms), at least 5 ms",
   async (quorumMs) => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
@@ -329,7 +329,7 @@ it.each([0, 2, 20])(
   },
 );
 
-it("running programs get locks after other servers of the list were quarantined by hand, and the one in use restarts", async () => {
+it("running clients get locks after other listed servers were quarantined manually, and the one in use restarts", async () => {
   const stage = createForgetfulStage();
   const figures = { maxTtlMs: 2_000, clockSkewMs: 0 };
   // Each new server was tried alone.
@@ -346,7 +346,7 @@ it("running programs get locks after other servers of the list were quarantined 
   await stage.wait(locker.withLock("job", { waitMs: 10_000 }, () => undefined));
 });
 
-it("a new program gets no lock that an old list has, whatever order the answers come in", async () => {
+it("a new client gets no lock that a stale client holds, in whatever order the replies arrive", async () => {
   for (let seed = 0; seed < 60; seed++) {
     const stage = createForgetfulStage(seed);
     await startedClient(stage, OPTIONS);

@@ -1,18 +1,18 @@
-/** Leases that a renewal worker extends while the first one is blocked (`src/locker/hold/extender.ts`). */
+/** Leases that the renewal worker extends while the main thread is blocked (`src/locker/hold/extender.ts`). */
 import { expect, it } from "vitest";
 import { createLockerWith } from "../../../src/api/create-locker.js";
-import { Extender, leaseClock, POLL_INTERVAL_MS, openCore } from "../../../src/locker/hold/extender.js";
+import { Extender, leaseClock, LEASE_POLL_INTERVAL_MS, openCore } from "../../../src/locker/hold/extender.js";
 import { LeaseTable } from "../../../src/locker/hold/lease-table.js";
 import type { RenewalWorker } from "../../../src/locker/hold/renewal-worker.js";
 import type { LockerCore } from "../../../src/locker/core.js";
 import type { LockerOptions } from "../../../src/options/locker.js";
 import { faulty, type FaultyBackend, type VirtualProcess } from "../../../src/testing/index.js";
 import type { Lease, Locker } from "../../../src/index.js";
-import { createStage, forgetful, type Stage } from "./stage.js";
+import { createStage, makeVolatile, type Stage } from "./stage.js";
 
 const TTL_MS = 2_000;
 
-/** A locker with a renewal worker. `first.stall` blocks its first one. */
+/** A locker with a renewal worker. `first.stall` blocks its main thread. */
 function withThread(
   { time, memories }: Stage,
   options: Partial<LockerOptions> = {},
@@ -42,18 +42,20 @@ function withThread(
   let known: LockerCore | undefined;
   const extender = new Extender(table, {
     system,
-    async open() {
-      return { core: openCore(optionsOf(second), known?.membership.quorumConfig.membership, system) };
+    async open(_locker, holdsLease) {
+      return {
+        core: openCore(optionsOf(second), known?.membership.quorumConfig.membership, { system, holdsLease }),
+      };
     },
   });
-  const look = (): void => {
-    extender.look();
-    second.startTimer("watch", POLL_INTERVAL_MS, look);
+  const poll = (): void => {
+    extender.poll();
+    second.startTimer("watch", LEASE_POLL_INTERVAL_MS, poll);
   };
   const thread: RenewalWorker = {
     keep(core, lease, validUntil) {
       table.aliveAt = core.system.now();
-      if (known === undefined) second.startTimer("watch", startsInMs, look);
+      if (known === undefined) second.startTimer("watch", startsInMs, poll);
       known = core;
       return table.add(1, lease, validUntil);
     },
@@ -62,7 +64,7 @@ function withThread(
   return { first, second, locker: createLockerWith(optionsOf(first), thread), links };
 }
 
-/** The lease of a job that goes on, and begins with `first`. */
+/** The lease of a long-running job that starts by calling `first`. */
 function jobOf(locker: Locker, key: string, first: () => void = () => undefined): Promise<Lease> {
   return new Promise((resolve, reject) => {
     const job = (lease: Lease): Promise<never> => {
@@ -75,7 +77,7 @@ function jobOf(locker: Locker, key: string, first: () => void = () => undefined)
 }
 
 it.each([500, 4_700])(
-  "a lock that was released by force %i ms after the start of a block stays released",
+  "a lock that was force-released %i ms after the start of a block stays released",
   async (ms) => {
     const stage = createStage();
     const { first, locker } = withThread(stage);
@@ -93,7 +95,7 @@ it.each([500, 4_700])(
   },
 );
 
-it("a lock that was released by force stays released, also if the lease had been extended for longer", async () => {
+it("a lock that was force-released stays released, even if the lease had been extended for longer", async () => {
   const stage = createStage();
   const { first, locker } = withThread(stage);
   const lease = await stage.wait(jobOf(locker, "job"));
@@ -107,7 +109,7 @@ it("a lock that was released by force stays released, also if the lease had been
 });
 
 it.each([2, 3])(
-  "a lease does not come back after the next one, if %i servers were cut off and the thread began late",
+  "a lease does not come back after its successor, if %i servers were partitioned and the worker started late",
   async (n) => {
     const stage = createStage();
     const { first, locker, links } = withThread(stage, { ttlMs: 4_000 }, 1_500);
@@ -131,7 +133,7 @@ it("a server that was not asked for the lock replaces one that dies, and is aske
   for (const key of ["a", "b", "c"]) await stage.wait(locker.withLock(key, () => undefined));
   let job: Promise<unknown> = Promise.resolve();
   const begins = new Promise<void>((resolve) => {
-    // It blocks in its first turn, before the third server is asked, and then ends.
+    // The job blocks in its first tick, before the third server is asked, and then finishes.
     job = locker.withLock("job", () => {
       first.stall(9_000);
       resolve();
@@ -148,7 +150,7 @@ it("a server that was not asked for the lock replaces one that dies, and is aske
 
 it.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart empty", async (n) => {
   const stage = createStage({ n });
-  forgetful(stage);
+  makeVolatile(stage);
   const { first, locker } = withThread(stage, { ttlMs: 10_000 });
   const lease = await stage.wait(jobOf(locker, "job"));
   first.stall(40_000);
@@ -160,9 +162,9 @@ it.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart em
   expect(lease.remainingMs).toBeGreaterThan(0);
 });
 
-it("a machine that slept while a job blocked tells no server of leases that are over", async () => {
+it("a host that was suspended while a job blocked repairs no server on the strength of expired leases", async () => {
   const stage = createStage();
-  forgetful(stage);
+  makeVolatile(stage);
   const { first, second, locker } = withThread(stage, { ttlMs: 10_000 });
   await stage.wait(jobOf(locker, "job"));
   first.stall(60_000);

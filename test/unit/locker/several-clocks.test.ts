@@ -1,4 +1,4 @@
-/** Stores in which another machine, with another clock, may judge the end of a lock than the one that wrote it. */
+/** Stores in which one host writes a lock, and another host with a different clock may judge its expiry. */
 import { describe, expect, it } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Backend } from "../../../src/index.js";
@@ -8,7 +8,7 @@ import { drain } from "./stage.js";
 const SKEW_MS = 400;
 const SEEDS = 200;
 
-/** The first owner's lease ends at `endsMs`; the next owner, whose machine's clock is ahead, wins at `nextMs`. */
+/** The first owner's lease expires at `endsMs`. The next owner, whose clock is ahead, wins at `nextMs`. */
 async function handOverBetweenClocks(seed: number, severalClocks: boolean): Promise<[number, number]> {
   const time = createVirtualTime({ seed, drain });
   const aheadMs = time.random() * SKEW_MS;

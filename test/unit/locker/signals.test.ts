@@ -1,4 +1,4 @@
-/** Node takes more than ten listeners on one signal for a memory leak, and says so on stderr. */
+/** Node reports more than ten listeners on one signal as a memory leak, on stderr. */
 import { getEventListeners } from "node:events";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -9,16 +9,16 @@ import { drain, startedClient, startedStage } from "./stage.js";
 const MANY = 20;
 
 let warnings: string[] = [];
-const note = (warning: Error): void => void warnings.push(`${warning.name}: ${warning.message}`);
+const record = (warning: Error): void => void warnings.push(`${warning.name}: ${warning.message}`);
 
 beforeEach(() => {
   warnings = [];
-  process.on("warning", note);
+  process.on("warning", record);
 });
 
 afterEach(async () => {
   await drain();
-  process.off("warning", note);
+  process.off("warning", record);
   expect(warnings).toEqual([]);
 });
 
@@ -44,7 +44,7 @@ it("one signal for many waits has one listener; it ends all of them, and has non
   expect(getEventListeners(signal, "abort")).toHaveLength(0);
 });
 
-it("the signal of a lease may be given to everything that a job waits for", async () => {
+it("a lease's signal can be passed to everything that a job awaits", async () => {
   const { stage, locker } = await startedStage();
   await stage.wait(locker.withLock("one", ({ signal }) => listenManyTimes(signal)));
 });
@@ -70,7 +70,10 @@ it.each<[string, (from: Locker, to: Locker, job: (lease: WithSignal) => void) =>
   expect(await isCollected(kept)).toBe(true);
 });
 
-/** Whether nothing holds any of them. Collects several times, since a listener may go only after its signal. */
+/**
+ * Whether all of them were garbage-collected. Collects several times, since a listener may only go after its
+ * signal.
+ */
 async function isCollected(kept: readonly WeakRef<object>[]): Promise<boolean> {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
@@ -82,7 +85,7 @@ async function isCollected(kept: readonly WeakRef<object>[]): Promise<boolean> {
   return false;
 }
 
-/** As a service has one for its shutdown. */
+/** A long-lived signal, like the one that a service has for its shutdown. */
 function signalOfService(): { readonly signal: AbortSignal; readonly abort: () => void } {
   const controller = new AbortController();
   return { signal: controller.signal, abort: () => controller.abort() };

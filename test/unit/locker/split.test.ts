@@ -1,8 +1,8 @@
-/** Acquires that do not wait: where several ask at the same moment and split the votes, one of them still wins. */
+/** If several calls that don't wait split the votes, one of them still wins. */
 import { expect, it } from "vitest";
 import { startedClient, startedStage } from "./stage.js";
 
-it("what remains split is told as contention, and not as somebody's lock", async () => {
+it("a vote that stays split is reported as contention, not as a held lock", async () => {
   const { stage, locker } = await startedStage();
   // A dead process has one vote; another backend cannot be reached.
   await stage.session(0).acquire({ key: "job", owner: "dead", ttlMs: 60_000, proposal: 1n });

@@ -1,4 +1,4 @@
-/** How long an acquire waits: for a holder that crashed, for backends that are far away, for a connection that broke. */
+/** How long an acquire waits for a crashed holder, for distant backends, and for a broken connection. */
 import { describe, expect, it } from "vitest";
 import { createLocker } from "../../../src/index.js";
 import { createStage, startedClient, startedStage } from "./stage.js";
@@ -21,7 +21,7 @@ it.each([1_000, 10_000, 60_000])(
   },
 );
 
-it("a lock is kept for dead waiters for no longer than a second and a half", async () => {
+it("a key is reserved for dead waiters for at most a second and a half", async () => {
   const stage = createStage();
   const [holder, next] = [await startedClient(stage), await startedClient(stage)];
   const lease = await stage.wait(holder.locker.acquire("hot", { ttlMs: 60_000 }));
@@ -41,8 +41,8 @@ it("a lock is kept for dead waiters for no longer than a second and a half", asy
   expect(stage.time.trueMs() - startedAt).toBeLessThan(1_000);
 });
 
-describe("a connection that broke though its server is well", () => {
-  it("is made anew within the attempt, so that one try is enough", async () => {
+describe("a broken connection to a healthy server", () => {
+  it("is reopened within the attempt, so that one try is enough", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
     const tried = locker.tryAcquire("order");
@@ -66,7 +66,7 @@ describe("a connection that broke though its server is well", () => {
   });
 });
 
-it("an error names a lock that this very process holds", async () => {
+it("an error says so if this process holds the lock itself", async () => {
   const { stage, locker } = await startedStage();
   const nested = locker.withLock("report", () => locker.acquire("report", { waitMs: 300 }));
   const error = await stage.error(nested);
@@ -76,7 +76,7 @@ it("an error names a lock that this very process holds", async () => {
   expect(refusal).toMatchObject({ acquired: false, reason: "held" });
 });
 
-it("the fault of a backend is told though a later attempt did not wait for that backend", async () => {
+it("a backend's fault is reported although a later attempt did not wait for that backend", async () => {
   const { stage, locker, links } = await startedStage();
   links.forEach((link, i) => {
     link.refuse(new Error(`no Redis 7: ${i}`));

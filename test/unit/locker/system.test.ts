@@ -1,4 +1,4 @@
-/** The clocks of this process: what a look costs, and that no suspend is overlooked for its sake. Linux's boot clock, played. */
+/** The process's clocks, with a fake Linux boot clock: a reading must be cheap, and still never miss a suspend. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { System } from "../../../src/index.js";
 
@@ -12,23 +12,23 @@ vi.mock("node:fs", () => ({
   },
 }));
 
-/** Of the boot clock, as Linux shows it. */
+/** The boot clock, as Linux shows it. */
 const GRAIN_MS = 10;
 
-/** Everything runs on. */
+/** Advances all clocks. */
 function pass(ms: number): void {
   clocks.monotonicMs += ms;
   clocks.wallMs += ms;
   clocks.bootMs += ms;
 }
 
-/** The machine sleeps. */
+/** Suspends the host. */
 function suspend(ms: number): void {
   clocks.wallMs += ms;
   clocks.bootMs += ms;
 }
 
-describe.runIf(process.platform === "linux")("a look at the clocks", () => {
+describe.runIf(process.platform === "linux")("reading the clocks", () => {
   let system: System;
 
   beforeEach(async () => {
@@ -45,7 +45,7 @@ describe.runIf(process.platform === "linux")("a look at the clocks", () => {
     vi.unstubAllGlobals();
   });
 
-  it("reads the boot clock once in ten milliseconds while the wall clock goes as far as the monotonic one", () => {
+  it("reads the boot clock once per ten milliseconds while the wall clock keeps pace with the monotonic clock", () => {
     const from = clocks.reads;
     for (let i = 0; i < 40; i++) {
       pass(0.25);
@@ -57,7 +57,7 @@ describe.runIf(process.platform === "linux")("a look at the clocks", () => {
     expect(clocks.reads - from).toBe(1);
   });
 
-  it("sees a suspend at once, however short ago the last look was", () => {
+  it("notices a suspend at once, however recent the last reading was", () => {
     const before = system.preciseNow();
     suspend(30);
     expect(system.preciseNow() - before).toBe(30);
@@ -66,7 +66,7 @@ describe.runIf(process.platform === "linux")("a look at the clocks", () => {
     expect(Math.abs(system.preciseNow() - before - 3_600_030.1)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
-  it("sees one whose time somebody took off the wall clock within ten milliseconds", () => {
+  it("notices a suspend within ten milliseconds even if the wall clock was set back to hide it", () => {
     const before = system.preciseNow();
     suspend(500);
     clocks.wallMs -= 500;
@@ -74,7 +74,7 @@ describe.runIf(process.platform === "linux")("a look at the clocks", () => {
     expect(Math.abs(system.preciseNow() - before - 510.5)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
-  it("takes a wall clock that was set for no suspend", () => {
+  it("does not mistake a change of the wall clock for a suspend", () => {
     const before = system.preciseNow();
     clocks.wallMs += 10_000;
     pass(1);

@@ -11,13 +11,13 @@ afterEach(() => {
 /** What a channel publishes: the step, and a copy of the message. */
 function published(name: string): readonly (readonly [string, object])[] {
   const seen: [string, object][] = [];
-  const note = (step: string) => (message: unknown) => void seen.push([step, { ...(message as object) }]);
+  const record = (step: string) => (message: unknown) => void seen.push([step, { ...(message as object) }]);
   const subscribers: TracingChannelSubscribers<object> = {
-    start: note("start"),
-    end: note("end"),
-    asyncStart: note("asyncStart"),
-    asyncEnd: note("asyncEnd"),
-    error: note("error"),
+    start: record("start"),
+    end: record("end"),
+    asyncStart: record("asyncStart"),
+    asyncEnd: record("asyncEnd"),
+    error: record("error"),
   };
   const channel = tracingChannel<unknown, object>(name);
   channel.subscribe(subscribers);
@@ -25,7 +25,7 @@ function published(name: string): readonly (readonly [string, object])[] {
   return seen;
 }
 
-test("an acquire and a job under its lock are published to tools that follow calls", async () => {
+test("an acquire and the job under its lock are published on the tracing channels", async () => {
   const { stage, locker } = await startedStage();
   const [acquires, holds] = [published("quorum-lock:acquire"), published("quorum-lock:hold")];
   const options = { ttlMs: 1_000, waitMs: 50 };

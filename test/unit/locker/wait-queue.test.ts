@@ -1,4 +1,4 @@
-/** The names by which waiters stand in line. */
+/** The tickets and delays of waiters in the backends' queues. */
 import { openSession } from "../../../src/store/session.js";
 import { describe, expect, it } from "vitest";
 import { WaitQueue } from "../../../src/locker/wait/wait-queue.js";
@@ -23,7 +23,7 @@ function namesOf(random: number): readonly string[] {
 }
 
 describe("the names of waiters", () => {
-  it("are digits, and those of one locker are all before those of another, whatever backend orders them", () => {
+  it("are digits, and those of one locker all sort before those of another, on any backend", () => {
     const [one, other] = [namesOf(0.000_000_012_3), namesOf(0.2)] as const;
     for (const name of [...one, ...other]) expect(name).toMatch(/^\d{10,}$/);
     expect(new Set([...one, ...other]).size).toBe(2 * TICKETS);
@@ -32,7 +32,7 @@ describe("the names of waiters", () => {
 });
 
 describe("an attempt that is lost", () => {
-  it("gives back what it got with its ticket while its wait goes on", async () => {
+  it("releases its votes with its ticket while its wait continues", async () => {
     const released: (Ticket | undefined)[] = [];
     const seen = (backend: Backend): Backend => ({
       ...backend,
@@ -56,7 +56,7 @@ describe("an attempt that is lost", () => {
     const waiter = createLocker({ backends: stores.map(seen), minRetryDelayMs: 1, maxRetryDelayMs: 2 });
     await (await waiter.acquire("start")).release();
     const lease = await holder.acquire("k");
-    // It is gone on one of two: the waiter is granted there, and held on the other one.
+    // The lock is gone on one of two backends, so the waiter gets one grant and one "held".
     await openSession(stores[0] as Backend, ANY_DEPLOYMENT).forceRelease("k");
     const abort = new AbortController();
     const waits = waiter
@@ -68,7 +68,7 @@ describe("an attempt that is lost", () => {
     }
     expect(released.find((ticket) => ticket !== undefined)).toMatchObject({
       id: expect.stringMatching(/^\d+\|/) as unknown,
-      // Not for all of the wait: a waiter that dies must leave the line soon.
+      // The ticket doesn't cover the whole wait, because a waiter that dies must leave the queue soon.
       waitsMs: 1_500,
     });
     abort.abort();
@@ -79,8 +79,8 @@ describe("an attempt that is lost", () => {
   });
 });
 
-describe("a pause in line", () => {
-  it("takes a millisecond, also where what is left of the wait is a rounding that no clock shows", () => {
+describe("a sleep in the queue", () => {
+  it("takes a millisecond, even if only a rounding error is left of the wait", () => {
     const started: number[] = [];
     const system = {
       ...processSystem,
@@ -92,17 +92,17 @@ describe("a pause in line", () => {
     };
     void new WaitQueue([LINK], { quorum: 1 }, system)
       .enter("k", system.now())
-      ?.pause(1e-12, NOBODY, () => false);
+      ?.sleep(1e-12, NOBODY, () => false);
     expect(started).toEqual([expect.closeTo(1, 6)]);
   });
 
-  it("ends with the reservation of the waiter before, also if this one has asked once more meanwhile", async () => {
+  it("ends with the previous waiter's reservation, even if this waiter has retried in the meantime", async () => {
     const time = createVirtualTime({ seed: 1, drain });
     const system = time.process();
     const wait = new WaitQueue([LINK], { quorum: 1 }, system).enter("k", system.now());
     wait?.woken(LINK, 100);
     wait?.ticket(1_500);
-    await time.until(wait?.pause(1_000, NOBODY, () => false) ?? Promise.reject(), { limitMs: 2_000 });
+    await time.until(wait?.sleep(1_000, NOBODY, () => false) ?? Promise.reject(), { limitMs: 2_000 });
     expect(time.trueMs()).toBeLessThan(150);
   });
 });

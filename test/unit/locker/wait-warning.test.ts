@@ -1,4 +1,4 @@
-/** What somebody without a log is told while a call waits. */
+/** The warning that an application without a logger gets while a call waits. */
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
 import { expect, onTestFinished, test } from "vitest";
@@ -31,7 +31,7 @@ test.each([
       return mongodb(client);
     },
   ],
-])("somebody whose %s does not run reads it while the call still waits", async (_, open) => {
+])("a user whose %s is not running is warned while the call is still waiting", async (_, open) => {
   const locker = createLocker({ backends: [open()] });
   const end = new AbortController();
   const warning = warned(() => end.abort());
@@ -40,7 +40,7 @@ test.each([
   await locker.close();
 });
 
-test("a wait for a lock that is held is told to a terminal, and not to the log of a service", async () => {
+test("a wait for a held lock is reported on a terminal, but not in the log of a service", async () => {
   const { isTTY } = process.stderr;
   onTestFinished(() => void (process.stderr.isTTY = isTTY));
   const backend = memory();

@@ -20,7 +20,7 @@ function started(deadlineMs: number): Started {
   return { time, process, deadline, overAt };
 }
 
-it("a deadline is over once, at its time", async () => {
+it("a deadline fires once, on time", async () => {
   const { time, overAt } = started(100);
   await time.advance(99);
   expect(overAt).toEqual([]);
@@ -28,14 +28,14 @@ it("a deadline is over once, at its time", async () => {
   expect(overAt).toEqual([100]);
 });
 
-it("a deadline that a stall has passed is over one turn later, when answers were read", async () => {
+it("a deadline that passed during a stall fires one tick later, after replies were read", async () => {
   const { time, process, overAt } = started(100);
   process.stall(200);
   await time.advance(500);
   expect(overAt).toEqual([201]);
 });
 
-it("a deadline that is cancelled is never over, also while answers are read", async () => {
+it("a cancelled deadline never fires, even while replies are being read", async () => {
   const early = started(100);
   await early.time.advance(50);
   early.deadline.cancel();
@@ -50,7 +50,7 @@ it("a deadline that is cancelled is never over, also while answers are read", as
   expect(late.overAt).toEqual([]);
 });
 
-it("a pause that was interrupted before it began takes no time", async () => {
+it("a sleep that was interrupted before it began takes no time", async () => {
   const time = createVirtualTime({ seed: 1, drain });
   const interruption = createInterruption();
   interruption.interrupt();

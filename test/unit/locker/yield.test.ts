@@ -1,4 +1,7 @@
-/** Attempts that yield to others do so for backends that have fallen silent, and not for those that are far away or have answered unread. */
+/**
+ * An attempt yields to a rival if backends have fallen silent, but not if they are far away or their replies are
+ * unread.
+ */
 import { describe, expect, it } from "vitest";
 import { startedStage, type Client, type Stage } from "./stage.js";
 
@@ -7,7 +10,7 @@ const delay = (roundTripMs: number): { toMs: [number, number]; backMs: [number, 
   backMs: [roundTripMs / 2, roundTripMs / 2],
 });
 
-/** Somebody else has a vote on the first backend, and on no other one. */
+/** A rival has the vote of the first backend, and of no other. */
 async function heldOnFirst(stage: Stage, key: string): Promise<void> {
   const reply = await stage.session(0).acquire({ key, owner: "another", ttlMs: 60_000, proposal: 1n });
   expect(reply.kind).toBe("granted");
@@ -28,7 +31,7 @@ describe("an attempt that two of three backends would grant, and the first one r
     ["near, the others far", [20, 300, 300]],
     ["as far as the others", [150, 160, 170]],
   ] as const)(
-    "is won at the first use of a process, when nobody knows yet how long answers take: it is %s",
+    "wins in a new process that doesn't know the latencies yet: it is %s",
     async (_where, roundTripsMs) => {
       const { stage } = await startedStage();
       await heldOnFirst(stage, "k");
@@ -38,7 +41,7 @@ describe("an attempt that two of three backends would grant, and the first one r
     },
   );
 
-  it("is won after a stall in which all answered", async () => {
+  it("wins after a stall during which all backends replied", async () => {
     const { stage, ...client } = await startedStage();
     setRoundTrips(client, [4, 5, 6]);
     await heldOnFirst(stage, "k");
@@ -51,7 +54,7 @@ describe("an attempt that two of three backends would grant, and the first one r
   it.each([
     ["has been silent", false],
     ["has never answered", true],
-  ] as const)("is given up long before its deadline where one of those two %s", async (_what, isNew) => {
+  ] as const)("gives up long before its deadline if one of those two %s", async (_what, isNew) => {
     const { stage, ...started } = await startedStage();
     await heldOnFirst(stage, "k");
     const client = isNew ? stage.client({ ttlMs: 10_000 }) : started;
@@ -60,7 +63,7 @@ describe("an attempt that two of three backends would grant, and the first one r
     const attempt = client.locker.tryAcquire("k", { ttlMs: 10_000 });
     expect(await stage.lasting(attempt)).toBeLessThan(isNew ? 1_200 : 250);
     expect((await attempt).acquired).toBe(false);
-    // It owes for so long already that nobody waits for it any more.
+    // The backend has already been silent for so long that nobody waits for it.
     expect(await stage.lasting(client.locker.tryAcquire("k", { ttlMs: 10_000 }))).toBeLessThan(150);
   });
 });

@@ -6,7 +6,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
 import { createLocker } from "../../../../dist/index.js";
-import { forgetful } from "./forgetful-backend.mjs";
+import { stateless } from "./stateless-backend.mjs";
 
 const AT_ONCE = 64;
 const ATTEMPTS = 6_000;
@@ -16,7 +16,7 @@ function oldBytes() {
 }
 
 const locker = createLocker({
-  backends: ["a", "b", "c"].map((name) => forgetful(name, turn)),
+  backends: ["a", "b", "c"].map((name) => stateless(name, turn)),
   ttlMs: 30_000,
   waitMs: Number(process.argv[2]),
 });

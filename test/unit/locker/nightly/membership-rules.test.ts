@@ -1,8 +1,7 @@
 /**
- * The rules of the set of servers. Random worlds seldom meet the histories that need them. The specification and
- * attacks find those, and `change-servers.test.ts`, `reclaimed.test.ts` and `endpoint-lists.test.ts`
- * play them. Here each rule is left out, and
- * its history must fail.
+ * Shows that each membership rule is needed. Random simulations rarely reach the histories that need these rules,
+ * so `change-servers.test.ts`, `reclaimed.test.ts` and `endpoint-lists.test.ts` script them. Here each rule is
+ * removed, and its history must fail.
  */
 import { expect, test } from "vitest";
 import { MEMBERSHIP_BUGS } from "../../../planted/membership-bugs.ts";

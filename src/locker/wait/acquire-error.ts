@@ -1,4 +1,4 @@
-/** The error of a call that got no lock: who has it, or what to do. */
+/** Builds the error of a call that didn't get its lock: who holds it, or what to do next. */
 import { freeInMs, failureReason, type AcquireFailureReason } from "../../protocol/tally.js";
 import {
   LockHeldError,
@@ -14,19 +14,19 @@ import type { LockerCore } from "../core.js";
 import { mismatchAmong } from "../membership/problems.js";
 import type { LostAttempt } from "../vote/outcome.js";
 
-interface Refused {
+interface FailedCall {
   readonly key: string;
   readonly attempts: number;
   readonly waitedMs: number;
-  /** The lease of this process that has the key. */
+  /** The lease, if this process holds the key itself. */
   readonly here: LocalLease | undefined;
   readonly holder: Holder | undefined;
 }
 
-export function refusalError(
+export function acquireError(
   core: LockerCore,
   lost: LostAttempt | undefined,
-  { here, holder, ...tries }: Refused,
+  { here, holder, ...tries }: FailedCall,
 ): QuorumLockError {
   const { votes = [] } = lost ?? {};
   const data = { votes, retryAfterMs: lost && freeInMs(lost.tally), ...tries };
@@ -45,12 +45,12 @@ export function refusalError(
   }
 }
 
-/** Without an attempt, earlier waiters of this locker had the lock or waited for it. */
+/** A call that made no attempt was queued behind other calls of this locker, so the lock counts as held. */
 export function reasonOf(lost: LostAttempt | undefined): AcquireFailureReason {
   return lost === undefined ? "held" : failureReason(lost.tally);
 }
 
-/** The last fault of a backend says more than an answer that a lost attempt did not wait for. */
+/** Replaces each "no-answer" with that backend's last fault, which says more than a reply that nobody waited for. */
 export function withLastFaults(
   lost: LostAttempt,
   endpoints: readonly Endpoint[],
@@ -77,40 +77,43 @@ function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undef
     ? "backends that were added to a list have no vote until quorum-lock change-servers has been run"
     : membership.listMismatch();
 
-  const hints = [startHint(core, votes), aboutList].filter((hint) => hint !== undefined);
+  const hints = [bootstrapHint(core, votes), aboutList].filter((hint) => hint !== undefined);
   return hints.length === 0 ? undefined : hints.join("; ");
 }
 
-/** The advice for a quarantine that may be that of a new deployment. */
-function startHint(
+/** Advice for backends that can't vote because they may never have been bootstrapped. */
+function bootstrapHint(
   { endpoints, resolved, membership }: LockerCore,
   votes: readonly VoteReport[],
 ): string | undefined {
-  const untrusted = membership.untrusted();
-  if (untrusted !== undefined) return untrusted;
+  const aboutMembership = membership.hint();
+  if (aboutMembership !== undefined) return aboutMembership;
+
   const { view } = membership;
-  // The last attempt may not have waited for all of them.
-  const areForgetful =
+  // This goes by the view and not by the votes, because the last attempt may not have waited for every backend.
+  const isMembershipLost =
     endpoints.some(({ index, quarantine }) => view.isEmpty(index) && quarantine === undefined) &&
     endpoints.every(
       ({ index, lastFault }) => view.isEmpty(index) || lastFault !== undefined || !view.isMember(index),
     );
-  if (areForgetful) {
+  if (isMembershipLost) {
     return (
-      "no backend that answers can tell which servers decide; the others may. If these are stopped, and no running client " +
-      "can reach them, run quorum-lock init with the options of this client"
+      "no reachable backend stores the membership, but the others may. If they are stopped, and no running client " +
+      "can reach them, run quorum-lock init with this client's options"
     );
   }
+
   if (votes.every(({ vote }) => vote !== "quarantined")) return undefined;
   if (resolved.deployment.restartGuard === "strict") {
-    return "if this is the bootstrap of these backends, run quorum-lock init with the same options, once";
+    return "if these backends are new, run quorum-lock init once, with the same options";
   }
   if (!membership.mayBootstrap) return undefined;
+
   const named = (wanted: VoteReport["vote"]): string[] =>
     votes.filter(({ vote }) => vote === wanted).map(({ backend }) => backend);
-  // A fault decides early, so the other backends may not have had the time to answer.
+  // A fault can settle an attempt early, so the backends without an answer may simply not have had the time.
   const failed = named("fault");
   const missing = failed.length > 0 ? failed : named("no-answer");
   if (missing.length === 0) return undefined;
-  return `if these backends are new, they start as soon as all of them answer; missing: ${missing.join(", ")}`;
+  return `if these backends are new, they are initialized as soon as all of them respond; missing: ${missing.join(", ")}`;
 }

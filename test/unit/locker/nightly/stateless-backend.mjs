@@ -1,7 +1,7 @@
-/** A backend that grants all and remembers no lock, so that what is measured is this library's own. */
+/** A backend that grants every lock and stores none, so that only this library's own allocations are measured. */
 
 /** @param {string} name @param {() => Promise<unknown>} [answer] what is waited for before each answer to a step of a lock */
-export function forgetful(name, answer = async () => undefined) {
+export function stateless(name, answer = async () => undefined) {
   const capabilities = {
     earlyByMs: 0,
     lateByMs: 0,
@@ -34,5 +34,5 @@ export function forgetful(name, answer = async () => undefined) {
     },
     close: async () => undefined,
   });
-  return { kind: "forgetful", name, client: {}, capabilities, open, asked: () => asked };
+  return { kind: "stateless", name, client: {}, capabilities, open, asked: () => asked };
 }

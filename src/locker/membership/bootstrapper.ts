@@ -1,0 +1,197 @@
+/**
+ * Bootstraps a deployment: writes the initial membership to backends that are all empty.
+ *
+ * New servers look exactly like servers that have lost their data. Suppose A, B and C all restart while a client holds
+ * a lease. If a new client bootstrapped them at once, it would get the same lock. So a bootstrap has three steps:
+ *
+ * 1. Pause. Meanwhile a lease holder's heartbeat finds the empty servers and installs its membership on them.
+ * 2. Ask again, and stop unless all of them are still empty.
+ * 3. Write the initial membership to each server, unless that server has restarted since step 2. The membership only
+ *    grants locks once all servers store it (`quorumOf`), which shows that they were all empty at the same time.
+ */
+import type { BackendSession, StatusReply } from "../../store/backend.js";
+import { formatMembership, initialMembership, type Membership } from "../../protocol/membership.js";
+import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
+import { bootstrapPauseMs } from "../../protocol/timing.js";
+import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
+import type { EndpointSet } from "../endpoint/endpoint-set.js";
+import { shortHash } from "../report/events.js";
+import { orTimeout, sleep } from "../time/waiting.js";
+import type { LockerParts } from "./parts.js";
+import type { MembershipView } from "./view.js";
+
+/** The requests that a bootstrap sends through the `MembershipTracker`, so that their replies update the view. */
+export interface MembershipRequests {
+  ask(
+    endpoint: Endpoint,
+    call: (session: BackendSession) => Promise<StatusReply>,
+    askedAt?: Instant,
+  ): Promise<boolean>;
+  askNonMembers(): Promise<boolean>;
+  install(wanted: EndpointSet): Promise<void>;
+}
+
+export class Bootstrapper {
+  readonly #parts: LockerParts;
+  readonly #view: MembershipView;
+  readonly #requests: MembershipRequests;
+  readonly #pauseMs: number;
+  /** When the last pause that this locker slept through ends or ended. */
+  #pausedUntil: Instant | undefined;
+  /** Shared by concurrent callers. */
+  #running: Promise<unknown> | undefined;
+
+  constructor(parts: LockerParts, view: MembershipView, requests: MembershipRequests) {
+    const { deployment } = parts.resolved;
+    this.#parts = parts;
+    this.#view = view;
+    this.#requests = requests;
+
+    // Only "auto" pauses: under "strict" an operator bootstraps, and "off" gives up this protection.
+    const needsPause = deployment.restartGuard === "auto" && parts.endpoints.some(canLoseData);
+    this.#pauseMs = needsPause ? bootstrapPauseMs(deployment, parts.clockBounds.driftPpm) : 0;
+  }
+
+  /** True if no deployment is known, or only the pause stands in the way, and no quarantine has to run out first. */
+  get mayBootstrap(): boolean {
+    const hasNoDeployment = this.#view.quorumConfig.membership === undefined || this.#view.awaitsPause;
+    return hasNoDeployment && !this.#hasBindingQuarantine;
+  }
+
+  /**
+   * True if a client may not end some endpoint's quarantine by bootstrapping it. Under "strict" only an operator may.
+   * And a quarantined server that stores a membership, or the marker of a manual quarantine, is known not to be new.
+   */
+  get #hasBindingQuarantine(): boolean {
+    const isStrict = this.#parts.resolved.deployment.restartGuard === "strict";
+    return this.#parts.endpoints.some(
+      ({ quarantine, identity }) =>
+        quarantine !== undefined && (isStrict || identity?.membership !== undefined),
+    );
+  }
+
+  /**
+   * Waits out the pause of any empty servers, and bootstraps them if all are empty. Resolves when another attempt is
+   * worthwhile. Returns undefined if there is nothing to wait for or to write.
+   */
+  start(isOperator: boolean): Promise<unknown> | undefined {
+    const mustPause = this.#pauseMs > 0 && this.#view.awaitsPause;
+    if (!mustPause && this.#initialMembership(isOperator) === undefined) return undefined;
+
+    this.#running ??= this.#run(isOperator).finally(() => (this.#running = undefined));
+    return this.#running;
+  }
+
+  async #run(isOperator: boolean): Promise<void> {
+    const { endpoints, system, closing, resolved } = this.#parts;
+    const deadlineMs = answersDeadlineMs(this.#parts, resolved.ttlMs, true);
+
+    // A server's pause only starts when a request finds it empty, and acquires skip non-members.
+    void this.#requests.askNonMembers();
+
+    // The pause starts over if a server loses its data during it.
+    do {
+      const pauseMs = this.#pauseLeftMs();
+      if (pauseMs > 0) {
+        this.#pausedUntil = after(system.now(), pauseMs);
+        await sleep(system, pauseMs, closing);
+      }
+
+      // Suppose a lease holder has repaired A during the pause. If we went on to bootstrap B and C, neither membership
+      // would have a quorum.
+      const answered = await orTimeout(system, deadlineMs, this.#askAgain());
+      if (closing.interrupted() || answered?.every(Boolean) !== true) return;
+    } while (this.#pauseLeftMs() > 0);
+
+    const membership = this.#initialMembership(isOperator);
+    if (membership === undefined) return;
+
+    // Once all servers store the membership, a second round of writes marks the bootstrap as complete.
+    const written = Promise.all(endpoints.map((endpoint) => this.#writeTo(endpoint, membership)));
+    const completed = written.then(() => this.#requests.install(this.#view.outdated));
+    await orTimeout(system, deadlineMs, completed);
+  }
+
+  /** Asks every endpoint that has replied before. Resolves to whether each of them replied again. */
+  #askAgain(): Promise<boolean[]> {
+    const askedAt = this.#parts.system.now();
+    const known = this.#parts.endpoints.filter(({ index }) => this.#view.hasAnswered(index));
+    return Promise.all(
+      known.map((endpoint) => this.#requests.ask(endpoint, (session) => session.status(), askedAt)),
+    );
+  }
+
+  /**
+   * The membership to write, if this locker may write one: all servers are empty, or some already store it because a
+   * bootstrap is under way or was interrupted. An operator may also end a binding quarantine.
+   *
+   * The deployment id is a hash of the servers' incarnations. So clients that start at the same time write the same
+   * membership, instead of each taking some of the servers. And if a server has restarted since an interrupted
+   * bootstrap, the ids differ, because the servers are no longer known to have been empty at the same time.
+   */
+  #initialMembership(isOperator: boolean): Membership | undefined {
+    const { membership: current } = this.#view.quorumConfig;
+    const isUnused = current === undefined ? this.#view.areAllEmpty : this.#view.isBootstrapping;
+    if (!isUnused || (this.#hasBindingQuarantine && !isOperator)) return undefined;
+
+    const incarnations = this.#parts.endpoints.map(({ identity }) => identity?.incarnation);
+    if (incarnations.includes(undefined)) return undefined;
+
+    const deploymentId = shortHash(incarnations.sort().join(" "));
+    if (current !== undefined && current.deploymentId !== deploymentId) return undefined;
+    return initialMembership(deploymentId, { ids: this.#view.ids.toSorted(), quorum: this.#parts.quorum });
+  }
+
+  async #writeTo(endpoint: Endpoint, membership: Membership): Promise<void> {
+    const { identity, quarantine, index, backend } = endpoint;
+    if (identity === undefined || !this.#view.isEmpty(index)) return;
+
+    const text = formatMembership({ ...membership, self: this.#view.idOf(index) });
+    const hasReplied = await this.#requests.ask(endpoint, (session) =>
+      quarantine === undefined
+        ? session.installMembership(identity.incarnation, text)
+        : session.endQuarantine(identity.incarnation, { membership: text }),
+    );
+    if (hasReplied) this.#parts.reporter.emit("backendBootstrapped", () => ({ backend: backend.name }));
+  }
+
+  // The pause
+
+  /** A client that has started to write the membership has already served the pause for everyone. */
+  #pauseLeftMs(): number {
+    if (this.#view.isBootstrapping) return 0;
+    return Math.min(this.#pauseMs, Math.ceil(this.#view.pauseLeftMs(this.#parts.system.now())));
+  }
+
+  /**
+   * When an empty server starts to count as unused. Its quarantine began when any client first found it empty, so
+   * measuring from there means that the pause is served once per server, not once per process. Under "strict" the pause
+   * is the whole quarantine.
+   */
+  pauseEndsAt({ quarantine }: Endpoint, askedAt: Instant): Instant {
+    if (quarantine === undefined) return askedAt;
+
+    const { restartGuard, quarantineMs } = this.#parts.resolved.deployment;
+    const now = this.#parts.system.now();
+    const pauseMs = restartGuard === "strict" ? quarantineMs : this.#pauseMs;
+    const servedMs = Math.max(0, quarantineMs - elapsedMs(now, quarantine.endsAt));
+    return pauseMs > servedMs ? after(now, pauseMs - servedMs) : askedAt;
+  }
+
+  /** The time between two instants, minus the pause. Otherwise a first lock with a short `waitMs` would always fail. */
+  waitedMs(since: Instant, until: Instant): number {
+    if (this.#pausedUntil === undefined) return elapsedMs(since, until);
+
+    const from = after(this.#pausedUntil, -this.#pauseMs);
+    const to = Math.min(until, this.#pausedUntil) as Instant;
+    return elapsedMs(since, until) - Math.max(0, elapsedMs(latest(since, from), to));
+  }
+}
+
+/**
+ * A durable store, or one inside this process, would still know its deployment, so being empty proves that it is new.
+ * One such store is not enough to skip the pause, since it may just have been added to the list.
+ */
+function canLoseData({ backend: { capabilities } }: Endpoint): boolean {
+  return !capabilities.durable && capabilities.acquireRoundTrips !== 0;
+}

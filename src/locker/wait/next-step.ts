@@ -1,0 +1,90 @@
+/** Decides what a call does after a lost attempt. There is no clock, timer or I/O here; `acquire.ts` has those. */
+import type { VoteReport } from "../../errors/errors.js";
+import type { AcquireFailureReason } from "../../protocol/tally.js";
+import { elapsedMs, type Instant } from "../../protocol/time.js";
+
+export type NextStep =
+  | { readonly kind: "give-up" }
+  /** Join the backends' wait queues. That takes an attempt with a ticket, and the sooner the better. */
+  | { readonly kind: "retry-now" }
+  /** Back off or wait for a wake-up, but leave enough time for one more attempt. */
+  | { readonly kind: "sleep"; readonly atMostMs: number }
+  /** For a call that doesn't wait: let the rivals release their votes, and then retry. */
+  | { readonly kind: "sleep-after-split"; readonly delayMs: number };
+
+export interface Round {
+  readonly startedAt: Instant;
+  readonly votes: readonly VoteReport[];
+}
+
+/** The attempt that was just lost. */
+export interface LostRound extends Round {
+  readonly reason: AcquireFailureReason;
+  readonly tookMs: number;
+  readonly deadlineMs: number;
+}
+
+export interface CallState {
+  readonly waitMs: number;
+  readonly waitedMs: number;
+  readonly quorum: number;
+  /** The call doesn't wait, or its wait is shorter than one attempt may take. */
+  readonly isOnlyChance: boolean;
+  /** Some backends have wait queues, and the call has no ticket yet. */
+  readonly canJoinQueue: boolean;
+  /** The split votes that the call has already retried, oldest first. */
+  readonly splits: readonly Round[];
+}
+
+const GIVE_UP: NextStep = { kind: "give-up" };
+/** Each round leaves fewer rivals, so a few retries are enough. */
+const MAX_SPLIT_RETRIES = 6;
+/** A lock counts as the same one if it has aged by this fraction of the time between two attempts. The rest is jitter. */
+const STEADY_FRACTION = 0.75;
+
+/** `random` is called at most once. */
+export function nextStep(call: CallState, lost: LostRound, random: () => number): NextStep {
+  // Assume that the next attempt takes as long as this one did.
+  const spareMs = call.waitMs - call.waitedMs - lost.tookMs - 1;
+  if (spareMs <= 0) {
+    return call.isOnlyChance && lost.reason === "contended" ? afterSplitVote(call, lost, random) : GIVE_UP;
+  }
+
+  const isHeld = lost.reason === "held" || lost.reason === "contended";
+  return isHeld && call.canJoinQueue ? { kind: "retry-now" } : { kind: "sleep", atMostMs: spareMs };
+}
+
+/**
+ * Suppose three hosts try a free lock at the same moment, and each gets one of three votes. If all of them gave up,
+ * nobody would run the job. So even a call that doesn't wait retries after a random delay, as in a Raft election.
+ */
+function afterSplitVote(
+  { splits, quorum, waitedMs }: CallState,
+  lost: LostRound,
+  random: () => number,
+): NextStep {
+  const previous = splits.at(-1);
+  if (previous !== undefined && isHeldSteadily(previous, lost, quorum)) return GIVE_UP;
+
+  // Half a round trip lets the rivals' releases arrive. The random part grows with each retry.
+  const retries = splits.length + 1;
+  const answered = lost.votes.filter(({ vote }) => vote === "held" || vote === "granted");
+  const roundTripMs = Math.max(1, ...answered.map((vote) => vote.elapsedMs));
+  const delayMs = roundTripMs * (0.5 + retries * random());
+
+  if (retries > MAX_SPLIT_RETRIES || waitedMs + delayMs + lost.tookMs > lost.deadlineMs) return GIVE_UP;
+  return { kind: "sleep-after-split", delayMs };
+}
+
+/**
+ * True if a quorum still has the locks that it had one attempt earlier, as their remaining time has run down. The votes
+ * of a split would have been released by now, so this is a holder that lacks one backend.
+ */
+function isHeldSteadily(earlier: Round, later: Round, quorum: number): boolean {
+  const agedMs = STEADY_FRACTION * elapsedMs(earlier.startedAt, later.startedAt);
+  const steady = later.votes.filter(({ backend, vote, remainingMs = Infinity }) => {
+    const before = earlier.votes.find((each) => each.backend === backend && each.vote === "held");
+    return vote === "held" && remainingMs <= (before?.remainingMs ?? 0) - agedMs;
+  });
+  return steady.length >= quorum;
+}
