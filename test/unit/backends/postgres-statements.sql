@@ -1,0 +1,122 @@
+-- createTable
+DO $make$ BEGIN
+  PERFORM pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('quorum-lock', 0));
+  IF EXISTS (SELECT FROM pg_catalog.pg_tables WHERE tablename OPERATOR(pg_catalog.=) 'locks'
+    AND schemaname OPERATOR(pg_catalog.=) ANY ('{quorum_lock,public}')) THEN RETURN; END IF;
+  BEGIN
+    IF pg_catalog.to_regnamespace('"quorum_lock"') IS NULL THEN CREATE SCHEMA "quorum_lock"; END IF;
+    CREATE TABLE "quorum_lock"."locks" (key pg_catalog.bytea PRIMARY KEY, owner pg_catalog.text, fence bigint,
+    counter bigint NOT NULL, expires_at timestamp with time zone NOT NULL, retain_until timestamp with time zone NOT NULL,
+    wait_queue pg_catalog.text[]) WITH (fillfactor = 50);
+  EXCEPTION WHEN insufficient_privilege THEN CREATE TABLE "public"."locks" (key pg_catalog.bytea PRIMARY KEY, owner pg_catalog.text, fence bigint,
+    counter bigint NOT NULL, expires_at timestamp with time zone NOT NULL, retain_until timestamp with time zone NOT NULL,
+    wait_queue pg_catalog.text[]) WITH (fillfactor = 50); END;
+END $make$;
+
+-- clock
+SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint::text;
+
+-- findTable
+SELECT nspname::text FROM (SELECT c.*, nspname FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
+  WHERE relname::text = $1 AND nspname::text = ANY($2::text[]) AND relkind IN ('r', 'p')
+  ORDER BY array_position($2::text[], nspname::text) LIMIT 1) AS found;
+
+-- healthCheck
+SELECT current_setting('server_version'), (extract(epoch FROM clock_timestamp()) * 1000)::text,
+  pg_is_in_recovery()::int::text, current_setting('transaction_read_only'), current_setting('fsync'),
+  quote_ident(current_user), nspname::text, relpersistence::text,
+  (CASE WHEN found.oid IS NOT NULL THEN has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(found.oid, 'SELECT') AND has_table_privilege(found.oid, 'INSERT') AND has_table_privilege(found.oid, 'UPDATE') AND has_table_privilege(found.oid, 'DELETE')
+    ELSE has_database_privilege(current_database(), 'CREATE')
+      OR EXISTS (SELECT FROM pg_namespace WHERE nspname::text = ANY($2::text[]) AND has_schema_privilege(oid, 'CREATE'))
+    END)::int::text,
+  (row_security_active(found.oid) AND EXISTS (SELECT FROM unnest('{r,a,w,d}'::text[]) AS needed WHERE NOT EXISTS (
+    SELECT FROM pg_policy WHERE polrelid = found.oid AND polpermissive AND polcmd::text IN ('*', needed)
+      AND EXISTS (SELECT FROM unnest(polroles) AS role WHERE role = 0 OR pg_has_role(role, 'USAGE')))))::int::text,
+  (SELECT string_agg(DISTINCT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END, ', ')
+  FROM aclexplode(relacl) AS a WHERE a.privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
+    AND a.grantee <> relowner AND pg_get_userbyid(a.grantee) <> current_user
+    AND (a.grantee = 0 OR has_schema_privilege(a.grantee, relnamespace, 'USAGE')
+      AND a.grantee IN (SELECT d.grantee FROM pg_default_acl, aclexplode(defaclacl) AS d WHERE defaclobjtype = 'r'))), (SELECT count(*) FROM pg_class AS c WHERE c.relnamespace = found.relnamespace AND c.relkind = 'r' AND c.relname !~ '^quorum_lock')::text
+  FROM (SELECT) AS one LEFT JOIN (SELECT c.*, nspname FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
+  WHERE relname::text = $1 AND nspname::text = ANY($2::text[]) AND relkind IN ('r', 'p')
+  ORDER BY array_position($2::text[], nspname::text) LIMIT 1) AS found ON true;
+
+-- acquire
+WITH seen AS MATERIALIZED (
+  SELECT asked.*, l.owner, l.fence, l.expires_at, l.wait_queue IS NULL AS is_alone, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint AS now,
+    l.expires_at > clock_timestamp() AND NOT (l.fence IS NULL AND l.owner = address) AS is_taken
+  FROM (SELECT * FROM unnest($2::bytea[], $3::text[], $4::float8[], $5::bigint[], $6::text[]) AS one (asked_key, asker, ttl_ms, proposal, address) ORDER BY asked_key) AS asked
+    LEFT JOIN "quorum_lock"."locks" AS l ON l.key = asked_key
+  WHERE EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
+), granted AS (
+  INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until)
+  SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', clock_timestamp() + $8::float8 * interval '1 millisecond' + interval '1 microsecond'
+  FROM (SELECT *, least(greatest(proposal, now - $7::bigint), now + $7::bigint) AS clamped FROM seen) AS seen,
+    (SELECT set_config('lock_timeout', '50', true)) AS bounded
+  WHERE is_taken IS NOT TRUE ORDER BY asked_key
+  ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = greatest(l.counter + 1, EXCLUDED.fence),
+    counter = greatest(l.counter + 1, EXCLUDED.fence), expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until
+  WHERE (l.expires_at <= clock_timestamp() AND l.wait_queue IS NULL
+    OR l.fence IS NULL AND (l.key, l.owner) IN (SELECT asked_key, address FROM seen)) AND l.counter < 9007199254740990
+  RETURNING key, owner, fence, expires_at)
+SELECT encode(key, 'hex'), owner, fence::text, (extract(epoch FROM expires_at - clock_timestamp()) * 1000)::text
+FROM (SELECT * FROM granted UNION ALL SELECT asked_key, owner, fence, expires_at FROM seen
+  WHERE is_taken AND (is_alone OR owner <> asker)) AS locks;
+
+-- extend
+UPDATE "quorum_lock"."locks" AS l SET expires_at = greatest(l.expires_at, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond'),
+  counter = greatest(l.counter, token), retain_until = clock_timestamp() + $7::float8 * interval '1 millisecond' + interval '1 microsecond'
+FROM (SELECT * FROM unnest($2::bytea[], $3::text[], $4::float8[], $5::bigint[], $6::bigint[]) AS one (asked_key, asker, ttl_ms, token, granted) ORDER BY asked_key) AS asked, (SELECT set_config('lock_timeout', '50', true)) AS bounded
+WHERE l.key = asked_key AND l.owner = asker AND l.fence = coalesce(granted, l.fence) AND l.fence IS NOT NULL AND l.expires_at > clock_timestamp() AND EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
+RETURNING encode(l.key, 'hex');
+
+-- release
+UPDATE "quorum_lock"."locks" AS l SET retain_until = clock_timestamp() + $3::float8 * interval '1 millisecond' + interval '1 microsecond', fence = NULL, wait_queue = nullif(l.wait_queue[2:], '{}'),
+  owner = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN substr(l.wait_queue[1], 39) END,
+  expires_at = CASE WHEN substr(l.wait_queue[1], 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') THEN clock_timestamp() + '100'::float8 * interval '1 millisecond' + interval '1 microsecond' ELSE 'epoch' END
+FROM (SELECT * FROM unnest($1::bytea[], $2::text[]) AS one (asked_key, asker) ORDER BY asked_key) AS asked, (SELECT set_config('lock_timeout', '50', true)) AS bounded
+WHERE l.key = asked_key AND l.owner = asker AND l.fence IS NOT NULL AND l.expires_at > clock_timestamp()
+RETURNING encode(l.key, 'hex'), CASE WHEN l.owner ~ '^ql_[0-9a-f]{16}[|]'
+    THEN pg_notify(substr(l.owner, 1, 19), substr(l.owner, 21) || ' ' || 0) END, CASE WHEN substr(l.wait_queue[1], 39) ~ '^ql_[0-9a-f]{16}[|]'
+    THEN pg_notify(substr(substr(l.wait_queue[1], 39), 1, 19), substr(substr(l.wait_queue[1], 39), 21) || ' ' || CASE WHEN l.owner IS NULL THEN 0 ELSE 100 END) END;
+
+-- join
+UPDATE "quorum_lock"."locks" AS l SET wait_queue = (
+  SELECT array_agg(e ORDER BY substr(e, 1, 20) COLLATE "C", substr(e, 59) COLLATE "C") FROM (
+    SELECT e FROM unnest(l.wait_queue) AS e WHERE substr(e, 22, 16) COLLATE "C" > lpad((extract(epoch FROM clock_timestamp()) * 1000)::bigint::text, 16, '0') AND substr(e, 39) <> $3
+    UNION ALL SELECT concat_ws(' ', lpad($4, 20, '0'), lpad((extract(epoch FROM clock_timestamp()) * 1000 + $5::float8)::bigint::text, 16, '0'), $3)) AS tickets)
+WHERE key = $2 AND expires_at > clock_timestamp() AND owner <> $3 AND EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
+  AND coalesce(cardinality(l.wait_queue), 0) < 64 RETURNING 'joined';
+
+-- look
+SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint::text, encode(l.key, 'hex'), l.xmin::text, l.owner, l.fence::text,
+  l.counter::text, (extract(epoch FROM l.expires_at) * 1000000)::bigint::text, (extract(epoch FROM nullif(l.retain_until, 'infinity')) * 1000000)::bigint::text, to_json(l.wait_queue)::text
+FROM (SELECT) AS one LEFT JOIN "quorum_lock"."locks" AS l ON l.key = ANY(''::bytea || $1::bytea[]);
+
+-- put
+INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
+SELECT $1::bytea, $2::text, $3::bigint, $4::bigint, 'epoch'::timestamptz + $5::float8 * interval '1 microsecond', 'epoch'::timestamptz + $6::float8 * interval '1 microsecond', $9::text[]
+WHERE ($7::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = $1))
+  AND ($8::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND xmin::text = $8))
+ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
+  expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = EXCLUDED.wait_queue
+WHERE l.xmin::text = $7 RETURNING 'written';
+
+-- putAndCall
+INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
+SELECT $1::bytea, $2::text, $3::bigint, $4::bigint, 'epoch'::timestamptz + $5::float8 * interval '1 microsecond', 'epoch'::timestamptz + $6::float8 * interval '1 microsecond', $9::text[]
+WHERE ($7::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = $1))
+  AND ($8::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND xmin::text = $8))
+ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
+  expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = EXCLUDED.wait_queue
+WHERE l.xmin::text = $7 RETURNING (SELECT count(pg_notify(channel, message))
+  FROM unnest($10::text[], $11::text[]) AS call (channel, message));
+
+-- page
+SELECT encode(l.key, 'hex'), (l.fence IS NOT NULL AND l.expires_at > clock_timestamp())::int::text, (retain_until <= clock_timestamp() AND expires_at <= clock_timestamp())::int::text FROM "quorum_lock"."locks" AS l
+WHERE key >= $1 ORDER BY key LIMIT $2::int;
+
+-- purge
+WITH old AS MATERIALIZED (
+  SELECT key FROM "quorum_lock"."locks" WHERE key = ANY($1::bytea[]) AND retain_until <= clock_timestamp() AND expires_at <= clock_timestamp() FOR UPDATE SKIP LOCKED
+) DELETE FROM "quorum_lock"."locks" WHERE key IN (SELECT key FROM old);
