@@ -14,52 +14,58 @@ import {
 } from "../errors/errors.js";
 import type { MetadataLocation } from "./store.js";
 
-const MEMORIES: Readonly<Record<Durability, string>> = {
+const DURABILITY_SETTINGS: Readonly<Record<Durability, string>> = {
   volatile: "volatile",
   durable: "durable: true",
   off: 'restartGuard: "off"',
 };
 
-/** For a metadata record of clients with other settings. */
-export function mismatch(
+/** The metadata record was written by clients with another `maxTtlMs` or durability. */
+export function metadataMismatch(
   backend: string,
   theirs: Metadata,
   ours: MetadataExpectation,
-  { metadata, separateBy }: MetadataLocation,
+  { description, namespaceOption }: MetadataLocation,
 ): BackendError {
-  const kind = durabilityOf(theirs);
-  const text = (maxTtlMs: number, memory: string): string =>
-    `maxTtlMs ${maxTtlMs}${kind === ours.durability ? "" : `, ${memory}`}`;
-  const found = text(theirs.maxTtlMs, kind === undefined ? "another kind of memory" : MEMORIES[kind]);
-  const own = text(ours.maxTtlMs, MEMORIES[ours.durability]);
-  const apart =
-    separateBy === undefined
+  const durability = durabilityOf(theirs);
+  const describe = (maxTtlMs: number, setting: string): string =>
+    `maxTtlMs ${maxTtlMs}${durability === ours.durability ? "" : `, ${setting}`}`;
+  const theirSettings = describe(
+    theirs.maxTtlMs,
+    durability === undefined ? "an unknown durability" : DURABILITY_SETTINGS[durability],
+  );
+  const ourSettings = describe(ours.maxTtlMs, DURABILITY_SETTINGS[ours.durability]);
+
+  const ifShared =
+    namespaceOption === undefined
       ? ""
-      : ` If another application uses this server too, give each its own ${separateBy}.`;
-  // Under "off" nothing can be quarantined.
+      : ` If another application uses this server too, give each its own ${namespaceOption}.`;
+  // With the restart guard off, the quarantine command isn't available.
   const remedy =
     ours.durability === "off"
-      ? `delete ${metadata} there`
+      ? `delete ${description} there`
       : `run quorum-lock quarantine ${backend} with the options of this client`;
+
   const what =
-    `its metadata record was written by clients with ${found}; this one is configured with ${own}, so it does not vote here. ` +
-    `Give all programs the same settings.${apart} If the metadata record is left over from a test or an old configuration, ${remedy}`;
+    `its metadata record was written by clients with ${theirSettings}; this client is configured with ${ourSettings}, so the backend does not vote. ` +
+    `Give all clients the same settings.${ifShared} If the metadata record is left over from a test or an old configuration, ${remedy}`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
-/** For a text in the place of the metadata record that is none. */
+/** The value stored where the metadata record belongs can't be parsed. */
 export function foreignMetadata(
   backend: string,
   text: string,
-  { metadata, separateBy }: MetadataLocation,
+  { description, namespaceOption }: MetadataLocation,
 ): BackendError {
-  const apart = separateBy === undefined ? "" : `; use another ${separateBy} if it is somebody else's`;
+  const ifShared =
+    namespaceOption === undefined ? "" : `; use another ${namespaceOption} if it is somebody else's`;
   const found = /^ql\d+ /.test(text) ? "was written by another version of quorum-lock" : "has another format";
-  const what = `its metadata record, ${metadata}, ${found}: ${formatValue(text)}${apart}`;
+  const what = `its metadata record, ${description}, ${found}: ${formatValue(text)}${ifShared}`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
-/** For a counter that cannot count on. `found` is its text if it may be no number. */
+/** A key's counter can't be incremented. Pass its text as `found` if it may not be a number at all. */
 export function counterCorrupt(backend: string, key: string, found?: string): BackendError {
   const state =
     found === undefined
@@ -69,8 +75,8 @@ export function counterCorrupt(backend: string, key: string, found?: string): Ba
   return new BackendError("BACKEND_COUNTER_CORRUPT", { backend, what });
 }
 
-/** For a value in the place of a record that is none. */
-export function noRecord(backend: string, key: string): BackendError {
+/** The value stored where a key's record belongs isn't a lock record. */
+export function notALockRecord(backend: string, key: string): BackendError {
   const what = `something else than a lock is stored in the place of ${formatValue(key)}; it is left alone`;
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
@@ -80,12 +86,13 @@ export function newerJobFormat(backend: string, job: string): BackendError {
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
-/** For a metadata record of which a part is missing. */
+/** A part of the metadata record is missing. */
 export function brokenMetadata(backend: string, where: string, why: string): BackendError {
   const what = `its metadata record ${where} is broken: ${why}. Stop all clients, wait until the longest TTL has passed, delete it, start`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
+/** The request may have been sent, so its effect is unknown. */
 export function lostConnectionFault(
   backend: string,
   error: unknown,
@@ -95,7 +102,7 @@ export function lostConnectionFault(
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }
 
-/** For a request that was certainly not sent. */
+/** The request was certainly not sent. */
 export function notConnectedFault(
   backend: string,
   error: unknown,
@@ -108,34 +115,37 @@ export function closedFault(backend: string): BackendError {
   return new BackendError("BACKEND_NOT_CONNECTED", { backend, what: "closed" });
 }
 
-/** The same error for another backend, since several may share a connection. */
-export function renamed(backend: string, error: BackendError): BackendError {
+/** Reports an error under the name of `backend`. Backends with different names may share a connection. */
+export function withBackendName(backend: string, error: BackendError): BackendError {
   if (error.backend === backend) return error;
   return new BackendError(error.code, { backend, what: messageWithoutBackend(error) }, error.cause);
 }
 
-/** Where a store keeps the lock's data, and how a user gets access to that place or moves it. */
+/** What the database user needs access to, and how to grant that access or move the data elsewhere. */
 export interface AccessAdvice {
-  readonly place: string;
+  readonly resource: string;
   readonly remedy: string;
 }
 
-/** Adds the advice to a `BACKEND_NO_PERMISSION`, because servers seldom say what was denied. Other faults pass. */
-export function withAccessAdvice(fault: BackendError, { place, remedy }: AccessAdvice): BackendError {
+/**
+ * Adds the advice to a `BACKEND_NO_PERMISSION`, because servers seldom say what was denied. Other errors pass
+ * through.
+ */
+export function withAccessAdvice(fault: BackendError, { resource, remedy }: AccessAdvice): BackendError {
   if (fault.code !== "BACKEND_NO_PERMISSION") return fault;
-  const what = `${messageWithoutBackend(fault)}. Its user must be able to read and write ${place}. ${remedy}`;
+  const what = `${messageWithoutBackend(fault)}. Its user must be able to read and write ${resource}. ${remedy}`;
   return new BackendError(fault.code, { backend: fault.backend, what }, fault.cause);
 }
 
 /** For a store whose access rules apply to key prefixes. */
 export function prefixAdvice(prefix: string): AccessAdvice {
   return {
-    place: `the keys under "${prefix}/"`,
+    resource: `the keys under "${prefix}/"`,
     remedy: 'If it is limited to "team/", set the option prefix to "team"',
   };
 }
 
-/** For `catch`: the value where the access rules forbid the call, or where it failed with one of `codes`. */
+/** Returns a `catch` handler that falls back to `value` if permission was denied, or the error has one of `codes`. */
 export function orDenied<T>(value: T, ...codes: readonly BackendErrorCode[]): (error: unknown) => T {
   return (error) => {
     const isDenied =

@@ -1,7 +1,9 @@
 /**
- * The contract of every adapter. A backend is one independent store that votes; an adapter makes one from a
- * user's client. What a store must do is in `store/store.ts`. The locker uses it through one session,
- * which is the same for every store.
+ * The interfaces between the locker and its backends. A backend is one independent store that votes, and an adapter
+ * creates one from the user's client.
+ *
+ * An adapter only implements `Store` (`store.ts`). The locker talks to a `BackendSession`, which has a single
+ * implementation for all stores (`session.ts`).
  */
 import type { Store } from "./store.js";
 import type { MembershipUpdateResult, MembershipUpdate } from "../protocol/metadata.js";
@@ -20,45 +22,45 @@ import type {
 
 export type * from "./replies.js";
 
-/** The way a locker treats a backend that may have lost its memory. See `docs/guarantees.md`. */
+/** How a locker treats a backend that may have lost its data. See `docs/guarantees.md`. */
 export type RestartGuard = "auto" | "strict" | "off";
 
-/** The settings of a client. A backend refuses clients with another `maxTtlMs` or another kind of memory. */
+/** The settings that all clients must share. A backend rejects a client whose `maxTtlMs` or durability differs. */
 export interface Deployment {
-  /** The number of backends that a client names. */
+  /** How many backends this client is configured with. */
   readonly backends: number;
-  /** The number of votes that decide, for a set that this client begins. */
+  /** The quorum of the membership, if this client bootstraps it. */
   readonly quorum: number;
-  /** The longest TTL that any client may ask for, in milliseconds. */
+  /** The longest TTL that any client may request, in milliseconds. */
   readonly maxTtlMs: number;
   /** The largest difference between any two wall clocks of the deployment, in milliseconds. */
   readonly clockSkewMs: number;
-  /** The quarantine of a backend with a new memory, in milliseconds by its own clock. */
+  /** How long a backend that may have lost data doesn't vote, in milliseconds on its own clock. */
   readonly quarantineMs: number;
-  /** The life of a key's counter after its last use, in milliseconds. */
+  /** How long a key's counter is retained after its last use, in milliseconds. */
   readonly tokenRetentionMs: number;
   readonly restartGuard: RestartGuard;
 }
 
-/** The abilities and limits of a backend, as data for the protocol, the conformance list and the docs. */
+/** What a backend can and can't do. The protocol, the conformance suite and the docs all read this. */
 export interface Capabilities {
-  /** A lock may end this early by the backend's own clock, in milliseconds. */
+  /** How much too early a lock may expire, in milliseconds on the backend's clock. */
   readonly earlyByMs: number;
-  /** A lock may end this late by the backend's own clock, in milliseconds. */
+  /** How much too late a lock may expire, in milliseconds on the backend's clock. */
   readonly lateByMs: number;
-  /** The clock that ends a lock: one that may be set, or one that only runs. */
+  /** The clock that expires locks. A wall clock can be stepped; a monotonic clock can't. */
   readonly expiryClock: "wall" | "monotonic";
   /**
-   * True when another machine than the one that wrote a lock may judge its end by its own wall clock: an
-   * agent on each host, a new primary. The locker then asks for locks that last `clockSkewMs` longer. Default
-   * false.
+   * True if a lock's expiry may be written by one host's wall clock and checked against another's, as with an agent
+   * on each host or after a failover. If the second clock is ahead, the lock would expire early, so the locker adds
+   * `clockSkewMs` to every TTL. Default false.
    */
   readonly severalClocks?: boolean | undefined;
-  /** True when a plain restart keeps what was acknowledged. */
+  /** True if acknowledged writes survive an ordinary restart. */
   readonly durable: boolean;
   /**
-   * A restart of one of its machines may stop it for this long, in milliseconds, until the others have a new
-   * leader. Where it is needed for the quorum, the default `ttlMs` is twice as long. Default 0.
+   * How long the backend may be unavailable while it elects a new leader, in milliseconds. If the quorum depends on
+   * this backend, the default `ttlMs` is twice as long, so that leases survive the election. Default 0.
    */
   readonly failoverMs?: number | undefined;
   /**
@@ -66,53 +68,54 @@ export interface Capabilities {
    * of keys. The store must then bound each of its requests itself. Default false.
    */
   readonly quarantineRewritesKeys?: boolean | undefined;
-  /** True when {@link BackendSession.list} works. */
+  /** True if {@link BackendSession.list} is supported. */
   readonly lists: boolean;
-  /** True when the backend wakes waiters; see {@link BackendSession.watch}. Default false. */
+  /** True if the backend notifies waiters; see {@link BackendSession.watch}. Default false. */
   readonly wakes?: boolean | undefined;
-  /** True for `noop()` alone: it excludes nobody, so it must be the only backend. Default false. */
+  /** True only for `noop()`. It provides no mutual exclusion, so it must be the only backend. Default false. */
   readonly grantsEverything?: boolean | undefined;
-  /** True for a store that cannot keep the set of servers, so it must be the only backend. Default false. */
+  /** True if the store can't hold a membership, so it must be the only backend. Default false. */
   readonly decidesAlone?: boolean | undefined;
-  /** Round trips of an acquire of a free key, on a connection that is in use. */
+  /** The round trips that it takes to acquire a free key on a warm connection. */
   readonly acquireRoundTrips: number;
 }
 
-/** The server that answered. The same object as long as nothing changes, which makes it cheap to compare. */
+/** Who sent a reply. The session reuses the object until a field changes, so it can be compared by identity. */
 export interface BackendIdentity {
-  /** Names the server process or the store. Two backends with the same id are one server. */
+  /** Identifies the server process or the store. Two backends with the same id are the same server. */
   readonly serverId: string;
-  /** Names the memory. Another incarnation may have forgotten locks. */
+  /** Identifies one lifetime of the server's data. A new incarnation may have lost locks. */
   readonly incarnation: string;
   /**
-   * The set of servers that decide, as {@link BackendSession.endQuarantine}, {@link BackendSession.installMembership} or {@link
-   * BackendSession.updateMembership} stored it; undefined before.
+   * The stored membership. Undefined until {@link BackendSession.endQuarantine},
+   * {@link BackendSession.installMembership} or {@link BackendSession.updateMembership} stores one.
    */
   readonly membership?: string | undefined;
-  /** The next set, which a command has noted. Nobody goes by it yet. */
+  /** The next membership, which a reconfiguration has prepared. It isn't in effect yet. */
   readonly pending?: string | undefined;
 }
 
-/** The answer to an order of a command that changes the set of servers. */
+/** The reply to {@link BackendSession.updateMembership}. */
 export interface MembershipUpdateReply {
   readonly result: MembershipUpdateResult;
-  /** The set that the backend stores, and the next one if a command has noted it. */
+  /** The backend's membership after the update. */
   readonly membership: string | undefined;
+  /** The backend's pending membership after the update. */
   readonly pending: string | undefined;
-  /** The highest token of any command. */
+  /** The highest ballot that the backend has seen. */
   readonly ballot: bigint;
 }
 
-/** The backend does not vote, since it may have forgotten locks that are still in use. */
+/** The backend doesn't vote, because it may have lost locks that are still in use. */
 export interface Quarantined {
   readonly kind: "quarantined";
   readonly remainingMs: number;
-  /** The answer to an acquire, if another owner has the key: the rest of that lock. */
+  /** In reply to an acquire, if another owner holds the key: the milliseconds until that lock expires. */
   readonly lockedMs?: number | undefined;
   readonly identity: BackendIdentity;
 }
 
-/** A live lock of the same owner is granted again with the same fence, and nothing changes. */
+/** Acquiring is idempotent: if the owner already holds the lock, it gets the same fence and nothing changes. */
 export type AcquireReply =
   | { readonly kind: "granted"; readonly fence: bigint; readonly identity: BackendIdentity }
   | {
@@ -124,7 +127,7 @@ export type AcquireReply =
     }
   | Quarantined;
 
-/** The end of a lock never moves back. "not-owner": there was no live lock of this owner, and none was made. */
+/** An extension never shortens a lock. "not-owner": the owner held no live lock, and none was recreated. */
 export type ExtendReply =
   | { readonly kind: "extended" | "recreated" | "not-owner"; readonly identity: BackendIdentity }
   | Quarantined;
@@ -132,104 +135,111 @@ export type ExtendReply =
 /** One backend's record of one key. */
 export interface KeyRecord {
   /**
-   * The live lock, if there is one. It ends at most {@link Capabilities.earlyByMs} before `remainingMs` has
-   * passed by the backend's clock.
+   * The live lock, if any. It expires at most {@link Capabilities.earlyByMs} before `remainingMs` has passed on the
+   * backend's clock.
    */
   readonly lock: { readonly owner: string; readonly fence: bigint; readonly remainingMs: number } | undefined;
-  /** The counter; 0 when there is none. */
+  /** The fencing counter, or 0 if there is none. */
   readonly counter: bigint;
-  /** The time until the counter is forgotten, in milliseconds. Left out by a store that shows no clock. */
+  /** The time until the counter expires, in milliseconds. Omitted if the store exposes no clock. */
   readonly counterLeftMs?: number | undefined;
-  /** The wait queue. Left out when nobody waits, and by a backend that wakes nobody. */
+  /** The wait queue. Omitted if it is empty, or if the backend has no wake-ups. */
   readonly waiting?: Waiting | undefined;
 }
 
-/** Those who stand in the wait queue of a key. */
+/** A summary of a key's wait queue. */
 export interface Waiting {
-  /** One ticket for each locker, however many callers wait there. */
+  /** Each locker has one ticket, however many of its callers are waiting. */
   readonly tickets: number;
   /** The start of the longest wait, in microseconds of hybrid time. */
   readonly since: bigint;
 }
 
-/** A backend in service votes, a quarantined one does not. */
+/** A backend that is in service votes; a quarantined backend doesn't. */
 export type StatusReply = { readonly kind: "in-service"; readonly identity: BackendIdentity } | Quarantined;
 
-/** "unused": the backend has no metadata record. It was never used for locks, or it lost everything. */
+/**
+ * "unused": the backend has no metadata record. Either it has never been used for locks, or it has lost all its
+ * data.
+ */
 export type PeekReply = StatusReply | { readonly kind: "unused" };
 
 /**
- * A store in use by one locker. Every operation is one atomic step on the store. Acquire and extend compare its
- * metadata record first. Every method rejects with a `BackendError` when the backend did not answer
- * or refused to act. The effect of a rejected operation is unknown: it may still be executed. Methods may be
- * called at the same time, in any number, and never wait for each other. The locker limits them.
+ * One locker's connection to one store.
+ *
+ * Every operation is atomic on the store. Acquire and extend are also conditional on the metadata record. Methods
+ * may be called concurrently and never wait for each other; it is the locker that limits concurrency.
+ *
+ * Every method rejects with a `BackendError` if the backend doesn't respond or refuses the request. A rejected
+ * operation may still be executed later.
  */
 export interface BackendSession {
   acquire(request: AcquireRequest): Promise<AcquireReply>;
   extend(request: ExtendRequest): Promise<ExtendReply>;
   /**
-   * Releases a lock. `ticket` belongs to a lost attempt whose wait goes on. If this frees a lock, the ticket
-   * enters the wait queue before the backend chooses the next waiter. A backend that wakes nobody ignores it.
+   * Releases a lock. An attempt that lost and goes on waiting passes its `ticket`. If the release frees a lock, the
+   * ticket joins the wait queue before the backend chooses the next waiter. A backend without wake-ups ignores it.
    */
   release(key: string, owner: string, ticket?: Ticket): Promise<ReleaseReply>;
-  /** Deletes the lock whoever owns it, and keeps the counter. Resolves to true when there was a lock. */
+  /** Deletes the lock regardless of its owner, and keeps the counter. Resolves to true if there was a lock. */
   forceRelease(key: string): Promise<boolean>;
   inspect(key: string): Promise<KeyRecord>;
   /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` unless {@link Capabilities.lists}. */
   list(request: ListRequest): Promise<ListPage>;
-  /** Raises the counter of a key to at least `ballot`; it never shrinks. Resolves to the counter. */
+  /** Raises the counter of a key to at least `token`, and resolves to the counter. It never decreases. */
   raiseCounter(key: string, token: bigint): Promise<bigint>;
   /** Reads this backend's copy of a job record. Writes a missing metadata record, which dates a data loss. */
   readJob(name: string): Promise<JobCopy>;
-  /** The same without writing anything. The copy cannot prove that a run has not started. */
+  /** Like `readJob`, but writes nothing. The copy can't prove that a run hasn't started. */
   peekJob(name: string): Promise<JobCopy>;
   /** Merges an update into this backend's copy of a job record, and resolves to the result. */
   mergeJob(name: string, update: JobUpdate): Promise<JobRecord>;
   /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store cannot. */
   listJobs(request: PageRequest): Promise<ListPage>;
-  /** Tells whether the backend votes. Like every use it writes a missing metadata record. */
+  /** Reports whether the backend votes. Writes the metadata record if it is missing. */
   status(): Promise<StatusReply>;
-  /** The same for people who only look: changes nothing, and makes no metadata record, table or folder. */
+  /** Like `status`, but read-only: it creates no metadata record, table or directory. */
   peek(): Promise<PeekReply>;
   /**
-   * Puts a quarantined backend into service in `inMs` milliseconds (default 0), if its incarnation is still
-   * this one and its quarantine does not end before. `members` tells the set of servers, in a text without
-   * blanks. A backend that has one keeps it. Resolves to the state after that.
+   * Ends the quarantine in `inMs` milliseconds (default 0), unless the incarnation has changed or the quarantine
+   * ends sooner anyway. Also stores `membership`, a text without spaces, if the backend has none yet. Resolves to
+   * the resulting status.
    */
   endQuarantine(
     incarnation: string,
     how?: { readonly membership?: string | undefined; readonly inMs?: number },
   ): Promise<StatusReply>;
   /**
-   * Tells a backend the set of servers, if its incarnation is still this one. It stores the first set that it is
-   * told, and later versions of it. Resolves to the state after that.
+   * Installs a membership, unless the incarnation has changed. A backend accepts its first membership, and later
+   * versions of it (see `afterInstall` in `protocol/membership.ts`). Resolves to the resulting status.
    */
   installMembership(incarnation: string, membership: string): Promise<StatusReply>;
-  /** Has the backend store what a command decided; see `protocol/reconfiguration.ts`. */
-  updateMembership(order: MembershipUpdate): Promise<MembershipUpdateReply>;
+  /** Applies one step of a reconfiguration; see `protocol/reconfiguration.ts`. */
+  updateMembership(update: MembershipUpdate): Promise<MembershipUpdateReply>;
   /**
-   * Resolves to true when no restart brings back older data than that of the first call, to false while the backend
-   * writes it to disk. Rejects with the reason where that is impossible. Missing where a restart never does.
+   * Persists the backend's data. Resolves to false while it is being written, and to true once a restart can no
+   * longer bring back data from before the first call. Rejects with the reason if that is impossible. Absent if a
+   * restart never brings back old data.
    */
   save?(): Promise<boolean>;
   /**
-   * Begins a quarantine as if the memory were new: after a restore from a backup, which no backend
-   * notices by itself. Locks and counters stay. Replaces a metadata record with other settings. Rejects with
-   * `BACKEND_UNSUPPORTED` when the backend has no metadata record, or under `restartGuard: "off"`.
+   * Starts a new incarnation in quarantine. Use it after restoring a backup, which a backend can't detect by
+   * itself. Locks and counters are kept, and a metadata record with other settings is replaced.
+   *
+   * Rejects with `BACKEND_UNSUPPORTED` if the store can't hold a metadata record, or under `restartGuard: "off"`.
    */
   quarantine(): Promise<Quarantined>;
-  /** Asks the server for its version, role, durability, eviction, access and clock. Changes nothing. */
+  /** Checks the server's version, role, durability, eviction policy, permissions and clock. Read-only. */
   checkHealth(): Promise<HealthCheck>;
   /**
-   * Listens to wake-ups; missing when the backend wakes nobody. A backend that frees a lock reserves the key
-   * for the first ticket in the wait queue, for a short time, and wakes its waiter (`inMs` is 0). It tells
-   * the second waiter to try after the reservation, in case the first is gone. Everybody else is told "held"
-   * meanwhile. Wake-ups may be lost. Returns a function that stops listening.
+   * Subscribes to wake-ups, and returns a function that unsubscribes. Absent if the backend has no wake-ups.
+   *
+   * When a lock is freed, the backend briefly reserves the key for the first ticket in the wait queue and wakes
+   * that waiter (`inMs` is 0). In case the first waiter is dead, the second is asked to retry when the reservation
+   * expires. Meanwhile all other clients get "held". Wake-ups may be lost.
    */
   watch?(listener: (ticket: string, inMs: number) => void): () => void;
-  /**
-   * Takes a ticket out of the wait queue, and gives up its reservation. Missing when the backend wakes nobody.
-   */
+  /** Removes a ticket from the wait queue and gives up its reservation. Absent if the backend has no wake-ups. */
   leave?(key: string, ticket: string): Promise<void>;
   /** Closes what the adapter opened itself; never the caller's client. */
   close(): Promise<void>;
@@ -237,32 +247,33 @@ export interface BackendSession {
 
 /** See {@link Backend.asData}. */
 export interface BackendData {
-  /** The client. */
+  /** The client library. */
   readonly kind: string;
-  /** Its settings. */
+  /** The client's settings. */
   readonly client: unknown;
   /** The options of the adapter. */
   readonly options: object;
 }
 
-/** One independent store that votes. An adapter's factory makes it, and each locker that uses it opens it. */
+/** One independent store that votes. An adapter's factory function creates it, and each locker opens it separately. */
 export interface Backend {
   /** The name of the adapter, such as "redis". */
   readonly kind: string;
-  /** The name in messages and logs; unique in a locker. */
+  /** The name in messages and logs. It must be unique within a locker. */
   readonly name: string;
-  /** Where the server is, whatever the user calls it. Default: the name. */
+  /** The server's address, which doesn't depend on the name that the user chose. Default: the name. */
   readonly address?: string | undefined;
   readonly capabilities: Capabilities;
   /** The user's client or store. Two backends of one locker never share one. */
   readonly client: object;
   /**
-   * The backend as data, so that another thread can open it with a client of its own (`config/reopen.ts`). Data with a
-   * function, such as one for the password, cannot be copied. Without this method no other thread extends its locks.
+   * Describes the backend as plain data, so that the renewal worker can open it with a client of its own
+   * (`config/reopen.ts`). Settings that contain a function, such as a password callback, can't be sent to a worker.
+   * Without this method, locks on this backend are only renewed from the main thread.
    */
   readonly asData?: (() => BackendData) | undefined;
   /** True for the host-local SQLite file that is used when no backend is configured. @internal */
   readonly isFallback?: boolean | undefined;
-  /** Does not wait; the first requests connect. Throws when it cannot serve the deployment. */
+  /** Returns immediately; the first request connects. Throws if the backend can't support these settings. */
   open(deployment: Deployment): Store<unknown>;
 }

@@ -1,9 +1,6 @@
 /**
- * The locks that one session has written and not yet released, each with the version of its record. With these, a
- * release is one conditional write instead of a read and a write.
- *
- * An entry is only a guess at what the store has. If anybody has touched the record, the write conflicts, and the
- * release reads the record as usual. `docs/internals/decisions.md` has the whole argument.
+ * An entry is only a guess at what the store has. If the record has changed, the write conflicts, and the release
+ * falls back to reading it. `docs/internals/decisions.md` has the whole argument.
  */
 import type { LockRecord } from "../protocol/lock-record.js";
 import type { ClockReading } from "../protocol/time.js";
@@ -15,7 +12,7 @@ export interface HeldLock<Version> {
   readonly seen: Read<Version>;
   /** The store's clock while the lock lasts: anywhere between that read and the lock's expiry. */
   readonly now: ClockReading;
-  /** By this process's clock. From then on the lock may have expired. */
+  /** On this process's clock. After this time, the lock may have expired. */
   readonly liveUntilMs: number;
 }
 
@@ -52,8 +49,8 @@ export class HeldLocks<Version> {
     this.#byKey.set(key, {
       owner,
       seen: { ...seen, key: written },
-      // The counter's retention starts at `atMostMs`. If that were the time of the read, a lock that was held for a
-      // minute would have its counter forgotten a minute too early.
+      // The counter's retention starts at `atMostMs`. If that were the time of the read, the counter of a lock that
+      // was held for a minute would expire a minute too early.
       now: { atLeastMs: seen.now.atLeastMs, atMostMs: lock.expiresAt },
       liveUntilMs: askedAtMs + (lock.expiresAt - seen.now.atMostMs),
     });
@@ -61,8 +58,9 @@ export class HeldLocks<Version> {
   }
 
   /**
-   * Forgets the owner's lock, and returns it unless it may have expired. Most stores leave the record of an expired
-   * lock unchanged, so a write would succeed, and the owner would be told that it held the lock to the end.
+   * Removes the owner's entry, and returns it unless the lock may have expired. Most stores leave the record of an
+   * expired lock unchanged, so the write would succeed, and the release would wrongly report that the lock was held
+   * to the end.
    */
   take(key: string, owner: string): HeldLock<Version> | undefined {
     const held = this.#byKey.get(key);

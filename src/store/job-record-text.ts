@@ -69,7 +69,7 @@ export function parseStoredJob(text: string | undefined): ParsedJob {
     const rebuiltMs = server.optionalNumber("rebuiltMs");
     return { kind: "valid", job: { record: recordIn(fields), claimedMs, rebuiltMs } };
   } catch (error) {
-    // The message of a syntax error would quote the text, which may be anybody's.
+    // The message of a syntax error would quote the text, which may be another application's data.
     return { kind: "corrupt", problem: error instanceof FieldError ? error.message : "it is not JSON" };
   }
 }

@@ -1,4 +1,4 @@
-/** Reads the metadata record of a backend, whatever the store is. */
+/** Interprets a store's read: which metadata record the backend should have, who it is, and whether it votes. */
 import { randomBytes } from "node:crypto";
 import type { BackendIdentity, Deployment, Quarantined, StatusReply } from "./backend.js";
 import {
@@ -15,24 +15,24 @@ import {
 } from "../protocol/metadata.js";
 import type { ClockReading } from "../protocol/time.js";
 import type { MetadataLocation, Read } from "./store.js";
-import { foreignMetadata, mismatch } from "./backend-errors.js";
+import { foreignMetadata, metadataMismatch } from "./backend-errors.js";
 
 export interface MetadataReaderOptions {
   readonly name: string;
-  /** True when a plain restart keeps what was acknowledged. */
+  /** True if acknowledged writes survive an ordinary restart. */
   readonly durable: boolean;
   readonly deployment: Deployment;
-  readonly place: MetadataLocation;
-  /** Names a new memory. Default: at random. */
+  readonly location: MetadataLocation;
+  /** Generates the random part of an incarnation. Default: 16 random bytes. */
   readonly newId?: () => string;
-  /** The wall clock of this host, for a store that shows none. Default: `Date.now`. */
+  /** This host's wall clock, used for a store that exposes none. Default: `Date.now`. */
   readonly wallMs?: (() => number) | undefined;
 }
 
 export class MetadataReader {
   readonly #options: MetadataReaderOptions;
   readonly #newId: () => string;
-  /** For the next new metadata record. */
+  /** The id for the next new incarnation. */
   #id: string;
   #identity: BackendIdentity = { serverId: "", incarnation: "" };
 
@@ -43,15 +43,17 @@ export class MetadataReader {
   }
 
   /**
-   * Returns the metadata record that the backend should have. `isThere` is false if it must be written first.
-   * Throws `BACKEND_METADATA_MISMATCH` for a record with other settings, and for a text that is no metadata record.
+   * Returns the metadata record that the backend should have. `isStored` is false if it has yet to be written.
+   * Throws `BACKEND_METADATA_MISMATCH` if the stored record has other settings or can't be parsed.
    */
-  read(seen: Read<unknown>): { readonly metadata: Metadata; readonly isThere: boolean } {
+  read(seen: Read<unknown>): { readonly metadata: Metadata; readonly isStored: boolean } {
     const text = seen.metadata?.value;
     const found = text === undefined ? undefined : this.#parsed(text);
-    const { name, place } = this.#options;
+    const { name, location } = this.#options;
     const expected = this.#expectedIn(seen);
-    if (found !== undefined && !metadataFits(found, expected)) throw mismatch(name, found, expected, place);
+    if (found !== undefined && !metadataFits(found, expected))
+      throw metadataMismatch(name, found, expected, location);
+
     const { now, wall, hasNoPast } = seen;
     const wallMs = this.wallOf(seen).atMostMs;
     let metadata = metadataOf(found, expected, {
@@ -63,13 +65,14 @@ export class MetadataReader {
     // server's own clock may correct it: a client whose clock is behind would backdate a real data loss.
     if (wall !== undefined && metadata.since > wallMs + expected.quarantineMs)
       metadata = { ...metadata, since: wallMs };
+
     if (metadata !== found) this.#id = this.#newId();
-    return { metadata, isThere: metadata === found };
+    return { metadata, isStored: metadata === found };
   }
 
   /**
-   * Returns the metadata record of a quarantine that begins now. It may replace a record with other settings.
-   * Throws `BACKEND_METADATA_MISMATCH` for a text that is no metadata record, since it belongs to somebody else.
+   * Returns the metadata record for a quarantine that starts now. It may replace a record with other settings, but
+   * not a value that can't be parsed: that may be another application's, and throws `BACKEND_METADATA_MISMATCH`.
    */
   quarantined(seen: Read<unknown>): Metadata {
     const text = seen.metadata?.value;
@@ -96,7 +99,7 @@ export class MetadataReader {
     return { atLeastMs: hostMs, atMostMs: hostMs };
   }
 
-  /** Returns the same object while nothing changes, since the locker compares it at every answer. */
+  /** Returns the same object until something changes, because the locker compares it by identity on every reply. */
   identityOf(
     { incarnation, membership, pending }: Metadata,
     seen: Pick<Read<unknown>, "serverId">,
@@ -108,6 +111,7 @@ export class MetadataReader {
       before.incarnation === incarnation &&
       before.membership === membership &&
       before.pending === pending;
+
     if (!isSame)
       this.#identity = {
         serverId,
@@ -118,7 +122,7 @@ export class MetadataReader {
     return this.#identity;
   }
 
-  /** Undefined when the backend votes. */
+  /** Undefined if the backend isn't quarantined. */
   quarantine(metadata: Metadata, seen: Read<unknown>): Quarantined | undefined {
     const remainingMs = quarantineLeftMs(metadata, seen.now.atLeastMs);
     if (remainingMs <= 0) return undefined;
@@ -133,7 +137,7 @@ export class MetadataReader {
 
   #parsed(text: string): Metadata {
     const metadata = parseMetadata(text);
-    if (metadata === undefined) throw foreignMetadata(this.#options.name, text, this.#options.place);
+    if (metadata === undefined) throw foreignMetadata(this.#options.name, text, this.#options.location);
     return metadata;
   }
 
@@ -145,14 +149,14 @@ export class MetadataReader {
       origin,
       losses,
       quarantineMs: deployment.quarantineMs,
-      // Without a wall clock that could be set back, a quarantine ends when the store says so, and may last
-      // longer.
+      // The limit guards against a wall clock that was set back. A store without one times the quarantine itself,
+      // and may make it longer than requested.
       maxQuarantineMs: wall === undefined ? Number.POSITIVE_INFINITY : undefined,
     };
   }
 }
 
-/** The kind of a backend's memory; see `protocol/metadata.ts`. */
+/** The durability that this client expects in a backend's metadata record. */
 export function durabilityFor({ restartGuard }: Deployment, durable: boolean): Durability {
   if (restartGuard === "off") return "off";
   return durable ? "durable" : "volatile";

@@ -2,52 +2,52 @@
 export type { Ticket } from "../protocol/key-queue.js";
 export type { AcquireRequest, ExtendRequest } from "../protocol/lock-record.js";
 
-/** "not-owner": there was no live lock of this owner. */
+/** "not-owner": the owner held no live lock. */
 export type ReleaseReply = "released" | "not-owner";
 
 /** The keys to list. */
 export interface ListRequest extends PageRequest {
-  /** The beginning of the keys; "" for all. */
+  /** Only keys that start with this are listed. Pass "" for all keys. */
   readonly prefix: string;
 }
 
-/** One page of a listing. */
+/** A request for one page of a listing. */
 export interface PageRequest {
-  /** {@link ListPage.next} of the page before; undefined for the first page. */
+  /** The previous page's {@link ListPage.next}, or undefined for the first page. */
   readonly cursor: string | undefined;
-  /** About how many keys to read for one page, so that no page blocks a busy store. */
+  /** Roughly how many keys to scan, so that a listing doesn't block a busy store. */
   readonly pageSize: number;
 }
 
-/** A page may be empty although others follow, and a key may come twice. */
+/** A page may be empty even if more pages follow, and a key may appear twice. */
 export interface ListPage {
   readonly keys: readonly string[];
-  /** The cursor of the next page; undefined after the last one. */
+  /** The cursor for the next page, or undefined if this is the last page. */
   readonly next: string | undefined;
 }
 
-/** One thing about a backend that an operator should know. */
+/** One result of a backend's health check. */
 export interface Finding {
-  /** "problem": a promise of the lock does not hold. "warning": it may not hold. "good": as it should be. */
+  /** "problem": a guarantee of the lock doesn't hold. "warning": it may not hold. "good": nothing to do. */
   readonly level: "good" | "warning" | "problem";
   readonly topic: "version" | "role" | "durability" | "eviction" | "access" | "clock" | "storage";
   /** One sentence without a full stop. */
   readonly text: string;
-  /** The advice; undefined when there is nothing to do. */
+  /** How to fix it. Undefined if there is nothing to do. */
   readonly remedy?: string | undefined;
 }
 
-/** The state of a server, for people. */
+/** A report on a server's configuration and state, for operators. */
 export interface HealthCheck {
   /** Product and version, such as "Redis 7.0.15". */
   readonly server: string;
-  /** The server's wall clock in milliseconds since 1970; undefined when the store shows none. */
+  /** The server's wall clock in Unix milliseconds. Undefined if the store exposes none. */
   readonly wallMs: number | undefined;
   /** The precision of `wallMs` in milliseconds. Default 1. */
   readonly wallGrainMs?: number | undefined;
-  /** As in `Capabilities`, by the settings of this server. */
+  /** Like `Capabilities.failoverMs`, but computed from this server's actual settings. */
   readonly failoverMs?: number | undefined;
-  /** As in `BackendIdentity`; left out when the server does not tell. */
+  /** Like `BackendIdentity.serverId`. Omitted if the server doesn't report one. */
   readonly serverId?: string | undefined;
   readonly findings: readonly Finding[];
 }

@@ -1,4 +1,4 @@
-/** The part of a session that is about the metadata record: what it knows of it, and the operations that change it. */
+/** The half of a session that deals with the metadata record: the cached copy, and the operations that change it. */
 import type {
   BackendIdentity,
   BackendSession,
@@ -20,11 +20,11 @@ import {
 import type { Store, Intent, Read } from "./store.js";
 import { MetadataReader, type MetadataReaderOptions } from "./metadata-reader.js";
 
-/** The metadata record of the last read. */
+/** The metadata record as of the last read. */
 export interface KnownMetadata {
   readonly text: string;
   readonly identity: BackendIdentity;
-  /** False in a quarantine. */
+  /** False during a quarantine. */
   readonly votes: boolean;
 }
 
@@ -39,8 +39,8 @@ const MAX_TRIES = 32;
 export const MAY_CREATE: Intent = { mayLockForMs: undefined };
 export const READ_ONLY: Intent = { mayLockForMs: undefined, readOnly: true };
 
-/** Repeats `attempt` while it returns undefined because of a conflict. */
-export async function untilDone<T>(
+/** Calls `attempt` until it returns a result. It returns undefined after a conflict. */
+export async function retryOnConflict<T>(
   backend: string,
   attempt: (tries: number) => Promise<T | undefined>,
 ): Promise<T> {
@@ -48,18 +48,19 @@ export async function untilDone<T>(
     const done = await attempt(tries);
     if (done !== undefined) return done;
   }
+
   const what = `others wrote the same key or metadata record ${MAX_TRIES} times in between; nothing was changed`;
   throw new BackendError("BACKEND_BUSY", { backend, what });
 }
 
 export class SessionMetadata<Version> {
-  /** A fast path acts only under this record. Another client may have replaced it. */
+  /** The fast path sends this along as its condition, because another client may have replaced the record since. */
   known: KnownMetadata | undefined;
   readonly reader: MetadataReader;
   readonly #store: Pick<Store<Version>, "read" | "swapMetadata">;
   protected readonly name: string;
   protected readonly deployment: Deployment;
-  #learning: Promise<StatusReply> | undefined;
+  #refreshing: Promise<StatusReply> | undefined;
 
   constructor(store: Pick<Store<Version>, "read" | "swapMetadata">, options: MetadataReaderOptions) {
     this.#store = store;
@@ -68,18 +69,26 @@ export class SessionMetadata<Version> {
     this.reader = new MetadataReader(options);
   }
 
-  /** Writes a missing record. Undefined if another read is needed then, as always before a write under the record. */
-  async in(
+  /**
+   * Returns the backend's metadata record, and first writes a new one if it is missing or from an earlier
+   * incarnation.
+   *
+   * Returns undefined if the caller must read again. That is always so after writing a record if `willWrite` is
+   * set, because a conditional write needs the new record's version.
+   */
+  async ensureMetadata(
     seen: Read<Version>,
     { willWrite = true }: { readonly willWrite?: boolean } = {},
   ): Promise<Metadata | undefined> {
-    const { metadata, isThere } = this.reader.read(seen);
-    const text = isThere ? (seen.metadata?.value ?? "") : formatMetadata(metadata);
-    if (!isThere) {
+    const { metadata, isStored } = this.reader.read(seen);
+    const text = isStored ? (seen.metadata?.value ?? "") : formatMetadata(metadata);
+
+    if (!isStored) {
       const written = await this.#store.swapMetadata(text, seen.metadata?.version);
-      // Some stores name their server only beside a record.
+      // Some stores only report their server id once they have a metadata record.
       if (willWrite || written === "conflict" || seen.serverId === "") return undefined;
     }
+
     this.#remember({ metadata, seen }, text);
     return metadata;
   }
@@ -93,17 +102,17 @@ export class SessionMetadata<Version> {
   }
 
   status(): Promise<StatusReply> {
-    return untilDone(this.name, async () => {
+    return retryOnConflict(this.name, async () => {
       const seen = await this.#store.read(undefined, MAY_CREATE);
-      const metadata = await this.in(seen, { willWrite: false });
+      const metadata = await this.ensureMetadata(seen, { willWrite: false });
       return metadata && this.reader.statusOf(metadata, seen);
     });
   }
 
-  /** As {@link SessionMetadata.status}, one read for all who ask at the same time. */
-  learn(): Promise<StatusReply> {
-    this.#learning ??= this.status().finally(() => (this.#learning = undefined));
-    return this.#learning;
+  /** Like {@link SessionMetadata.status}, but concurrent callers share one read. */
+  refreshStatus(): Promise<StatusReply> {
+    this.#refreshing ??= this.status().finally(() => (this.#refreshing = undefined));
+    return this.#refreshing;
   }
 
   async peek(): Promise<PeekReply> {
@@ -132,9 +141,9 @@ export class SessionMetadata<Version> {
     );
   }
 
-  updateMembership(order: MembershipUpdate): Promise<MembershipUpdateReply> {
+  updateMembership(update: MembershipUpdate): Promise<MembershipUpdateReply> {
     return this.#step(({ metadata }) => {
-      const { result, next } = metadataAfterUpdate(metadata, order);
+      const { result, next } = metadataAfterUpdate(metadata, update);
       const { membership, pending, ballot } = next ?? metadata;
       return { next, reply: () => ({ result, membership, pending, ballot }) };
     });
@@ -142,21 +151,23 @@ export class SessionMetadata<Version> {
 
   quarantine(): Promise<Quarantined> {
     const { quarantineMs: remainingMs, restartGuard } = this.deployment;
-    return untilDone<Quarantined>(this.name, async () => {
+    return retryOnConflict<Quarantined>(this.name, async () => {
       if (restartGuard === "off") {
         const what =
           'it cannot be quarantined under restartGuard: "off"; use the restartGuard of your other clients';
         throw new BackendError("BACKEND_UNSUPPORTED", { backend: this.name, what });
       }
+
       const seen = await this.#store.read(undefined, MAY_CREATE);
       const metadata = this.reader.quarantined(seen);
       const written = await this.#store.swapMetadata(formatMetadata(metadata), seen.metadata?.version);
+
       if (written === "conflict") return undefined;
       return { kind: "quarantined", remainingMs, identity: this.reader.identityOf(metadata, seen) };
     });
   }
 
-  /** Writes the metadata record that `change` returns, if it returns one. Resolves to the state after that. */
+  /** Writes the metadata record that `change` returns, if any, and resolves to the resulting status. */
   #change(change: (found: Found<Version>) => Metadata | undefined): Promise<StatusReply> {
     return this.#step((found) => {
       const next = change(found);
@@ -164,13 +175,15 @@ export class SessionMetadata<Version> {
     });
   }
 
+  /** Reads the metadata record, lets `decide` choose the next one, and swaps it in. Retries on a conflict. */
   #step<Reply>(
     decide: (found: Found<Version>) => { readonly next: Metadata | undefined; readonly reply: () => Reply },
   ): Promise<Reply> {
-    return untilDone(this.name, async () => {
+    return retryOnConflict(this.name, async () => {
       const seen = await this.#store.read(undefined, MAY_CREATE);
-      const metadata = await this.in(seen);
+      const metadata = await this.ensureMetadata(seen);
       if (metadata === undefined) return undefined;
+
       const { next, reply } = decide({ metadata, seen });
       if (next !== undefined) {
         const text = formatMetadata(this.reader.dated(metadata, next, seen));

@@ -1,8 +1,10 @@
 /**
- * A store in use by one locker: the only session there is. An operation takes the fast path of the store, if there is
- * one and the case is plain. Otherwise it reads the record of a key, decides by `protocol/lock-record.ts` and
- * `protocol/metadata.ts`, and writes only if nothing has changed since. A release skips the read if the session remembers
- * the record (`held-locks.ts`).
+ * Runs the lock protocol on any store.
+ *
+ * An operation first tries the store's fast path, if it has one. Otherwise, or if the fast path declines, the
+ * operation takes the slow path: it reads the key's record, decides with the pure functions in
+ * `protocol/lock-record.ts` and `protocol/metadata.ts`, and writes the result with a compare-and-swap. After a
+ * conflict it starts over. A release skips the read if the session remembers the record (`held-locks.ts`).
  */
 import type {
   AcquireReply,
@@ -46,33 +48,40 @@ import { HeldLocks, type HeldLock } from "./held-locks.js";
 import { formatStoredJob, parseStoredJob } from "./job-record-text.js";
 import { LockingRequests, type LockingRequest } from "./locking-requests.js";
 import { counterCorrupt, newerJobFormat } from "./backend-errors.js";
-import { READ_ONLY, MAY_CREATE, SessionMetadata, untilDone } from "./session-metadata.js";
+import { READ_ONLY, MAY_CREATE, SessionMetadata, retryOnConflict } from "./session-metadata.js";
 
 export interface SessionOptions {
-  /** Names a new memory. Default: at random. */
+  /** Generates the random part of an incarnation. Default: 16 random bytes. */
   readonly newId?: () => string;
-  /** The wall clock of this host, for a store that has none. Default: `Date.now`. */
+  /** This host's wall clock, used for a store that has none. Default: `Date.now`. */
   readonly wallMs?: () => number;
-  /** A clock of this process in milliseconds, which never goes back. Default: `performance.now`. */
+  /** A monotonic clock in milliseconds. Default: `performance.now`. */
   readonly monotonicMs?: () => number;
-  /** Locks last this much longer than asked for; see {@link Capabilities.severalClocks}. Default 0. */
+  /** Milliseconds to add to every TTL; see {@link Capabilities.severalClocks}. Default 0. */
   readonly longerMs?: number;
-  /** Called before each read of the store. The returned function takes its wall clock. */
+  /** Called before each read of the store. The function that it returns receives the store's wall clock. */
   readonly asksClock?: () => (wall: ClockReading | undefined) => void;
 }
 
+/** The inputs of a decision that depends on the metadata record. */
 interface UnderMetadata<Version> {
   readonly metadata: Metadata;
   readonly seen: Read<Version>;
   readonly context: RecordContext;
 }
 
-/** A place in the wait queue is only advice, and worth fewer tries. */
+/** An acquire or an extension on the slow path. Only these can write a lock. */
+interface LockingOperation {
+  readonly ttlMs: number;
+  readonly tracked: LockingRequest;
+}
+
+/** Mutual exclusion doesn't depend on the wait queue, so a write that only changes the queue gives up sooner. */
 const MAX_BEST_EFFORT_TRIES = 8;
-/** Writes between two calls of `purge`. */
+/** The number of writes between two calls of `Store.purge`. */
 const PURGE_EVERY = 500;
 
-/** Opens the store of a backend. It is closed with the session. */
+/** Opens a backend's store. Closing the session closes the store. */
 export function openSession(
   backend: Pick<Backend, "name" | "capabilities" | "open">,
   deployment: Deployment,
@@ -101,16 +110,16 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     deployment: Deployment,
     { newId, wallMs, monotonicMs = () => performance.now(), longerMs = 0, asksClock }: SessionOptions,
   ) {
-    const { metadataLocation: place = { metadata: "its metadata record" } } = store;
+    const { metadataLocation: location = { description: "its metadata record" } } = store;
     const read: Store<Version>["read"] = async (key, intent) => {
-      const tell = asksClock?.();
+      const reportClock = asksClock?.();
       const seen = await store.read(key, intent);
-      tell?.(seen.wall);
+      reportClock?.(seen.wall);
       return seen;
     };
     super(
       { read, swapMetadata: (text, seen) => store.swapMetadata(text, seen) },
-      { name, durable, deployment, place, wallMs, ...(newId && { newId }) },
+      { name, durable, deployment, location, wallMs, ...(newId && { newId }) },
     );
     this.#store = store;
     this.#read = read;
@@ -119,9 +128,11 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     this.#longerMs = longerMs;
     this.#monotonicMs = monotonicMs;
     this.#held = new HeldLocks(monotonicMs);
+
     if (store.save !== undefined) this.save = store.save.bind(store);
     // A session that has only peeked must not write the metadata record.
-    store.onReconnect?.(async () => (this.known === undefined ? undefined : this.learn()));
+    store.onReconnect?.(async () => (this.known === undefined ? undefined : this.refreshStatus()));
+
     const { wakeUps } = store;
     if (wakeUps === undefined) return;
     this.watch = (listener) => wakeUps.watch(listener);
@@ -130,138 +141,168 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
       const id = wakeUps.address(ticketId);
       if (id === undefined) return;
       if (store.fast?.leave !== undefined) await store.fast.leave(key, id);
-      else await this.#underAnyMetadata(key, (kept, context) => leaveKey(kept, id, context));
+      else await this.#underAnyMetadata(key, (record, context) => leaveKey(record, id, context));
     };
   }
 
-  /** Without asynchronous functions on the usual way, which would cost a tenth of a busy client. */
-  acquire(request: AcquireRequest): Promise<AcquireReply> {
-    const { key, owner, ttlMs, proposal, ticket } = request;
-    const named = this.#named(ticket);
-    const asked: AcquireRequest = { key, owner, ttlMs: ttlMs + this.#longerMs, proposal, ticket: named };
-    const since = this.#locking.releases;
-    const { known } = this;
-    const { fast } = this.#store;
-    const replying =
-      fast !== undefined && known?.votes === true
-        ? fast.acquire(asked, known.text).then((answer) => {
-            const reply = answer && replyOf(answer, known.identity, this.deployment);
-            // Mostly the metadata record is a new one. One read tells it, and who has the key: a win waits for that.
-            return reply ?? this.#locking.during(asked, since, (own) => this.#acquireInSteps(asked, own));
-          })
-        : this.#learnAndAcquire(asked, since);
-    return ticket === undefined || named === undefined
-      ? replying
-      : replying.then((reply) => {
-          if (reply.kind === "held") this.#store.wakeUps?.joined?.(ticket);
-          else this.#store.wakeUps?.left?.(ticket.id);
-          return reply;
-        });
+  /** Not an async function: on the fast path, the extra promises would cost a busy client 10% of its throughput. */
+  acquire({ key, owner, ttlMs, proposal, ticket }: AcquireRequest): Promise<AcquireReply> {
+    const addressed = this.#addressed(ticket);
+    const request: AcquireRequest = {
+      key,
+      owner,
+      ttlMs: ttlMs + this.#longerMs,
+      proposal,
+      ticket: addressed,
+    };
+
+    const replying = this.#sendAcquire(request);
+    if (ticket === undefined || addressed === undefined) return replying;
+
+    return replying.then((reply) => {
+      if (reply.kind === "held") this.#store.wakeUps?.joined?.(ticket);
+      else this.#store.wakeUps?.left?.(ticket.id);
+      return reply;
+    });
   }
 
-  /** As the store names it. Undefined if it wakes nobody. */
-  #named(ticket: Ticket | undefined): Ticket | undefined {
+  /** The ticket under its id in the store's wait queue. Undefined if this session can't receive wake-ups. */
+  #addressed(ticket: Ticket | undefined): Ticket | undefined {
     if (ticket === undefined) return undefined;
     const id = this.#store.wakeUps?.address(ticket.id);
     return id === undefined ? undefined : { ...ticket, id };
   }
 
-  #learnAndAcquire(asked: AcquireRequest, since: number): Promise<AcquireReply> {
-    return this.#locking.during(asked, since, async (own) => {
-      const { fast } = this.#store;
-      if (fast !== undefined && this.known?.votes !== false) {
-        const status = await this.learn();
-        // A new deployment has no locks.
-        if (status.kind === "quarantined" && status.identity.membership === undefined) return status;
-        const { known } = this;
-        const isPlain = known?.votes === true && !own.isOver;
-        const answer = isPlain ? await fast.acquire(asked, known.text) : undefined;
-        const reply = answer && known && replyOf(answer, known.identity, this.deployment);
-        if (reply !== undefined) return reply;
-      }
-      return this.#acquireInSteps(asked, own);
+  #sendAcquire(request: AcquireRequest): Promise<AcquireReply> {
+    const releasesAtStart = this.#locking.releases;
+    const { known } = this;
+    const { fast } = this.#store;
+    if (fast === undefined || known?.votes !== true) return this.#acquireCold(request, releasesAtStart);
+
+    return fast.acquire(request, known.text).then((answer) => {
+      const reply = answer && fastPathReply(answer, known.identity, this.deployment);
+      // The fast path usually declines because the metadata record has changed. The slow path gets the new record
+      // and the key's holder in a single read, which matters because the attempt may be waiting for both.
+      return (
+        reply ??
+        this.#locking.track(request, releasesAtStart, (tracked) => this.#acquireSlowly(request, tracked))
+      );
     });
   }
 
-  #acquireInSteps(asked: AcquireRequest, own: LockingRequest): Promise<AcquireReply> {
-    const { key, owner, ttlMs, proposal, ticket } = asked;
-    return this.#underMetadata<AcquireReply>(key, { ttlMs, own }, ({ metadata, seen, context }) => {
-      const { reader } = this;
-      const quarantined = reader.quarantine(metadata, seen);
+  /** For a store without a fast path, or a backend that isn't known to vote. */
+  #acquireCold(request: AcquireRequest, releasesAtStart: number): Promise<AcquireReply> {
+    return this.#locking.track(request, releasesAtStart, async (tracked) => {
+      const { fast } = this.#store;
+      if (fast === undefined || this.known?.votes === false) return this.#acquireSlowly(request, tracked);
+
+      // These are the session's first requests. They share one read of the metadata record.
+      const status = await this.refreshStatus();
+      // A backend that was never bootstrapped has no lock to report.
+      if (status.kind === "quarantined" && status.identity.membership === undefined) return status;
+
+      const { known } = this;
+      const mayUseFastPath = known?.votes === true && !tracked.isReleased;
+      const answer = mayUseFastPath ? await fast.acquire(request, known.text) : undefined;
+      const reply = answer && known && fastPathReply(answer, known.identity, this.deployment);
+      return reply ?? this.#acquireSlowly(request, tracked);
+    });
+  }
+
+  #acquireSlowly(request: AcquireRequest, tracked: LockingRequest): Promise<AcquireReply> {
+    const { key, owner, ttlMs, proposal, ticket } = request;
+    return this.#underMetadata<AcquireReply>(key, { ttlMs, tracked }, ({ metadata, seen, context }) => {
+      const quarantined = this.reader.quarantine(metadata, seen);
       if (quarantined !== undefined) {
-        // Programs with an old list may have locked the key before the quarantine.
+        // The backend doesn't vote, but still reports a holder. A client with a stale endpoint list may have locked
+        // the key here before the quarantine, and the split-brain check needs to know.
         const { lock } = this.#recordIn(seen);
         const lockedMs = lock === undefined || lock.owner === owner ? undefined : lock.remainingMs;
         return { answer: { ...quarantined, lockedMs }, next: undefined };
       }
-      const identity = reader.identityOf(metadata, seen);
-      // Its release has come already.
-      if (own.isOver) return { answer: { kind: "held", remainingMs: undefined, identity }, next: undefined };
-      const request = { owner, ttlMs, proposal: clamped(proposal, seen.wall, this.#skewMicros), ticket };
-      const { answer, ...step } = acquireKey(seen.key?.value, request, context);
-      if (answer.kind === "counter-full") throw counterCorrupt(this.name, key);
-      if (answer.kind === "granted")
-        return { answer: { ...answer, identity }, next: durably(step, seen.key?.value) };
-      return { answer: { ...answer, identity }, ...step };
+
+      const identity = this.reader.identityOf(metadata, seen);
+      // The release has already been sent, so a lock written now would be an orphan.
+      if (tracked.isReleased)
+        return { answer: { kind: "held", remainingMs: undefined, identity }, next: undefined };
+
+      const bounded = { owner, ttlMs, proposal: clamped(proposal, seen.wall, this.#skewMicros), ticket };
+      const { answer, ...step } = acquireKey(seen.key?.value, bounded, context);
+      switch (answer.kind) {
+        case "counter-full":
+          throw counterCorrupt(this.name, key);
+        case "granted":
+          return { answer: { ...answer, identity }, next: durably(step, seen.key?.value) };
+        case "held":
+          return { answer: { ...answer, identity }, ...step };
+      }
     });
   }
 
-  extend(request: ExtendRequest): Promise<ExtendReply> {
-    const asked = { ...request, ttlMs: request.ttlMs === 0 ? 0 : request.ttlMs + this.#longerMs };
-    const since = this.#locking.releases;
+  extend(original: ExtendRequest): Promise<ExtendReply> {
+    // A TTL of 0 only raises the counter, and must not move the expiry.
+    const request = { ...original, ttlMs: original.ttlMs === 0 ? 0 : original.ttlMs + this.#longerMs };
+    const releasesAtStart = this.#locking.releases;
+    const slowly = (): Promise<ExtendReply> =>
+      this.#locking.track(request, releasesAtStart, (tracked) => this.#extendSlowly(request, tracked));
+
     const { known } = this;
-    const fast = known && this.#store.fast?.extend(asked, known.text);
-    const inSteps = (): Promise<ExtendReply> =>
-      this.#locking.during(request, since, (own) => this.#extendInSteps(asked, own));
-    if (fast === undefined) return inSteps();
-    return fast.then((kind) => {
-      // A quarantined backend may have granted another's lock after it forgot this one.
+    const extending = known && this.#store.fast?.extend(request, known.text);
+    if (extending === undefined) return slowly();
+
+    return extending.then((kind) => {
+      // "not-owner" counts towards revoking the lease. A quarantined backend must not say that: it may have lost
+      // this lock and granted the key to another attempt before the loss was noticed.
       const isFinal = kind === "extended" || (kind === "not-owner" && known?.votes === true);
-      return isFinal && known !== undefined ? { kind, identity: known.identity } : inSteps();
+      return isFinal && known !== undefined ? { kind, identity: known.identity } : slowly();
     });
   }
 
-  #extendInSteps(request: ExtendRequest, own: LockingRequest): Promise<ExtendReply> {
+  #extendSlowly(request: ExtendRequest, tracked: LockingRequest): Promise<ExtendReply> {
     const { key, ttlMs, mayHeal } = request;
-    return this.#underMetadata<ExtendReply>(key, { ttlMs, own }, ({ metadata, seen, context }) => {
-      const { reader } = this;
-      const quarantined = reader.quarantine(metadata, seen);
-      const asked = {
+    return this.#underMetadata<ExtendReply>(key, { ttlMs, tracked }, ({ metadata, seen, context }) => {
+      const quarantined = this.reader.quarantine(metadata, seen);
+      const extension = {
         ...request,
-        mayHeal: mayHeal && !own.isOver,
+        // Recreating the lock after its release would leave an orphan.
+        mayHeal: mayHeal && !tracked.isReleased,
         quarantined: quarantined !== undefined,
         mayRestoreLocks:
           quarantined !== undefined && mayRestoreLocks(quarantined.remainingMs, this.deployment),
       };
-      const { answer, next } = extendKey(seen.key?.value, asked, context);
+
+      const { answer, next } = extendKey(seen.key?.value, extension, context);
       if (answer === "quarantined") return { answer: quarantined as Quarantined, next };
-      return { answer: { kind: answer, identity: reader.identityOf(metadata, seen) }, next };
+      return { answer: { kind: answer, identity: this.reader.identityOf(metadata, seen) }, next };
     });
   }
 
-  release(key: string, owner: string, asked?: Ticket): Promise<ReleaseReply> {
-    const ticket = this.#named(asked);
-    // Before the write, since the watch may show its effect at once.
-    if (asked !== undefined && ticket !== undefined) this.#store.wakeUps?.joined?.(asked);
-    const writes = this.#locking.release(key, owner);
-    return writes === undefined
-      ? this.#releaseNow(key, owner, ticket)
-      : writes.then(() => this.#releaseNow(key, owner, ticket));
+  release(key: string, owner: string, ticket?: Ticket): Promise<ReleaseReply> {
+    const addressed = this.#addressed(ticket);
+    // Register the ticket before the write, because its wake-up may arrive before the reply does.
+    if (ticket !== undefined && addressed !== undefined) this.#store.wakeUps?.joined?.(ticket);
+
+    const writesInFlight = this.#locking.release(key, owner);
+    return writesInFlight === undefined
+      ? this.#releaseNow(key, owner, addressed)
+      : writesInFlight.then(() => this.#releaseNow(key, owner, addressed));
   }
 
+  /** Tries the cheapest way first: the fast path, then a write on the remembered record, then a read and a write. */
   #releaseNow(key: string, owner: string, ticket: Ticket | undefined): Promise<ReleaseReply> {
     const held = this.#held.take(key, owner);
     const afterRead = (): Promise<ReleaseReply> =>
-      this.#underAnyMetadata(key, (kept, context) => releaseKey(kept, { owner, ticket }, context));
-    // A ticket's place in the wait queue is dated by the store's clock, which takes a read.
-    const inSteps = (): Promise<ReleaseReply> =>
+      this.#underAnyMetadata(key, (record, context) => releaseKey(record, { owner, ticket }, context));
+    // A ticket expires by the store's clock, so adding one takes a read.
+    const slowly = (): Promise<ReleaseReply> =>
       held === undefined || ticket !== undefined
         ? afterRead()
         : this.#releaseRemembered(key, held).then((outcome) => (outcome === "stale" ? afterRead() : outcome));
+
     const { fast } = this.#store;
     return fast === undefined
-      ? inSteps()
-      : fast.release(key, owner, ticket).then((released) => released ?? inSteps());
+      ? slowly()
+      : fast.release(key, owner, ticket).then((released) => released ?? slowly());
   }
 
   async #releaseRemembered(
@@ -288,11 +329,12 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   #recordIn({ now, wall, key: found }: Read<Version>): KeyRecord {
     const { lock, counter, queue, retainUntil } = withoutExpired(found?.value, now);
     const waiting = waitingNow(queue, now);
-    // As it was written: from the latest time that the clock may show.
+    // The retention was computed from the clock's upper bound, so the same bound is subtracted here.
     const counterLeftMs = wall && counter > 0n ? retainUntil - now.atMostMs : undefined;
     if (lock === undefined) return { lock, counter, counterLeftMs, waiting };
+
     const { owner, fence, expiresAt } = lock;
-    // With a coarse clock, the least that may be left.
+    // If the clock is coarse, report the least time that may be left.
     const remainingMs = Math.max(0, expiresAt - now.atMostMs - this.#longerMs);
     return { lock: { owner, fence, remainingMs }, counter, counterLeftMs, waiting };
   }
@@ -302,13 +344,13 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   }
 
   raiseCounter(key: string, token: bigint): Promise<bigint> {
-    return this.#underAnyMetadata(key, (kept, context) => raiseCounter(kept, token, context));
+    return this.#underAnyMetadata(key, (record, context) => raiseCounter(record, token, context));
   }
 
   readJob(name: string): Promise<JobCopy> {
-    return untilDone(this.name, async () => {
+    return retryOnConflict(this.name, async () => {
       const { seen, stored } = await this.#readJob(name, MAY_CREATE);
-      const metadata = await this.in(seen);
+      const metadata = await this.ensureMetadata(seen);
       if (metadata === undefined) return undefined;
 
       const intactForMs = this.reader.intactForMs(metadata, seen);
@@ -322,7 +364,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   }
 
   mergeJob(name: string, update: JobUpdate): Promise<JobRecord> {
-    return untilDone(this.name, async () => {
+    return retryOnConflict(this.name, async () => {
       const { seen, stored } = await this.#readJob(name, MAY_CREATE);
       const next = storedAfter(stored, update, this.reader.wallOf(seen).atMostMs);
       const text = formatStoredJob(next);
@@ -356,45 +398,47 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     return this.#store.close();
   }
 
+  /** For acquires and extensions, which are votes, and so only valid under the metadata record that they read. */
   #underMetadata<Answer>(
     key: string,
-    how: { readonly ttlMs: number | undefined; readonly own?: LockingRequest },
-    decide: (at: UnderMetadata<Version>) => Step<Answer>,
+    locking: LockingOperation,
+    decide: (inputs: UnderMetadata<Version>) => Step<Answer>,
   ): Promise<Answer> {
-    return this.#change(key, { ...how, underMetadata: true }, async (seen) => {
-      const metadata = await this.in(seen);
+    return this.#readAndSwap(key, locking, async (seen) => {
+      const metadata = await this.ensureMetadata(seen);
       return metadata && (() => decide({ metadata, seen, context: this.#contextOf(seen) }));
     });
   }
 
+  /** For operations that create no lock, and so are safe in any incarnation and during a quarantine. */
   #underAnyMetadata<Answer>(
     key: string,
-    decide: (kept: LockRecord | undefined, context: RecordContext) => Step<Answer>,
+    decide: (record: LockRecord | undefined, context: RecordContext) => Step<Answer>,
   ): Promise<Answer> {
-    return this.#change(
+    return this.#readAndSwap(
       key,
-      { ttlMs: undefined, underMetadata: false },
+      undefined,
       async (seen) => () => decide(seen.key?.value, this.#contextOf(seen)),
     );
   }
 
   /**
-   * Does one step to a key. `prepare` returns undefined if another read is needed. The step is decided in the turn in
-   * which it is written, so that no release comes between.
+   * The slow path: reads a key's record, decides, and swaps the result in. Starts over after a conflict.
+   *
+   * `prepare` resolves to the function that decides, or to undefined if the store must be read again. It doesn't
+   * decide by itself, because there must be no `await` between the decision and the write. A release that arrived
+   * in that gap would neither stop the write nor wait for it.
    */
-  async #change<Answer>(
+  async #readAndSwap<Answer>(
     key: string,
-    how: {
-      readonly ttlMs: number | undefined;
-      readonly underMetadata: boolean;
-      readonly own?: LockingRequest;
-    },
+    locking: LockingOperation | undefined,
     prepare: (seen: Read<Version>) => Promise<(() => Step<Answer>) | undefined>,
   ): Promise<Answer> {
     const store = this.#store;
-    const { answer } = await untilDone(this.name, async (tries) => {
+    const { answer } = await retryOnConflict(this.name, async (tries) => {
       const askedAtMs = this.#monotonicMs();
-      const seen = await this.#read(key, { mayLockForMs: how.ttlMs });
+      const seen = await this.#read(key, { mayLockForMs: locking?.ttlMs });
+
       let step: Step<Answer> | undefined;
       try {
         const decide = await prepare(seen);
@@ -403,15 +447,19 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
         if (step?.next === undefined) store.discard?.(seen, key);
       }
       if (step?.next === undefined) return step;
-      const writing = store.swap(key, step.next, { seen, underMetadata: how.underMetadata });
-      if (how.own !== undefined) how.own.writing = writing;
-      // A request gets its answer even if its place in the wait queue cannot be written.
-      const written = await (step.isBestEffort === true ? writing.catch(() => "given up") : writing);
-      if (written === "conflict" && !(step.isBestEffort === true && tries >= MAX_BEST_EFFORT_TRIES))
-        return undefined;
-      if (how.own !== undefined && typeof written === "object") {
-        const record = { value: step.next, version: written.version };
-        this.#held.remember(key, { owner: how.own.owner, seen, askedAtMs, written: record });
+
+      const write = store.swap(key, step.next, { seen, underMetadata: locking !== undefined });
+      if (locking !== undefined) locking.tracked.lastWrite = write;
+
+      // A request gets its answer even if its ticket can't be added to the wait queue.
+      const isBestEffort = step.isBestEffort === true;
+      const outcome = await (isBestEffort ? write.catch(() => "failed" as const) : write);
+      const givesUp = isBestEffort && tries >= MAX_BEST_EFFORT_TRIES;
+      if (outcome === "conflict" && !givesUp) return undefined;
+
+      if (locking !== undefined && typeof outcome === "object") {
+        const written = { value: step.next, version: outcome.version };
+        this.#held.remember(key, { owner: locking.tracked.owner, seen, askedAtMs, written });
       }
       this.#purgePeriodically(seen);
       return step;
@@ -421,14 +469,14 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
 
   #contextOf({ now, wall }: Read<Version>): RecordContext {
     const { tokenRetentionMs: retentionMs, quarantineMs } = this.deployment;
-    // Without a wall clock that could be set back, a lock ends when the store says so.
+    // The limit guards against a wall clock that was set back. A store without one expires its locks itself.
     return { now, retentionMs, maxLockMs: wall && quarantineMs };
   }
 
   #purgePeriodically({ now }: Read<Version>): void {
     if (this.#store.purge === undefined || --this.#untilPurge > 0) return;
     this.#untilPurge = PURGE_EVERY;
-    // Records that cannot be deleted now are deleted another time.
+    // Purging is housekeeping. If it fails, a later call deletes the records.
     this.#store.purge(now).catch(() => undefined);
   }
 }
@@ -444,20 +492,21 @@ function durably(step: Pick<Step<unknown>, "next">, stored: LockRecord | undefin
   return step.next ?? stored;
 }
 
-/** Undefined for what the session must decide: a full counter, and a lock that lasts too long. */
-function replyOf(
+/** Undefined if the slow path must take over: for a full counter, or an implausibly late expiry. */
+function fastPathReply(
   answer: AcquireAnswer,
   identity: BackendIdentity,
   { quarantineMs }: Deployment,
 ): AcquireReply | undefined {
   if (answer.kind === "granted") return { kind: "granted", fence: answer.fence, identity };
   if (answer.kind !== "held") return undefined;
-  // The end was written before the clock was set back. `acquireKey` gives it an earlier one.
+
+  // Such an expiry was written before the clock was set back. `acquireKey` shortens it.
   const isTooLong = answer.remainingMs > (answer.reserved === true ? MAX_RESERVED_MS : quarantineMs);
   return isTooLong ? undefined : { ...answer, identity };
 }
 
-/** Moves the proposal into the window around the store's wall clock, which may be coarse. */
+/** Clamps the proposal to within `skew` of the store's wall clock, which may be coarse. */
 function clamped(proposal: bigint, wall: ClockReading | undefined, skew: bigint): bigint {
   if (wall === undefined) return proposal;
   const micros = (ms: number): bigint => BigInt(Math.round(ms * 1000));

@@ -1,10 +1,10 @@
 /**
- * The contract of every store. A store reads records and swaps them; one session (`session.ts`) decides, by the
- * same rules for every store.
+ * The interface that an adapter implements. A store only reads records and swaps them. All decisions are made by
+ * the session (`session.ts`), so every store follows the same rules.
  *
- * A record has two lives. Its lock lives until `lock.expiresAt`, its counter until `retainUntil`, and neither end follows
- * from the other. A store keeps both as they were written. A swap may move each of them to an earlier time, so a store
- * must be able to shorten a lock.
+ * A record has two independent lifetimes: its lock lasts until `lock.expiresAt`, and its counter until
+ * `retainUntil`. A store must keep both as they were written. A swap may move either one to an earlier time, so a
+ * store must be able to shorten a lock.
  */
 import type {
   AcquireRequest,
@@ -27,46 +27,52 @@ export interface Stored<Value, Version> {
 
 /** The state of a store at the time of a read. */
 export interface Read<Version> {
-  /** The clock by which locks and quarantines end. Read it each time, never remember it. */
+  /** The clock that expires locks and quarantines. Read it on every call; never cache it. */
   readonly now: ClockReading;
-  /** The store's wall clock, to which proposals are clamped. Undefined if the store shows none. */
+  /** The store's wall clock, to which proposals are clamped. Undefined if the store exposes none. */
   readonly wall: ClockReading | undefined;
   /**
-   * The text of the metadata record. Undefined if there is none. Another client may replace it at any time, also while a
-   * session is open, so a store never remembers it from an earlier read.
+   * The text of the metadata record, or undefined if there is none. Another client may replace it at any time, so
+   * never cache it.
    */
   readonly metadata: Stored<string, Version> | undefined;
   /**
-   * Names the process of a volatile store, or the data of a durable one, without blanks. Another origin means
-   * another memory. "" if the store names neither, so that only the metadata record shows a loss.
+   * Identifies the process of a volatile store, or the data set of a durable one. It must not contain spaces. A
+   * change of origin starts a new incarnation. Use "" if the store has no such id; then only a missing metadata
+   * record reveals a data loss.
    */
   readonly origin: string;
-  /** Counts losses of a part of the data, for instance by eviction. */
+  /** Counts partial data losses, such as evictions. */
   readonly losses?: number | undefined;
   /** True for a store that lives and dies with its only process, so that it cannot have lost an earlier job run. */
   readonly hasNoPast?: boolean | undefined;
-  /** Names the server, so that a duplicate is noticed. "" if the store does not name it. */
+  /**
+   * Identifies the server, so that the locker notices if it is configured twice. Use "" if the store has no such
+   * id.
+   */
   readonly serverId: string;
-  /** The record of the key; undefined if there is none, or if no key was asked for. */
+  /** The key's record. Undefined if there is none, or if no key was requested. */
   readonly key?: Stored<LockRecord, Version> | undefined;
   /** The text of a job record, from {@link Store.readJob}; undefined if there is none. */
   readonly job?: Stored<string, Version> | undefined;
 }
 
+/** What the session may do after a read. */
 export interface Intent {
-  /** The TTL of the lock that may be written next. Undefined if none may be. */
+  /** The TTL of the lock that the session may write next, or undefined if it will write none. */
   readonly mayLockForMs: number | undefined;
   /** The read must not create anything, such as a table. With a key, only its record and the clock are needed. */
   readonly readOnly?: true | undefined;
 }
 
+/** What must be unchanged for a swap to succeed. */
 export interface Condition<Version> {
   /**
    * The read on which the write was decided. After a swap that returned {@link Written}, it may be a shallow copy of
    * that swap's read, whose `key` is the record that was written.
    */
   readonly seen: Read<Version>;
-  /** True when the metadata record must still be the one of that read. */
+  /** True if the metadata record must also be unchanged since that read. */
   readonly underMetadata: boolean;
 }
 
@@ -84,32 +90,38 @@ export interface Written<Version> {
   readonly version: Version;
 }
 
-/** Where a metadata record lies, for messages that say how to delete it. */
+/** Where the metadata record is stored. Error messages use this to explain how to delete it. */
 export interface MetadataLocation {
-  /** "the key ql:meta". */
-  readonly metadata: string;
-  /** The option that separates two applications on one server: "prefix". */
-  readonly separateBy?: string | undefined;
+  /** A noun phrase, such as "the key ql:meta". */
+  readonly description: string;
+  /** The adapter option that keeps two applications on one server apart, such as "prefix" or "table". */
+  readonly namespaceOption?: string | undefined;
 }
 
 /**
- * A store with compare and swap. Nine methods are required. Every method ends in bounded time, and rejects with a
- * `BackendError`. The effect of a rejected call is unknown unless the error code says otherwise. Methods may be called
- * at the same time, in any number.
+ * A store with compare-and-swap. Nine methods are required.
+ *
+ * Methods may be called concurrently. Each must settle in bounded time, and may only reject with a `BackendError`.
+ * The effect of a rejected call is unknown, unless the error code says otherwise.
  */
 export interface Store<Version> {
   /**
-   * Reads the clock, the metadata record and, with a key, its record. The record must not be of a later memory than the
-   * metadata record.
+   * Reads the clock, the metadata record and, if a key is given, its record. The key's record must not come from a
+   * later incarnation than the metadata record.
    */
   read(key: string | undefined, intent: Intent): Promise<Read<Version>>;
   /**
-   * Replaces the record of a key if it is still the one of `seen`. With `underMetadata`, the metadata record must be
-   * unchanged as well: in the same atomic step, or read again before and after the write on one connection.
+   * Replaces a key's record if it is unchanged since `seen`. With `underMetadata`, the metadata record must be
+   * unchanged too. Check that in the same atomic step, or read the metadata record before and after the write on
+   * one connection. Otherwise a server that was wiped after the read would grant a lock without a quarantine.
    */
   swap(key: string, next: LockRecord, condition: Condition<Version>): Promise<Swapped | Written<Version>>;
-  /** Replaces the metadata record if it still has the version `seen`; undefined: if there is still none. */
+  /**
+   * Replaces the metadata record if it still has the version `seen`. If `seen` is undefined, there must be no
+   * record.
+   */
   swapMetadata(text: string, seen: Version | undefined): Promise<Swapped>;
+  /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` if the store cannot. */
   list(request: ListRequest): Promise<ListPage>;
   /**
    * Reads the clock, the metadata record and the record of a job. Read the job record first, or both atomically. In the
@@ -125,60 +137,64 @@ export interface Store<Version> {
   swapJob(name: string, text: string, seen: Read<Version>): Promise<Swapped>;
   /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store cannot. */
   listJobs(request: PageRequest): Promise<ListPage>;
+  /** Reports on the server's configuration, for `quorum-lock check`. Must not change anything. */
   checkHealth(): Promise<HealthCheck>;
   /** Closes what the adapter opened itself; never the caller's client. */
   close(): Promise<void>;
 
   /** Default: "its metadata record". */
   readonly metadataLocation?: MetadataLocation | undefined;
-  /** Tells that no write follows a read, so that preparations for it may be undone. */
+  /** Called when no write will follow a read, so that the store can drop whatever it prepared for one. */
   discard?(seen: Read<Version>, key: string): void;
   /**
-   * Has the server write to disk what it has stored, for a store that may come back with older data. Resolves to false
-   * while it writes, and is called again then. Rejects with the reason where that is impossible.
+   * Persists the server's data, for a store that could restart with older data. Resolves to false while the write
+   * is in progress, and is then called again. Rejects with the reason if the data can't be persisted.
    */
   save?(): Promise<boolean>;
-  /** Deletes some records that are no longer needed. Called now and then, and not awaited. */
+  /** Deletes some expired records. Called periodically, and not awaited. */
   purge?(now: ClockReading): Promise<void>;
   /**
    * For a client that reconnects by itself: call `read` after each reconnect. The first request after a restart starts
    * the quarantine and dates the data loss, so an early request shortens both.
    */
   onReconnect?(read: () => Promise<unknown>): void;
-  /** For a store that notifies waiters itself. Default: waiters ask now and then. */
+  /** For a store that can notify waiters. Without it, waiters poll. */
   readonly wakeUps?: WakeUps | undefined;
   readonly fast?: FastPath | undefined;
 }
 
 /**
- * Plain cases in one request, for a store that can decide them by itself. A store without it needs a read and a swap.
+ * Runs the common cases in a single request, for a store that can decide them server-side. Without a fast path,
+ * each operation takes a read and a swap.
  *
- * 1. "undefined" leaves an operation to the session, and says that nothing was done. Every other answer is final, and
- *    so is an error: the session never repeats an operation of which the effect is unknown.
- * 2. `metadata` is the text of the metadata record as the session knows it. If the store has another one, or another memory
- *    than that text names, an acquire and an extension do nothing and answer "undefined".
- * 3. The rules are those of `protocol/lock-record.ts`. What the store cannot decide by them is not plain.
+ * 1. Resolving to undefined means that nothing was done, and hands the operation back to the session. Any other
+ *    result is final, and so is an error: the session never repeats an operation whose effect is unknown.
+ * 2. `metadata` is the text of the metadata record that the session last read. If the stored record differs, or the
+ *    server is no longer the incarnation that it names, `acquire` and `extend` must do nothing and resolve to
+ *    undefined.
+ * 3. Follow the rules of `protocol/lock-record.ts`, and hand back any case that the store can't decide by them.
  */
 export interface FastPath {
   acquire(request: AcquireRequest, metadata: string): Promise<AcquireAnswer | undefined>;
-  /** Extends a lock that is there, and raises its counter. It creates none, whatever `mayHeal` is. */
+  /** Extends an existing lock and raises its counter. Never recreates a lock, regardless of `mayHeal`. */
   extend(request: ExtendRequest, metadata: string): Promise<"extended" | "not-owner" | undefined>;
-  /** Compares no metadata record, since an owner is used only once. */
+  /** Needn't check the metadata record: an owner is never reused, so a release can't remove another holder's lock. */
   release(key: string, owner: string, ticket?: Ticket): Promise<ReleaseReply | undefined>;
-  /** Takes a ticket out of the wait queue, for a store that keeps the queue itself. */
+  /** Removes a ticket from the wait queue, for a store that manages the queue itself. */
   leave?(key: string, ticketId: string): Promise<void>;
 }
 
-/** How the waiters of one session hear that their turn has come. */
+/** Delivers wake-ups to the waiters of one session. */
 export interface WakeUps {
   /**
-   * The name of a ticket in the queue. The ticket comes first, so that all backends order equal waiters alike.
-   * Undefined if the session could not hear of its turn.
+   * The id under which a ticket is stored in the queue, or undefined if this session can't receive wake-ups. It
+   * must start with `ticketId`, so that all backends break ties between waiters in the same way.
    */
   address(ticketId: string): string | undefined;
   watch(listener: (ticketId: string, inMs: number) => void): () => void;
   close(): void;
-  /** The ticket waits from now on, or again. */
+  /** Called when the ticket joins the wait queue, or renews its entry. */
   joined?(ticket: Ticket): void;
+  /** Called when the ticket is no longer waiting. */
   left?(ticketId: string): void;
 }

@@ -1,4 +1,4 @@
-/** Findings about a Consul cluster, for operators. */
+/** The health check for Consul. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { fieldOf } from "../shared/field-of.js";
 import { good, problem, warning } from "../shared/findings.js";
@@ -7,7 +7,7 @@ import type { HttpAgent } from "./agent.js";
 
 export async function checkHealth(agent: HttpAgent): Promise<HealthCheck> {
   const { body: leader, now } = await agent.read("/v1/status/leader");
-  // A token without a permission still sees the rest.
+  // If the token lacks this permission, the other checks still run.
   const self = await agent.read("/v1/agent/self").catch(orDenied(undefined));
   const config = fieldOf(self?.body, "Config");
   const debug = fieldOf(self?.body, "DebugConfig");
@@ -32,14 +32,14 @@ function durabilityOf(devMode: unknown): readonly Finding[] {
   return [warning("durability", text, "run it with a data directory")];
 }
 
-/** The others wait for up to twice the heartbeat's timeout before they elect a leader. */
+/** Followers wait for up to twice the heartbeat timeout before they start an election. */
 function electionOf(debug: unknown): { readonly failoverMs?: number } {
   const heartbeatMs = msOf(fieldOf(debug, "ConsulRaftHeartbeatTimeout"));
   const failoverMs = 2 * heartbeatMs + msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
   return Number.isNaN(failoverMs) ? {} : { failoverMs };
 }
 
-/** A duration as Go writes it, such as "5s", "50ms" or "1m0s". */
+/** Parses a Go duration, such as "5s", "50ms" or "1m0s". */
 function msOf(text: unknown): number {
   const [, minutes = 0, amount, unit] = /^(?:(\d+)m)?([\d.]+)(m?s)$/.exec(String(text)) ?? [];
   return Number(minutes) * 60_000 + Number(amount) * (unit === "s" ? 1_000 : 1);

@@ -1,4 +1,4 @@
-/** The part of the AWS SDK 3 that the adapter uses: the client and its errors. */
+/** The part of the AWS SDK v3 that the adapter uses: the client and its errors. */
 import {
   BackendError,
   messageOf,
@@ -8,7 +8,7 @@ import {
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 
-/** A `DynamoDB` of the package @aws-sdk/client-dynamodb. Structural, so that no client is imported. */
+/** A `DynamoDB` from @aws-sdk/client-dynamodb. The type is structural, so that no client is imported. */
 export interface DynamoLike {
   readonly config: { region(): Promise<string> };
   readonly middlewareStack: object;
@@ -25,10 +25,10 @@ interface Stack {
   add(middleware: (next: Next) => Next, options: object): void;
 }
 
-/** The place of the SDK's own middleware that repeats requests. */
+/** Overrides the SDK's retry middleware. */
 const RETRIES = { name: "retryMiddleware", step: "finalizeRequest", priority: "high", override: true };
 
-/** By the names of errors. */
+/** Matched against the error's name. */
 const REFUSALS: readonly (readonly [names: RegExp, code: BackendErrorCode, what: string])[] = [
   [/^AccessDenied/, "BACKEND_NO_PERMISSION", "its policies forbid what the lock needs"],
   [
@@ -53,9 +53,9 @@ export function isClient(client: unknown): client is DynamoLike {
 }
 
 /**
- * The same client with its connections and credentials, but with middleware of its own. It adds the header `Date`, the
- * clock of the server, to each answer. And it repeats nothing: a repeated write would take its own first try for a
- * conflict, or write a lock after its owner gave up.
+ * A view of the client that shares its connections and credentials, but has its own middleware. That adds the
+ * `Date` header, which is the server's clock, to each response. It also disables retries: a retried write would
+ * mistake its own first attempt for a conflict, or write a lock after its owner has given up.
  */
 export function ownView(client: DynamoLike): DynamoLike {
   const stack = (client.middlewareStack as Stack).clone();
@@ -65,34 +65,39 @@ export function ownView(client: DynamoLike): DynamoLike {
       const result = await next(args);
       return { ...result, output: { ...result.output, date: fieldOf(result.response, "headers", "date") } };
     };
+
   stack.add(adding, { step: "deserialize", priority: "high", name: "quorumLock" });
   stack.add((next) => next, RETRIES);
   return Object.create(client, { middlewareStack: { value: stack } }) as DynamoLike;
 }
 
-/** True when the condition of a write does not hold. */
+/** True if a write's condition failed. */
 export function isConflict(error: unknown): boolean {
   return fieldOf(error, "name") === "ConditionalCheckFailedException";
 }
 
 export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
+
   const name = String(fieldOf(error, "name"));
   const [, code, what] = REFUSALS.find(([names]) => names.test(name)) ?? [];
-  // Errors of Node have a code, and those of DynamoDB have none.
+  // Node's errors have a code; DynamoDB's don't.
   const isOfNode = typeof fieldOf(error, "code") === "string" || name === "TimeoutError";
   if (code === undefined && isOfNode) return unanswered(backend, error);
   const why = `${what ?? "it refused"} (${name}: ${messageOf(error)})`;
   return new BackendError(code ?? "BACKEND_REFUSED", { backend, what: why }, error);
 }
 
-/** Replicas in two regions would both grant the lock. */
+/** A global table evaluates conditions in each region separately, so two regions would both grant the lock. */
 export function otherRegion(backend: string, theirs: string, ours: string): BackendError {
   const what = `its table is locked through the region ${theirs}, not ${ours}, and the replicas of a global table do not agree on locks; use ${theirs}`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
-/** For a write that was done, whatever the code of the later `error` says. */
+/**
+ * The write succeeded, but a later request failed. That request's error code might wrongly suggest that nothing was
+ * written.
+ */
 export function unconfirmed(backend: string, error: unknown): BackendError {
   const what = `its answer was not confirmed (it may still act on the request): ${messageWithoutBackend(faultOf(backend, error))}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);

@@ -1,11 +1,11 @@
 /**
- * A table of DynamoDB as a store with compare and swap. Each key has an item, and so has the metadata record. Every
+ * A DynamoDB table as a store with compare-and-swap. Each key has an item, and so does the metadata record. Every
  * write gives its item a new random version, and is conditional on the version that was read.
  *
- * A write has no condition on a second item, the metadata record. A transaction could have one, but transactions that
- * check the same item refuse one another. So a write that relies on the metadata record reads that again afterwards, and
- * takes itself back if it has changed. Nobody is told of the lock before. If the client dies in between, the lock
- * blocks its key until the TTL has passed, and is nobody's.
+ * A write can't be conditional on a second item, the metadata record. A transaction can, but concurrent
+ * transactions that check the same item reject each other. So a write that depends on the metadata record reads it
+ * again afterwards, and undoes itself if it has changed. The lock isn't reported as granted before that. If the
+ * client dies in between, an orphaned lock blocks the key until it expires.
  */
 import { randomUUID } from "node:crypto";
 import type { HealthCheck, Finding, ListPage, ListRequest, PageRequest } from "../../store/backend.js";
@@ -23,7 +23,7 @@ import type {
 import { good, warning } from "../shared/findings.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
-import { closedFault, noRecord, orDenied } from "../../store/backend-errors.js";
+import { closedFault, notALockRecord, orDenied } from "../../store/backend-errors.js";
 import { withTimeout } from "../shared/with-timeout.js";
 import { faultOf, isConflict, otherRegion, ownView, unconfirmed, type DynamoLike } from "./client.js";
 
@@ -33,10 +33,10 @@ export interface DynamoStoreOptions {
   readonly requestTimeoutMs: number;
 }
 
-/** An item of our own, or of somebody else. */
+/** Any item, including those of other applications. */
 type Item = Readonly<Record<string, { readonly S?: string; readonly N?: string } | undefined>>;
 
-/** Every field that is read. Each operation has some of them. */
+/** The response fields that we use. Each operation returns some of them. */
 interface Answer {
   readonly date?: unknown;
   readonly Responses?: Readonly<Record<string, readonly Item[]>>;
@@ -60,24 +60,26 @@ export class DynamoStore implements Store<string> {
 
   constructor(client: DynamoLike, options: DynamoStoreOptions) {
     this.metadataLocation = {
-      metadata: `the item "${METADATA_KEY}" of the table ${options.table}`,
-      separateBy: "table",
+      description: `the item "${METADATA_KEY}" of the table ${options.table}`,
+      namespaceOption: "table",
     };
     this.#client = ownView(client);
     this.#options = options;
   }
 
   /**
-   * Both items in one request, which reads them in any order. So the record may be of a later memory than the metadata
-   * record. A write that follows finds that out afterwards.
+   * Reads both items in one request, which has no defined order. So the key's record may be from a later
+   * incarnation than the metadata record. A subsequent write detects that when it reads the metadata record again.
    */
   async read(key?: string): Promise<Read<string>> {
     const { name } = this.#options;
     const ids = key === undefined ? [METADATA_KEY] : [METADATA_KEY, RECORD_PREFIX + key];
     const { date, items } = await this.#getItems(ids);
     const [metadata, record] = items;
+
     const [theirs, ours] = [textIn(metadata, "region"), await this.#client.config.region()];
     if (theirs !== undefined && theirs !== ours) throw otherRegion(name, theirs, ours);
+
     const now = clockIn(name, date);
     return {
       now,
@@ -97,14 +99,16 @@ export class DynamoStore implements Store<string> {
     const written = await this.#write(recordItem(key, next), seen.key?.version);
     if (written === undefined) return "conflict";
     if (!underMetadata) return { version: written };
+
     try {
       const { metadata } = await this.read();
       if (metadata?.version === seen.metadata?.version) return { version: written };
+
       const before = seen.key?.value ?? { ...EMPTY_RECORD, retainUntil: next.retainUntil };
       await this.#write(recordItem(key, before), written);
       return "conflict";
     } catch (error) {
-      // Its code may say that nothing was done, but the lock is written.
+      // The lock has been written, even if this error's code says that nothing was done.
       throw unconfirmed(this.#options.name, error);
     }
   }
@@ -148,7 +152,7 @@ export class DynamoStore implements Store<string> {
 
   async checkHealth(): Promise<HealthCheck> {
     const { name, table } = this.#options;
-    // A client without a permission still sees the rest.
+    // If the client lacks this permission, the rest is still reported.
     const found = await this.#fetch("describeTimeToLive", { TableName: table }).catch(orDenied(undefined));
     return {
       server: "Amazon DynamoDB",
@@ -186,11 +190,14 @@ export class DynamoStore implements Store<string> {
 
   #recordIn(item: Item, key: string): Stored<LockRecord, string> {
     const version = textIn(item, "version");
-    if (version === undefined) throw noRecord(this.#options.name, key);
+    if (version === undefined) throw notALockRecord(this.#options.name, key);
     return { value: parseRecord(textIn(item, "text") ?? "", { backend: this.#options.name, key }), version };
   }
 
-  /** Returns the new version, or undefined if the item no longer has the version `seen`; undefined: no item. */
+  /**
+   * Writes the item if it still has the version `seen`, or is still missing. Resolves to its new version, or to
+   * undefined on a conflict.
+   */
   #write(item: Item, seen: string | undefined): Promise<string | undefined> {
     const version = randomUUID();
     const condition =
@@ -213,7 +220,7 @@ export class DynamoStore implements Store<string> {
     });
   }
 
-  /** Reads once more after a broken connection, since a frozen function of AWS Lambda wakes up with dead ones. */
+  /** Retries a read once if the connection is broken, because an AWS Lambda function thaws with dead connections. */
   #fetch(operation: ReadOperation, input: object): Promise<Answer> {
     return this.#ask(async (abortSignal) => {
       const read = (): Promise<Answer> => this.#client[operation](input, { abortSignal }) as Promise<Answer>;
@@ -221,7 +228,7 @@ export class DynamoStore implements Store<string> {
         return await read();
       } catch (error) {
         if (faultOf(this.#options.name, error).code !== "BACKEND_DISCONNECTED") throw error;
-        // Connections mostly break together. After one turn of the event loop Node knows, and uses none of them.
+        // Connections usually break together. After one turn of the event loop, Node has discarded them all.
         await new Promise((resolve) => setImmediate(resolve));
         return read();
       }
@@ -239,10 +246,10 @@ export class DynamoStore implements Store<string> {
   }
 }
 
-function recordItem(key: string, kept: LockRecord): Item {
-  // DynamoDB deletes the item some time after this second, whether it is locked or not.
-  const retainUntil = Math.ceil(Math.max(kept.retainUntil, kept.lock?.expiresAt ?? 0) / 1_000);
-  const text = formatRecord(key, kept);
+function recordItem(key: string, record: LockRecord): Item {
+  // DynamoDB's TTL deletes the item some time after this second, even if it is locked.
+  const retainUntil = Math.ceil(Math.max(record.retainUntil, record.lock?.expiresAt ?? 0) / 1_000);
+  const text = formatRecord(key, record);
   return { key: { S: RECORD_PREFIX + key }, text: { S: text }, retainUntil: { N: String(retainUntil) } };
 }
 

@@ -1,9 +1,9 @@
-/** Errors of etcd3 and etcd, as `BackendError`s. */
+/** Converts the errors of etcd3 and etcd to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 import { isNotSent } from "./policies.js";
 
-/** etcd refuses a JSON Web Token as soon as any user or role has changed. */
+/** etcd rejects a JSON Web Token as soon as any user or role has changed. */
 const OLD_TOKEN = /revision of auth store is old/;
 
 const REPLIES: readonly (readonly [says: RegExp, code: BackendErrorCode, what: string])[] = [
@@ -24,6 +24,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
   const message = messageOf(error);
   const fault = (code: BackendErrorCode, what: string): BackendError =>
     new BackendError(code, { backend, what }, error);
+
   for (const [says, code, what] of REPLIES)
     if (says.test(message)) return fault(code, `${what} (${message})`);
   if (isNotSent(error)) return notConnectedFault(backend, error);
@@ -39,7 +40,7 @@ export function isTokenOld(error: unknown): boolean {
   return OLD_TOKEN.test(messageOf(error));
 }
 
-/** True if the call changed nothing because its lease has ended or belongs to another memory. */
+/** True if the call changed nothing because its lease has expired, or was lost in a wipe. */
 export function isLeaseGone(error: unknown): boolean {
   return messageOf(error).includes("requested lease not found");
 }

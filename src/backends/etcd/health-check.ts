@@ -1,4 +1,4 @@
-/** Findings about an etcd cluster, for operators. */
+/** The health check for etcd. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { ALARM_OFF } from "../../errors/errors.js";
 import { good, problem, versionFinding } from "../shared/findings.js";

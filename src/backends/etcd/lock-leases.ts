@@ -7,16 +7,16 @@ import type { Leases } from "./leases.js";
 
 /** A lease that was granted a moment ago. */
 interface RecentLease {
-  /** By `performance.now`. */
+  /** On the clock of `performance.now`. */
   readonly reuseUntilMs: number;
-  /** Undefined for a lease without a spare second, which only shows that locks are being taken. */
+  /** Undefined if the lease has no spare second. The entry then only records that locks are being taken. */
   readonly shared: Promise<string> | undefined;
   uses: number;
-  /** The question for its remaining time, until that is sent. */
+  /** The request for its remaining TTL, until that has been sent. */
   pendingCheck: Promise<number> | undefined;
 }
 
-// Read when the module loads, since tests with fake timers replace it.
+// Captured at import, because fake timers in tests replace it.
 const { nextTick } = process;
 
 /** A shared lease lasts this much longer than its locks need. */
@@ -41,13 +41,13 @@ export class LockLeases {
     const recent = this.#recent.get(seconds);
     if (recent === undefined || performance.now() > recent.reuseUntilMs) {
       // An occasional lock gets no spare second, which would only delay the takeover after a crash.
-      this.#note(seconds, undefined);
+      this.#remember(seconds, undefined);
       return this.#leases.grant(seconds * 1_000);
     }
     if (recent.shared === undefined || recent.uses >= MAX_USES) return this.#grantShared(seconds);
 
     // Only etcd knows how much is left. If this host was suspended since the grant, its clock may have stood still
-    // while the lease ran down, and the lock would end long before its holder expects.
+    // while the lease ran down, and the lock would expire long before its holder expects.
     recent.uses++;
     const [lease, secondsLeft] = await Promise.all([recent.shared, this.#check(recent, recent.shared)]);
     return secondsLeft >= seconds ? lease : this.#grantShared(seconds);
@@ -55,7 +55,7 @@ export class LockLeases {
 
   #grantShared(seconds: number): Promise<string> {
     const lease = this.#leases.grant((seconds + SPARE_SECONDS) * 1_000);
-    this.#note(seconds, lease);
+    this.#remember(seconds, lease);
     // The caller reports the error.
     lease.catch(() => {
       if (this.#recent.get(seconds)?.shared === lease) this.#recent.delete(seconds);
@@ -63,7 +63,7 @@ export class LockLeases {
     return lease;
   }
 
-  /** One request for all who ask before it is sent. An answer to an earlier request would prove nothing. */
+  /** Callers share a request only until it is sent. The reply to an earlier request could predate a suspension. */
   #check(recent: RecentLease, shared: Promise<string>): Promise<number> {
     recent.pendingCheck ??= shared.then(async (lease) => {
       await new Promise((resolve) => nextTick(resolve));
@@ -73,7 +73,7 @@ export class LockLeases {
     return recent.pendingCheck;
   }
 
-  #note(seconds: number, shared: Promise<string> | undefined): void {
+  #remember(seconds: number, shared: Promise<string> | undefined): void {
     const nowMs = performance.now();
     for (const [each, { reuseUntilMs }] of this.#recent) if (nowMs > reuseUntilMs) this.#recent.delete(each);
     this.#recent.set(seconds, { reuseUntilMs: nowMs + REUSE_MS, shared, uses: 1, pendingCheck: undefined });

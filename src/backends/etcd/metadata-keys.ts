@@ -1,4 +1,7 @@
-/** The metadata record, in two keys: one stays, the other ends with the quarantine. */
+/**
+ * The metadata record, stored in two keys. The first is permanent. The second has a lease that times the
+ * quarantine, because etcd exposes no clock.
+ */
 import { randomBytes } from "node:crypto";
 import { formatMetadata, parseMetadata } from "../../protocol/metadata.js";
 import type { Read, Swapped } from "../../store/store.js";
@@ -8,7 +11,7 @@ import { NOW, type Leases } from "./leases.js";
 import { ABSENT, put, remove, sameText, textOf, unchanged, type Revisions } from "./operations.js";
 import type { Found } from "./transactions.js";
 
-/** Holds the id of the cluster, for backends of all prefixes. */
+/** Holds the cluster's id. It is shared by all prefixes. */
 const SERVER_KEY = Buffer.from("quorum-lock/server");
 
 export class MetadataKeys {
@@ -23,16 +26,18 @@ export class MetadataKeys {
     this.keys = [Buffer.from(`${prefix}/meta`), Buffer.from(`${prefix}/quarantine`)];
   }
 
+  /** Transaction conditions that hold if both keys are unchanged. */
   same(seen: Revisions | undefined): readonly object[] {
     const [metadataKey, quarantineKey] = this.keys;
     if (seen === undefined) return [unchanged(metadataKey, ABSENT)];
     return [...sameText(metadataKey, seen), unchanged(quarantineKey, seen.second)];
   }
 
-  /** `found`: the values of {@link keys}, and maybe more. */
+  /** `found` must start with the values of {@link keys}. */
   async in({ header, found: [metadata, quarantine] }: Found): Promise<Read<Revisions>> {
     const basis = { now: NOW, wall: undefined, origin: header.cluster_id };
     if (metadata === undefined) return { ...basis, metadata: undefined, serverId: this.#server?.id ?? "" };
+
     const text = textOf(metadata.value);
     const version: Revisions = {
       text,
@@ -42,8 +47,10 @@ export class MetadataKeys {
     };
     const parsed = parseMetadata(text);
     if (parsed === undefined) return { ...basis, metadata: { value: text, version }, serverId: "" };
+
     const serverId = await this.#idOfServer(parsed.incarnation);
     if (quarantine === undefined) return { ...basis, metadata: { value: text, version }, serverId };
+
     const { lease } = quarantine;
     const quarantinedUntil = lease === ABSENT ? Number.MAX_SAFE_INTEGER : await this.#leases.endOf(lease);
     const value = formatMetadata({ ...parsed, quarantinedUntil });
@@ -55,30 +62,33 @@ export class MetadataKeys {
     const metadata = parseMetadata(text);
     const before = seen?.text === undefined ? undefined : parseMetadata(seen.text);
     const quarantineMs = (metadata?.quarantinedUntil ?? 0) - NOW.atMostMs;
-    // A quarantine that goes on keeps its lease. A new one is rounded to whole seconds and might be shorter.
-    const goesOn =
+
+    // An ongoing quarantine keeps its lease. A new lease would be rounded to whole seconds, and might be shorter.
+    const isOngoing =
       quarantineMs > 0 &&
       seen !== undefined &&
       seen.second !== ABSENT &&
       before?.incarnation === metadata?.incarnation;
-    const lease = quarantineMs > 0 && !goesOn ? await this.#leases.grant(quarantineMs) : undefined;
+    const lease = quarantineMs > 0 && !isOngoing ? await this.#leases.grant(quarantineMs) : undefined;
+
     const success = [
       put(metadataKey, metadata === undefined ? text : formatMetadata({ ...metadata, quarantinedUntil: 0 })),
       ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),
       ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
     ];
+
     const { succeeded } = await this.#connection.txn({ compare: this.same(seen), success });
-    if (!goesOn) this.#leases.drop(succeeded ? seen?.lease : lease);
+    if (!isOngoing) this.#leases.drop(succeeded ? seen?.lease : lease);
     return succeeded ? "written" : "conflict";
   }
 
   /**
-   * The id that backends of all prefixes share, made on first use. "" where the roles allow the prefix only.
-   * The cluster id would not do: two clusters that were started with the same settings have the same one.
+   * The id that all prefixes share, created on first use. "" if the user's roles only allow its own prefix. etcd's
+   * cluster id wouldn't do, because two clusters that were started with the same settings have the same one.
    */
   async #idOfServer(incarnation: string): Promise<string> {
     if (this.#server?.incarnation === incarnation) return this.#server.id;
-    // First read, since an etcd whose quota is used up refuses every transaction that might write.
+    // Read first, because an etcd that is over its quota rejects every transaction that might write.
     const id = await this.#readServerId()
       .then((found) => found ?? this.#makeServerId())
       .catch(orDenied(""));

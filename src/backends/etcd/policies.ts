@@ -1,11 +1,11 @@
 /**
- * Failure handling of an etcd3 client for a lock: it never repeats a call that may have been sent, it
- * has no circuit breaker that stays open for seconds, and it asks other members where one is down.
+ * etcd3's fault handling, adapted for locking. It never retries a call that may have been sent, has no circuit
+ * breaker that stays open for seconds, and fails over to another member if one is down.
  */
 import { BackendError, messageOf } from "../../errors/errors.js";
 
-/** A failed member is not asked for this long while others work. */
-const PASSED_OVER_MS = 5_000;
+/** How long a failed member is skipped while others work. */
+const SKIP_FAILED_MS = 5_000;
 const DOWN = /\b(14 UNAVAILABLE|4 DEADLINE_EXCEEDED)\b/;
 
 /** True if the error proves that the call was not sent. */
@@ -19,18 +19,18 @@ export function isNotSent(error: unknown): boolean {
   );
 }
 
-/** Policies of the package cockatiel, as etcd3 takes them. */
+/** etcd3 expects policies in the shape of the package cockatiel. */
 export function safePolicies(): object {
   const failedAt = new Map<string, number>();
   const isBad = (hostname: string): boolean =>
-    performance.now() - (failedAt.get(hostname) ?? Number.NEGATIVE_INFINITY) < PASSED_OVER_MS;
+    performance.now() - (failedAt.get(hostname) ?? Number.NEGATIVE_INFINITY) < SKIP_FAILED_MS;
   const othersAreGood = (): boolean => [...failedAt.keys()].some((each) => !isBad(each));
 
   return {
     host(hostname: string): object {
       failedAt.set(hostname, Number.NEGATIVE_INFINITY);
       return policy(async (run) => {
-        // etcd3 then takes the next host.
+        // This error makes the global policy retry, and etcd3 then picks the next host.
         if (isBad(hostname) && othersAreGood()) {
           const what = "not asked, since it failed a moment ago";
           throw new BackendError("BACKEND_NOT_CONNECTED", { backend: hostname, what });
@@ -57,7 +57,7 @@ export function safePolicies(): object {
   };
 }
 
-/** `execute` must be async: etcd3 only handles rejections, and an exception would end the process. */
+/** `execute` must be async. etcd3 only handles rejections, so a synchronous exception would crash the process. */
 function policy(execute: <T>(run: () => PromiseLike<T> | T) => Promise<T>): object {
   const silent = (): object => ({ dispose: () => undefined });
   return {

@@ -1,9 +1,9 @@
-/** The part of a memjs client that the adapter uses, and how it makes clients of its own. */
+/** The part of a memjs client that the adapter uses, and how it creates its own clients. */
 import type { Socket } from "node:net";
 import { KEEP_ALIVE_MS } from "../shared/keep-alive.js";
 import { createStatsFilter } from "./stats-filter.js";
 
-/** A `Client` of the package memjs with one server. Structural, so that no client is imported. */
+/** A memjs `Client` with one server. The type is structural, so that no client is imported. */
 export interface MemcachedLike {
   readonly servers: readonly {
     readonly host?: string | undefined;
@@ -25,7 +25,7 @@ export interface MemcachedResponse {
   readonly val: Buffer;
 }
 
-/** A client that the adapter made, with members that the types of memjs lack. */
+/** A client that the adapter created, including the members that memjs's type definitions lack. */
 export interface OneConnection {
   seq: number;
   incrSeq(): void;
@@ -42,15 +42,15 @@ export interface OneConnection {
   ): void;
 }
 
-/** memjs lets the sequence number become negative after 2^31 requests, and then throws. */
+/** memjs's sequence number overflows after 2^31 requests, and it then throws. */
 const MAX_SEQ = 0x7fff_fff0;
 
 /**
- * A new client for the same server and credentials, which sends nothing twice. It must not be used for a
- * second connection, since memjs would mix up what it read from the two.
+ * A new client with the same server and credentials, and without retries. It must not be used for a second
+ * connection, because memjs would mix up the bytes that it has read from the two.
  */
 export function oneConnection(template: MemcachedLike, timeoutMs: number): OneConnection {
-  // memcached() takes no client without a server.
+  // memcached() has checked that there is exactly one server.
   const server = template.servers[0] as object;
   const read = (option: string): unknown => Reflect.get(server, option);
   const Client = template.constructor as new (servers: readonly object[], options: object) => OneConnection;
@@ -61,16 +61,18 @@ export function oneConnection(template: MemcachedLike, timeoutMs: number): OneCo
     password: unknown,
     options: object,
   ) => { responseHandler(bytes: Buffer): void };
-  // Longer than the adapter's own time limit, which comes first.
+
+  // Longer than the adapter's own timeout, so that ours fires first.
   const timeout = (2 * timeoutMs) / 1_000;
   const options = { timeout, conntimeout: timeout, keepAlive: true, keepAliveDelay: KEEP_ALIVE_MS / 1_000 };
   const own = new Server(read("host"), read("port"), read("username"), read("password"), options);
+
   const [parse, filter] = [own.responseHandler.bind(own), createStatsFilter()];
   own.responseHandler = (bytes) => parse(filter(bytes));
   return new Client([own], { retries: 0, failover: false, logger: { log: () => undefined } });
 }
 
-/** The settings for another thread. */
+/** The settings for the renewal worker. */
 export function dataOf({ servers: [server] }: MemcachedLike): object {
   const { host, port, username, password } = server as Readonly<Record<string, unknown>>;
   return { host, port, username, password };

@@ -1,4 +1,4 @@
-/** Findings about a memcached server, for operators. */
+/** The health check for memcached. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import type { StatName } from "./stats-filter.js";
@@ -14,14 +14,15 @@ const EVICTIONS: readonly StatName[] = [
 ];
 
 /**
- * Counts the items that the process lost before their end: by evictions, and by `flush_all`. The metadata record
- * may survive both. The server also counts a `flush_all` that it refused.
+ * Counts the events in which the process may have lost unexpired items: evictions and `flush_all`. The metadata
+ * record can survive both. The server also counts a `flush_all` that it rejected, so that counter is ignored if
+ * flushing is disabled.
  */
 export function lossesIn(stats: Stats, settings: Stats): number {
   return sumOf(stats, settings["flush_enabled"] === "no" ? EVICTIONS : ["cmd_flush", ...EVICTIONS]);
 }
 
-/** Some versions lack some of the figures. */
+/** Not every version has every statistic. */
 function sumOf(stats: Stats, names: readonly StatName[]): number {
   return names.reduce((sum, name) => sum + Number(stats[name] ?? 0), 0);
 }
@@ -30,7 +31,7 @@ export function health(stats: Stats, settings: Stats): HealthCheck {
   const { version = "?" } = stats;
   return {
     server: `memcached ${version}`,
-    // Whole seconds, which the server updates once a second.
+    // The clock lags by up to two seconds, so report the middle of that range.
     wallMs: Number(stats["time"]) * 1_000 + WALL_GRAIN_MS,
     wallGrainMs: WALL_GRAIN_MS,
     findings: [versionFinding("memcached", version, MIN_VERSION), evictions(stats, settings), memory(stats)],

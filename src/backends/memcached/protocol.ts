@@ -1,4 +1,4 @@
-/** Requests of memcached's binary protocol with a version (CAS). memjs has no methods for them. */
+/** Encodes compare-and-swap requests in memcached's binary protocol. memjs has no methods for them. */
 
 export const OPCODES = { get: 0x00, add: 0x02, replace: 0x03, delete: 0x04 } as const;
 
@@ -9,7 +9,7 @@ export const STATUS = {
   notStored: 0x05,
 } as const;
 
-/** memcached takes a longer time for a date in 1970. */
+/** memcached interprets a longer expiration as a Unix timestamp. */
 const MAX_RELATIVE_SECONDS = 30 * 24 * 3_600;
 const MAX_SECONDS = 0xffff_ffff;
 export const HEADER_BYTES = 24;
@@ -19,9 +19,9 @@ export interface MemcachedRequest {
   readonly op: (typeof OPCODES)[keyof typeof OPCODES];
   readonly key: string;
   readonly value?: string;
-  /** Seconds until the item ends; 0 for never. Only with a value. */
+  /** The item's expiration, or 0 for never. Only used together with a value. */
   readonly expiration?: number;
-  /** The version that the item must still have, as in an answer. */
+  /** The CAS id that the item must still have, as returned in a response. */
   readonly cas?: Buffer;
 }
 
@@ -30,6 +30,7 @@ export function encode({ op, key, value, expiration = 0, cas }: MemcachedRequest
   if (value !== undefined) extras.writeUInt32BE(expiration, 4);
   const keyBytes = Buffer.from(key);
   const valueBytes = Buffer.from(value ?? "");
+
   const header = Buffer.alloc(HEADER_BYTES);
   header.writeUInt8(0x80, 0);
   header.writeUInt8(op, 1);
@@ -38,10 +39,11 @@ export function encode({ op, key, value, expiration = 0, cas }: MemcachedRequest
   header.writeUInt32BE(extras.length + keyBytes.length + valueBytes.length, 8);
   header.writeUInt32BE(seq, 12);
   cas?.copy(header, 16);
+
   return Buffer.concat([header, extras, keyBytes, valueBytes]);
 }
 
-/** The expiration for an item that lasts this long. `time`: the server's clock, in seconds since 1970. */
+/** The expiration field for an item that should last `seconds`. `time` is the server's clock in Unix seconds. */
 export function expirationIn(seconds: number, time: number): number {
   if (seconds <= MAX_RELATIVE_SECONDS) return seconds;
   const until = time + seconds;

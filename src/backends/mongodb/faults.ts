@@ -1,4 +1,4 @@
-/** Errors of the MongoDB driver and server, as `BackendError`s. */
+/** Converts the errors of the MongoDB driver and server to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 import { lostConnectionFault } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
@@ -10,7 +10,7 @@ const NO_PERMISSION: Reply = ["BACKEND_NO_PERMISSION", "its roles forbid what th
 const NOT_PRIMARY: Reply = ["BACKEND_READONLY", "it is not the primary"];
 const TOO_LATE: Reply = ["BACKEND_TIMEOUT", "it gave up in time"];
 
-/** By the server's error number. */
+/** Indexed by the server's error code. */
 const REPLIES: ReadonlyMap<unknown, Reply> = new Map([
   [18, WRONG_PASSWORD],
   [13, NO_PERMISSION],
@@ -21,7 +21,7 @@ const REPLIES: ReadonlyMap<unknown, Reply> = new Map([
   [262, TOO_LATE],
   [64, ["BACKEND_TIMEOUT", "too few members confirmed the write (it may stay)"]],
 ]);
-/** For everything that MongoDB Atlas itself refuses. Only the message tells what. */
+/** MongoDB Atlas uses this one code for all of its own errors, so they are matched by message. */
 const ATLAS_ERROR = 8_000;
 const ATLAS_REPLIES: readonly (readonly [message: RegExp, reply: Reply])[] = [
   [/not allowed|not authorized/i, NO_PERMISSION],
@@ -30,7 +30,7 @@ const ATLAS_REPLIES: readonly (readonly [message: RegExp, reply: Reply])[] = [
 ];
 const DUPLICATE = 11_000;
 
-/** Names of the driver's errors after which it is certain that nothing was sent. */
+/** Driver errors that prove that the request was never sent. */
 const NOT_SENT: ReadonlySet<string> = new Set([
   "MongoServerSelectionError",
   "MongoTopologyClosedError",
@@ -53,6 +53,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
   const fault = (code: BackendErrorCode, what: string): BackendError =>
     new BackendError(code, { backend, what }, error);
+
   const name = String(fieldOf(error, "name"));
   const reply = replyIn(error);
   if (reply !== undefined) return fault(reply[0], `${reply[1]} (${messageOf(error)})`);

@@ -1,4 +1,4 @@
-/** Findings about a MongoDB, for operators. */
+/** The health check for MongoDB. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { fieldOf } from "../shared/field-of.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
@@ -9,15 +9,16 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const MIN_VERSION = "6";
 
-/** `ask`: runs a command on the database admin. */
+/** `ask` runs a command on the admin database. */
 export async function checkHealth(ask: (command: object) => Promise<Fields>): Promise<HealthCheck> {
   const hello = await ask({ hello: 1 });
-  // A user without a permission still sees the rest.
+  // If the user lacks these permissions, the other checks still run.
   const deniedOnly = orDenied(undefined, "BACKEND_REFUSED");
   const [build, status] = await Promise.all([
     ask({ buildInfo: 1 }).catch(deniedOnly),
     ask({ serverStatus: 1 }).catch(deniedOnly),
   ]);
+
   const version = build?.["version"];
   const localTime = hello["localTime"];
   return {
@@ -35,11 +36,11 @@ export async function checkHealth(ask: (command: object) => Promise<Fields>): Pr
 }
 
 function roleOf(hello: Fields): Finding {
-  const set = typeof hello["setName"] === "string" ? `the replica set ${hello["setName"]}` : undefined;
+  const replicaSet = typeof hello["setName"] === "string" ? `the replica set ${hello["setName"]}` : undefined;
   if (hello["isWritablePrimary"] === true && hello["readOnly"] !== true) {
-    return good("role", set === undefined ? "a server by itself" : `primary of ${set}`);
+    return good("role", replicaSet === undefined ? "a server by itself" : `primary of ${replicaSet}`);
   }
-  const text = `a member of ${set ?? "a server by itself"} that takes no writes, and has no vote of its own`;
+  const text = `a member of ${replicaSet ?? "a server by itself"} that takes no writes, and has no vote of its own`;
   return problem("role", text, "name the replica set in the client's URL, so that it finds the primary");
 }
 

@@ -1,9 +1,9 @@
-/** Checks whether the settings of a MySQL or MariaDB server suit a lock. */
+/** The health check for MySQL and MariaDB. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { grant, moveTable, quoted } from "./statements.js";
 
-/** `row` comes from the statement `checkHealth`; `denied` is true if the user may not do what a lock does. */
+/** `row` is the result of the statement `checkHealth`. `denied` is true if the user lacks a required permission. */
 export function health(
   row: readonly (string | undefined)[],
   { tableParts, denied }: { readonly tableParts: readonly string[]; readonly denied: boolean },
@@ -23,6 +23,7 @@ export function health(
   const table = quoted(tableParts.length > 1 ? tableParts : [database, ...tableParts]);
   const [product, needed] = /mariadb/i.test(version) ? ["MariaDB", "10.5"] : ["MySQL", "8.0"];
   const number = version.replace(/-.*$/, "");
+
   return {
     server: `${product} ${number}`,
     wallMs: Number(nowMs),
@@ -32,7 +33,7 @@ export function health(
       disk(flush),
       ...binlog(logBin, syncBinlog),
       storage(engine, table),
-      ...(others === "0" ? [] : [tidied({ table, name: tableParts.at(-1) ?? "", user }, engine)]),
+      ...(others === "0" ? [] : [sharedDatabase({ table, name: tableParts.at(-1) ?? "", user }, engine)]),
       ...(denied ? [access(table, user)] : []),
     ],
   };
@@ -67,7 +68,7 @@ function storage(engine: string | undefined, table: string): Finding {
   return problem("storage", text, `ALTER TABLE ${table} ENGINE = InnoDB`);
 }
 
-function tidied(
+function sharedDatabase(
   { table, name, user }: Readonly<Record<"table" | "name" | "user", string>>,
   engine: string | undefined,
 ): Finding {

@@ -1,13 +1,13 @@
 /**
- * Notices that several servers take writes behind one address: a Galera cluster or an InnoDB Cluster behind a
- * router. Each would look like a failover to the clients of the others, so that quarantines never end.
+ * Detects several writable servers behind one address, such as a Galera cluster or an InnoDB Cluster behind a
+ * router. Each server would look like a failover to the clients of the others, so the quarantines would never end.
  */
 import { BackendError } from "../../errors/errors.js";
 import { parseMetadata } from "../../protocol/metadata.js";
 import type { Read } from "../../store/store.js";
 import type { MysqlPooledConnection } from "./connection.js";
 
-/** Afterwards the address may have been corrected. */
+/** How long requests are rejected before we check again, in case the address has been fixed. */
 const REFUSED_FOR_MS = 10_000;
 
 /** A metadata record that another server wrote, and where and when this client found it. */
@@ -21,7 +21,7 @@ export class OneServerRule {
   readonly #backend: string;
   readonly #quarantineMs: number;
   #refusedUntilMs = 0;
-  /** The server of the last connections. */
+  /** The origin of the most recent connection. */
   #opened: string | undefined;
   #lastTakeover: Takeover | undefined;
 
@@ -30,7 +30,7 @@ export class OneServerRule {
     this.#quarantineMs = quarantineMs;
   }
 
-  /** At the first connection, and at one to another server, opens a second one and compares. */
+  /** Opens a connection. If it is the first, or leads to a new server, also opens a second one and compares the two. */
   async open(connect: () => Promise<MysqlPooledConnection>): Promise<MysqlPooledConnection> {
     this.#check();
     if (this.#opened !== undefined) {
@@ -38,13 +38,14 @@ export class OneServerRule {
       if (connection.origin === this.#opened) return connection;
       connection.end();
     }
+
     const [first, second] = await Promise.allSettled([connect(), connect()]);
     if (second.status === "fulfilled") second.value.end();
     if (first.status === "rejected") throw first.reason;
     const connection = first.value;
     if (second.status === "fulfilled" && second.value.origin !== connection.origin) {
       connection.end();
-      this.#refuse();
+      this.#startRejecting();
     }
     this.#opened = connection.origin;
     return connection;
@@ -65,10 +66,11 @@ export class OneServerRule {
 
     const nowMs = performance.now();
     this.#lastTakeover = { incarnation, foundOn: origin, foundAtMs: nowMs };
-    if (previous?.foundOn === origin && nowMs - previous.foundAtMs < this.#quarantineMs) this.#refuse();
+    if (previous?.foundOn === origin && nowMs - previous.foundAtMs < this.#quarantineMs)
+      this.#startRejecting();
   }
 
-  #refuse(): void {
+  #startRejecting(): void {
     this.#refusedUntilMs = performance.now() + REFUSED_FOR_MS;
     this.#check();
   }

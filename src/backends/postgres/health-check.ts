@@ -1,12 +1,12 @@
-/** Checks whether the settings of a PostgreSQL server suit a lock. */
+/** The health check for PostgreSQL. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
-import { placesOf, type LockTable } from "./places.js";
+import { qualifiedNames, type LockTable } from "./places.js";
 import type { Row } from "./connection.js";
 
 const MIN_VERSION = "12";
 
-/** `row` comes from the statement `EXAMINE`. */
+/** `row` is the result of the statement `HEALTH_CHECK`. */
 export function health(row: Row, table: LockTable): HealthCheck {
   const [version, nowMs, standby, readOnly, fsync, ...ofTable] = row;
   const findings = [
@@ -35,54 +35,57 @@ function diskFinding(hasFsync: boolean): Finding {
 }
 
 function tableFindings(row: Row, table: LockTable): readonly Finding[] {
-  const [user = "", schema, persistence, allowed, hidden, strangers, others] = row;
-  const place = placesOf(table)[table.schemas.indexOf(schema ?? "")];
-  if (place === undefined) {
-    const [first] = placesOf(table);
+  const [user = "", schema, persistence, allowed, hidden, otherWriters, otherTables] = row;
+  const name = qualifiedNames(table)[table.schemas.indexOf(schema ?? "")];
+  if (name === undefined) {
+    const [first] = qualifiedNames(table);
     if (allowed === "1") return [good("storage", `the table ${first} will be created at the first use`)];
     const [own] = table.schemas;
     const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE, CREATE ON SCHEMA "${own}" TO ${user}`;
     return [problem("access", `the table ${first} is missing, and its user may not create it`, remedy)];
   }
+
   return [
-    persistenceFinding(persistence === "p", place),
-    ...(schema !== table.schemas[0] && others !== "0" ? [tidiedFinding(place, table, user ?? "")] : []),
-    accessFinding({ place, schema, user, isAllowed: allowed === "1", isHidden: hidden === "1" }),
-    ...(typeof strangers === "string" ? [strangersFinding(place, strangers)] : []),
+    persistenceFinding(persistence === "p", name),
+    ...(schema !== table.schemas[0] && otherTables !== "0"
+      ? [sharedSchemaFinding(name, table, user ?? "")]
+      : []),
+    accessFinding({ name, schema, user, isAllowed: allowed === "1", isHidden: hidden === "1" }),
+    ...(typeof otherWriters === "string" ? [otherWritersFinding(name, otherWriters)] : []),
   ];
 }
 
-function persistenceFinding(isLogged: boolean, place: string): Finding {
-  if (isLogged) return good("storage", `the table ${place} is logged`);
-  const text = `the table ${place} is unlogged: a crash empties it, and the backend is quarantined afterwards`;
-  return warning("storage", text, `ALTER TABLE ${place} SET LOGGED`);
+function persistenceFinding(isLogged: boolean, name: string): Finding {
+  if (isLogged) return good("storage", `the table ${name} is logged`);
+  const text = `the table ${name} is unlogged: a crash empties it, and the backend is quarantined afterwards`;
+  return warning("storage", text, `ALTER TABLE ${name} SET LOGGED`);
 }
 
-/** The statements move the table with its locks, also while programs use it. */
-function tidiedFinding(place: string, { schemas: [own] }: LockTable, user: string): Finding {
-  const text = `the table ${place} is beside those of an application: drizzle-kit push and prisma db push would drop it, with its locks`;
-  const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE ON SCHEMA "${own}" TO ${user}; ALTER TABLE ${place} SET SCHEMA "${own}"`;
+/** The remedy moves the table together with its locks, and is safe while clients are using it. */
+function sharedSchemaFinding(name: string, { schemas: [own] }: LockTable, user: string): Finding {
+  const text = `the table ${name} is beside those of an application: drizzle-kit push and prisma db push would drop it, with its locks`;
+  const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE ON SCHEMA "${own}" TO ${user}; ALTER TABLE ${name} SET SCHEMA "${own}"`;
   return warning("storage", text, remedy);
 }
 
 function accessFinding(found: {
-  readonly place: string;
+  readonly name: string;
   readonly schema: string | null | undefined;
   readonly user: string | null;
   readonly isAllowed: boolean;
   readonly isHidden: boolean;
 }): Finding {
-  const { place, schema, user, isAllowed, isHidden } = found;
+  const { name, schema, user, isAllowed, isHidden } = found;
   if (!isAllowed) {
-    const remedy = `GRANT USAGE ON SCHEMA "${schema}" TO ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON ${place} TO ${user}`;
-    return problem("access", `its user lacks permissions on the table ${place}`, remedy);
+    const remedy = `GRANT USAGE ON SCHEMA "${schema}" TO ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON ${name} TO ${user}`;
+    return problem("access", `its user lacks permissions on the table ${name}`, remedy);
   }
   if (!isHidden) return good("access", "its user has the needed permissions");
-  const text = `row level security hides the table ${place} from its user`;
-  return problem("access", text, `CREATE POLICY quorum_lock ON ${place} TO ${user} USING (true)`);
+  const text = `row level security hides the table ${name} from its user`;
+  return problem("access", text, `CREATE POLICY quorum_lock ON ${name} TO ${user} USING (true)`);
 }
 
-function strangersFinding(place: string, strangers: string): Finding {
-  const text = `${strangers} may change the table ${place}, and so delete locks that are in use`;
-  return warning("access", text, `REVOKE ALL ON ${place} FROM ${strangers}`);
+function otherWritersFinding(name: string, otherWriters: string): Finding {
+  const text = `${otherWriters} may change the table ${name}, and so delete locks that are in use`;
+  return warning("access", text, `REVOKE ALL ON ${name} FROM ${otherWriters}`);
 }

@@ -1,16 +1,16 @@
 /**
- * The schema of the table. `drizzle-kit push`, `prisma db push` and similar tools drop tables that they do not
- * know from `public`, so the locks have a schema of their own.
+ * Chooses the schema of the lock table. Tools such as `drizzle-kit push` and `prisma db push` drop unknown tables
+ * from `public`, so the locks get a schema of their own.
  *
- * A role that may not create the schema gets its table in `public`. All roles use the table that exists,
- * whatever their rights are, since two tables would mean two holders.
+ * If the first role to connect may not create that schema, the table goes into `public`. Every role then uses the
+ * table that exists, regardless of its privileges, because two tables would allow two holders of one lock.
  */
 const OWN = "quorum_lock";
 const PUBLIC = "public";
 
 export interface LockTable {
   readonly name: string;
-  /** The schemas where it may lie, the preferred one first. */
+  /** The schemas that may contain it, in order of preference. */
   readonly schemas: readonly string[];
 }
 
@@ -20,19 +20,19 @@ export function lockTable(parts: readonly string[]): LockTable {
   return { name, schemas: schema === PUBLIC || schema === OWN ? [OWN, PUBLIC] : [schema] };
 }
 
-/** The quoted names, the preferred one first. */
-export function placesOf({ name, schemas }: LockTable): readonly [string, ...string[]] {
+/** The table's possible qualified names, quoted, in order of preference. */
+export function qualifiedNames({ name, schemas }: LockTable): readonly [string, ...string[]] {
   return schemas.map((schema) => `"${schema}"."${name}"`) as [string, ...string[]];
 }
 
 /**
- * Creates the table, unless it exists in one of its places, which everybody may read in the catalog. The
- * advisory lock keeps clients from creating it at the same moment.
+ * SQL that creates the table, unless it exists in one of its schemas. It checks the catalog, which every role may
+ * read. The advisory lock prevents two clients from creating it concurrently, possibly in different schemas.
  */
-export function createInPlace(table: LockTable, columns: string): string {
+export function createUnlessExists(table: LockTable, columns: string): string {
   const [schema] = table.schemas;
-  const [first, other] = placesOf(table);
-  const create = (place: string): string => `CREATE TABLE ${place} (${columns}) WITH (fillfactor = 50);`;
+  const [first, other] = qualifiedNames(table);
+  const create = (name: string): string => `CREATE TABLE ${name} (${columns}) WITH (fillfactor = 50);`;
   const equals = "OPERATOR(pg_catalog.=)";
   return `DO $make$ BEGIN
   PERFORM pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('quorum-lock', 0));

@@ -1,6 +1,6 @@
 /**
- * Why a server ends new connections at once. It says so before the first command, as in "ERR max number of clients
- * reached", and newer clients report only that the connection is closed.
+ * Finds out why a server closes new connections immediately. Redis sends the reason, such as "ERR max number of
+ * clients reached", before the first command, but recent clients only report that the connection was closed.
  */
 import { connect } from "node:net";
 import { messageOf } from "../../errors/errors.js";
@@ -10,23 +10,25 @@ const WAIT_MS = 300;
 const VAGUE =
   /ETIMEDOUT|not connected within|EPIPE|ECONNRESET|connection (is )?closed|socket closed|isn't writeable|client is offline|command queue state|RESP type|reply type byte/i;
 
-/** True without an error, and for one that tells only that the connection does not work. */
+/** True if there is no error, or if it says no more than that the connection doesn't work. */
 export function isVague(error: unknown): boolean {
   return error === undefined || VAGUE.test(messageOf(error));
 }
 
-/** The words of OpenSSL, for which there is an advice. */
+/** OpenSSL's wording, which `errors/remedies.ts` recognizes. */
 const NO_TLS = "wrong version number";
 const WANTS_TLS = "it ends new connections at once";
 
 /**
- * Connects without the client, and listens. Resolves to undefined if the server answers as it should, or is silent.
- * One that ends the connection without a word is asked again, since it may have died at that moment.
+ * Sends a PING over a raw socket, and resolves to the reason for the failure. Resolves to undefined if the server
+ * responds normally or not at all. If it closes the connection without a reply, we try once more, because it may
+ * just have crashed.
  */
 export function diagnoseClosedConnection(client: RedisLike, isAgain = false): Promise<Error | undefined> {
   const { options, isCluster } = client;
   const { host, port, path, tls, sentinels } = options as Readonly<Record<string, string | undefined>>;
   if (isCluster || Array.isArray(sentinels)) return Promise.resolve(undefined);
+
   const isPlain = (tls ?? undefined) === undefined;
   return new Promise((resolve) => {
     const socket = connect(path ? { path } : { host: host ?? "localhost", port: Number(port ?? 6379) });
@@ -39,7 +41,7 @@ export function diagnoseClosedConnection(client: RedisLike, isAgain = false): Pr
     socket.on("connect", () => socket.write("PING\r\n"));
     socket.on("data", (data) => end(isPlain ? meaningOf(data.toString("latin1")) : new Error(NO_TLS)));
     socket.on("error", (error) => {
-      // A server that wants TLS may reset the connection. Any other error is the reason.
+      // A server that requires TLS may reset the connection, which "close" handles. Any other error is the reason.
       if (Reflect.get(error, "code") !== "ECONNRESET") end(error);
     });
     socket.on("close", () => {
@@ -52,7 +54,7 @@ export function diagnoseClosedConnection(client: RedisLike, isAgain = false): Pr
 function meaningOf(text: string): Error | undefined {
   const [line = ""] = text.split("\r\n", 1);
   if (line.startsWith("HTTP/")) return new Error("a web server answers there, not Redis");
-  // This connection has no password, but the client may have one.
+  // NOAUTH is expected: this socket sends no password, but the real client may have one.
   if (!line.startsWith("-") || line.startsWith("-NOAUTH")) return undefined;
   return Object.assign(new Error(line.slice(1)), { name: "ReplyError" });
 }

@@ -1,37 +1,38 @@
-/** Findings about a Redis or Valkey server, for an operator. */
+/** The health check for Redis and Valkey. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { DOCS } from "../../errors/errors.js";
 import { good, problem, warning } from "../shared/findings.js";
 import { jobsKey, keyStart } from "./keys.js";
 
-/** Facts about a server, as they were read. */
+/** What was read from the server and the client. */
 export interface Observed {
-  /** The text of INFO; "" if the user may not read it. */
+  /** The output of INFO, or "" if the user may not run it. */
   readonly info: string;
   readonly serverMs: number;
   readonly prefix: string;
-  /** The prefix that the client itself puts in front of all keys; "" for none. */
+  /** The prefix that the client itself adds to all keys, or "". */
   readonly keyPrefix: string;
   readonly user: string;
   /**
-   * Has a "1" for each of the {@link accessQuestions} that the user may run, and a "0" for the others. It is "" if the
-   * server cannot tell.
+   * One character for each of the {@link aclProbes}: "1" if the user may run it, "0" if not. Empty if the server
+   * can't check permissions.
    */
-  readonly rights: string;
-  /** The answer of ACL GETUSER; empty if the user may not ask. */
+  readonly permissions: string;
+  /** The reply to ACL GETUSER. Empty if the user may not run that. */
   readonly rules: readonly (string | undefined)[];
-  /** Undefined if the user may not read CONFIG. */
+  /** Undefined if the user may not run CONFIG GET. */
   readonly appendfsync: string | undefined;
-  /** The option of the backend. */
+  /** The backend's `durable` option. */
   readonly durable: boolean;
 }
 
-/** Judges the facts by what a lock needs. */
+/** Turns the observations into findings. */
 export function health(observed: Observed): HealthCheck {
   const { info, serverMs } = observed;
   const field = (name: string): string | undefined => new RegExp(`^${name}:(.*?)\\r?$`, "m").exec(info)?.[1];
   const access = accessFinding(observed);
   if (info === "") return { server: "Redis or Valkey, INFO forbidden", wallMs: serverMs, findings: [access] };
+
   const valkey = field("valkey_version");
   const server = valkey === undefined ? `Redis ${field("redis_version") ?? "?"}` : `Valkey ${valkey}`;
   const serverId = field("run_id");
@@ -94,8 +95,8 @@ const NO_WAKE_UPS = `waiters are not called when a lock is free, and ask now and
 const JOB_COMMANDS = "+hget +hset +hscan";
 const NO_JOBS = `scheduled jobs need ${JOB_COMMANDS}`;
 
-/** Commands with well-formed arguments, and the words for the finding. Words in capitals stand for keys. */
-const QUESTIONS: readonly (readonly [command: string, kind: Kind, words: string])[] = [
+/** Syntactically valid commands, each with its text for the finding. Words in capitals are placeholders for keys. */
+const ACL_PROBES: readonly (readonly [command: string, kind: Kind, words: string])[] = [
   ["evalsha s 0", "needed", "evalsha"],
   ["eval s 0", "needed", "eval"],
   ["info", "needed", "info"],
@@ -123,8 +124,8 @@ const QUESTIONS: readonly (readonly [command: string, kind: Kind, words: string]
   ["zrange QUEUE 0 0", "useful", NO_WAKE_UPS],
 ];
 
-/** The commands to ask the server about, with blanks between their words. */
-export function accessQuestions(of: Pick<Observed, "prefix" | "keyPrefix">): readonly string[] {
+/** The commands to check against the user's ACL, each as space-separated words. */
+export function aclProbes(of: Pick<Observed, "prefix" | "keyPrefix">): readonly string[] {
   const { prefix, keyPrefix } = of;
   const start = `${keyPrefix}${keyStart(prefix)}quorum-lock-check}`;
   const names: Readonly<Record<string, string>> = {
@@ -135,29 +136,32 @@ export function accessQuestions(of: Pick<Observed, "prefix" | "keyPrefix">): rea
     METADATA: `${keyPrefix}${prefix}:meta`,
     CHANNEL: `${prefix}:i:x`,
   };
-  return QUESTIONS.map(([command]) => command.replace(/[A-Z]+/, (name) => names[name] ?? name));
+  return ACL_PROBES.map(([command]) => command.replace(/[A-Z]+/, (name) => names[name] ?? name));
 }
 
-/** The prefix for a user whose keys must begin with a text of their own. */
+/** If the ACL limits the user to a key pattern such as `~team:*`, returns a prefix that fits it. */
 function ownPrefix(rules: readonly (string | undefined)[]): string | undefined {
   const [, start] = /(?:^|\s)(?:%RW)?~([\w:-]{1,63}?):?\*(?:\s|$)/.exec(rules.join(" ")) ?? [];
-  // Without a colon at its end, the prefix would be inside of a brace.
+  // Without a trailing colon, the prefix would end up inside the braces, and the keys wouldn't match the pattern.
   return start && `${start}:`;
 }
 
-function accessFinding({ prefix, keyPrefix, user, rights: answers, rules }: Observed): Finding {
+function accessFinding({ prefix, keyPrefix, user, permissions: answers, rules }: Observed): Finding {
   const lacking = (kind: Kind): readonly string[] => {
-    const found = QUESTIONS.filter((question, i) => question[1] === kind && answers[i] === "0");
+    const found = ACL_PROBES.filter((probe, i) => probe[1] === kind && answers[i] === "0");
     return [...new Set(found.map(([, , words]) => words))];
   };
-  const commands = new Set(QUESTIONS.flatMap(([, kind, words]) => (kind === "needed" ? [`+${words}`] : [])));
-  // The server refuses a pattern beside the one for all keys.
+
+  const commands = new Set(ACL_PROBES.flatMap(([, kind, words]) => (kind === "needed" ? [`+${words}`] : [])));
+  // ACL SETUSER rejects a key pattern if the user already has `~*`.
   const hasAllKeys = rules.some((rule) => rule?.includes("~*"));
   const keys = hasAllKeys ? "" : `~${keyPrefix}${keyStart(prefix)}* ~${keyPrefix}${prefix}:meta `;
   const remedy = `ACL SETUSER ${user} ${keys}${[...commands].join(" ")} ${JOB_COMMANDS}`;
-  if (answers.length !== QUESTIONS.length) {
+
+  if (answers.length !== ACL_PROBES.length) {
     return warning("access", `the server does not tell what user ${user} may do`, remedy);
   }
+
   const denied = lacking("needed");
   if (denied.length > 0) {
     const text = `user ${user} may not run what the lock needs on its keys: ${denied.join(", ")}`;
@@ -166,6 +170,7 @@ function accessFinding({ prefix, keyPrefix, user, rights: answers, rules }: Obse
     const place = `write ?prefix=${own} at the end of its URL, or set the option prefix to "${own}"`;
     return problem("access", text, place);
   }
+
   const useful = lacking("useful").map((words) => `; ${words}`);
   return good("access", `user ${user} may do what a lock needs${useful.join("")}`);
 }

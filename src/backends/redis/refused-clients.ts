@@ -1,6 +1,6 @@
 /**
- * Names what people pass in place of a supported client. Objects are told by their members, since bundlers
- * rename classes.
+ * Recognizes what users often pass instead of a supported client. Objects are identified by their properties,
+ * because bundlers rename classes.
  */
 import { InvalidOptionError } from "../../errors/errors.js";
 
@@ -14,7 +14,7 @@ const HTTP = "it speaks HTTP; use ioredis with the rediss:// address of the same
 const GLIDE = "its connections cannot be duplicated; use ioredis with the same address";
 const BULL = "pass the ioredis client that it has as its connection";
 
-/** The first one that fits is named: the object has all of these members, and lacks the last one. */
+/** The first match wins. An object matches if it has all the properties in `has`, and not the one in `lacks`. */
 const MISTAKES: readonly (readonly [what: string, remedy: string, has: string, lacks?: string])[] = [
   ["a client of redis 3", UPGRADE, "evalsha internal_send_command"],
   ["a client of redis 4 with legacyMode", UPGRADE, "evalsha evalSha isOpen"],
@@ -33,8 +33,8 @@ const MISTAKES: readonly (readonly [what: string, remedy: string, has: string, l
   ["options", "pass new Redis(options)", "socket", "on"],
 ];
 
-/** Throws `INVALID_OPTION` for what is known not to work, and says what to pass instead. */
-export function refuseOthers(client: unknown): void {
+/** Throws `INVALID_OPTION` for a value that is known not to work, and says what to pass instead. */
+export function rejectUnsupportedClient(client: unknown): void {
   if (typeof client === "string") throw refused("an address", "pass new Redis(address)");
   if (typeof client === "function") throw refused("a function or class", "pass what new Redis() returns");
   if (typeof client !== "object" || client === null) return;
@@ -44,7 +44,7 @@ export function refuseOthers(client: unknown): void {
   }
 }
 
-/** Without the value, since an address may hold a password. */
+/** The value itself is omitted, because a URL may contain a password. */
 function refused(what: string, remedy: string): InvalidOptionError {
   const rule = `an ioredis client (Redis or Cluster) or a node-redis one (${remedy})`;
   return new InvalidOptionError("redis(client)", rule, what);

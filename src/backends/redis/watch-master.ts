@@ -1,12 +1,13 @@
 /**
- * Asks a Sentinel four times a second for the master, since the old one accepts writes for ten seconds after
- * a planned failover. The `failoverDetector` of ioredis is not used: it hears nothing while its connections
- * to the Sentinels are broken, keeps old passwords, prints a stack trace for every Sentinel that is down, and
- * may outlive its client.
+ * Polls a Sentinel for the primary's address four times a second, because after a manual failover the old primary
+ * keeps accepting writes for ten seconds.
+ *
+ * We don't use ioredis's `failoverDetector`. It misses events while its Sentinel connections are down, keeps using
+ * old passwords, prints a stack trace for every Sentinel that is down, and may outlive its client.
  */
 import { SAFE, type RedisLike } from "./client.js";
 
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
 interface SentinelSettings {
   readonly sentinels: readonly { readonly host?: string; readonly port?: number }[];
@@ -16,9 +17,7 @@ interface SentinelSettings {
   readonly sentinelTLS?: object;
 }
 
-/**
- * Calls `moved` when the Sentinel names another master. Does nothing without Sentinels. Returns how to stop.
- */
+/** Calls `moved` when the primary changes. Does nothing without Sentinels. Returns a function that stops watching. */
 export function watchMaster(user: RedisLike, moved: () => void): () => void {
   const settings = user.options as SentinelSettings;
   if (!Array.isArray(settings.sentinels)) return () => undefined;
@@ -27,9 +26,9 @@ export function watchMaster(user: RedisLike, moved: () => void): () => void {
   let master: string | undefined;
   let timer: NodeJS.Timeout | undefined;
   let isStopped = false;
-  look();
+  poll();
 
-  function look(): void {
+  function poll(): void {
     sentinel ??= openSentinel(user, turn++);
     sentinel
       .call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", settings.name)
@@ -45,7 +44,7 @@ export function watchMaster(user: RedisLike, moved: () => void): () => void {
         },
       )
       .finally(() => {
-        if (!isStopped) timer = setTimeout(look, LOOK_MS);
+        if (!isStopped) timer = setTimeout(poll, POLL_INTERVAL_MS);
       });
   }
 
@@ -56,14 +55,14 @@ export function watchMaster(user: RedisLike, moved: () => void): () => void {
   };
 }
 
-/** Connects with the credentials that the user's client has now. */
+/** Connects with the current credentials of the user's client. */
 function openSentinel(user: RedisLike, turn: number): RedisLike {
   const { sentinels, sentinelUsername, sentinelPassword, sentinelTLS } = user.options as SentinelSettings;
   const { host = "127.0.0.1", port = 26_379 } = sentinels[turn % sentinels.length] ?? {};
   const sentinel = user.duplicate({
     ...SAFE,
     disableClientInfo: true,
-    // The first question waits for the connection.
+    // Lets the first command wait for the connection.
     enableOfflineQueue: true,
     lazyConnect: true,
     sentinels: null,

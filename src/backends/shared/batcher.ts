@@ -1,13 +1,13 @@
 /**
- * Sends the operations of one turn of the event loop to the store in one request, together with those that
- * came while all connections were busy. Batching adds no delay: a request leaves at the end of the turn if
- * a connection is free.
+ * Combines the operations of one turn of the event loop into a single request, together with any that arrived while
+ * all connections were busy. Batching adds no delay: if a connection is free, the request is sent at the end of the
+ * turn.
  */
 
-// Read when the module loads, since tests with fake timers replace it.
+// Captured at import, because fake timers in tests replace it.
 const { nextTick } = process;
 
-/** An operation that waits for its result. */
+/** An operation that is waiting for its result. */
 export interface Queued<Op> {
   readonly op: Op;
   readonly resolve: (value: unknown) => void;
@@ -15,55 +15,57 @@ export interface Queued<Op> {
 }
 
 export interface BatcherOptions<Op, Connection> {
+  /** The largest number of operations in one request. */
   readonly max: number;
-  /** Calls `work` with a connection of its own. Rejects in bounded time if there is none. */
+  /** Calls `work` with exclusive use of a connection. Must reject in bounded time if none is available. */
   readonly use: (work: (connection: Connection) => Promise<void>) => Promise<void>;
-  /** Default: all operations fit into one request. */
+  /** Whether two operations may share a request. Default: always. */
   readonly fits?: (first: Op, other: Op) => boolean;
-  /** A request has only one operation with a given text. Undefined for operations without this limit. */
-  readonly once?: (op: Op) => string | undefined;
-  /** Rejects operations that waited longer than `maxMs` for a connection. Default: none. */
+  /** Operations that return the same string never share a request. Undefined exempts an operation. */
+  readonly exclusiveKeyOf?: (op: Op) => string | undefined;
+  /** Rejects operations that have waited longer than `maxMs` for a connection. Default: no limit. */
   readonly waits?: { readonly maxMs: number; readonly refusal: () => Error };
-  /** Must settle all operations. If it rejects, the rest is rejected with its error. */
+  /** Must settle every operation. If it rejects, the unsettled operations are rejected with its error. */
   readonly run: (connection: Connection, queued: readonly Queued<Op>[]) => Promise<void>;
 }
 
 export interface Batcher<Op> {
-  /** The caller must know the type of the result. */
+  /** `T` is not checked: the caller must know what `run` resolves the operation to. */
   add<T>(op: Op): Promise<T>;
-  /** Sends all waiting operations now, before the connections are closed. */
+  /** Sends all waiting operations immediately. Call it before closing the connections. */
   flush(): void;
 }
 
 export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connection>): Batcher<Op> {
   const { use, waits, run } = options;
   let waiting: (Queued<Op> & { readonly at: number })[] = [];
-  /** A request is planned, which takes later operations along. */
-  let isDue = false;
+  /** True while a request is scheduled. Operations that arrive in the meantime join it. */
+  let isScheduled = false;
 
   function send(): void {
     let taken: readonly Queued<Op>[] | undefined;
     use(async (connection) => {
       taken = take();
-      isDue = waiting.length > 0;
+      isScheduled = waiting.length > 0;
       const running = run(connection, taken);
-      // The rest needs another connection.
-      if (isDue) send();
+      // The operations that didn't fit need another connection.
+      if (isScheduled) send();
       await running;
     }).catch((error: unknown) => {
       if (taken !== undefined) {
         rejectAll(taken, error);
         return;
       }
-      // There is no connection for later operations, either.
-      const refused = waiting;
+
+      // No connection is available, so the operations that arrived later would fail too.
+      const stranded = waiting;
       waiting = [];
-      isDue = false;
-      rejectAll(refused, error);
+      isScheduled = false;
+      rejectAll(stranded, error);
     });
   }
 
-  function refuseLate(): void {
+  function rejectOverdue(): void {
     if (waits === undefined) return;
     const { maxMs, refusal } = waits;
     const since = performance.now() - maxMs;
@@ -72,8 +74,8 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
   }
 
   function take(): readonly Queued<Op>[] {
-    refuseLate();
-    const { taken, left } = together(waiting, options);
+    rejectOverdue();
+    const { taken, left } = takeBatch(waiting, options);
     waiting = left;
     return taken;
   }
@@ -83,8 +85,8 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
       return new Promise((resolve, reject) => {
         const at = waits === undefined ? 0 : performance.now();
         waiting.push({ op, resolve: resolve as Queued<Op>["resolve"], reject, at });
-        if (isDue) return;
-        isDue = true;
+        if (isScheduled) return;
+        isScheduled = true;
         nextTick(send);
       });
     },
@@ -98,23 +100,28 @@ export function createBatcher<Op, Connection>(options: BatcherOptions<Op, Connec
   };
 }
 
-/** Takes the oldest operation and those that fit. Operations with the same text keep their order. */
-function together<Op, Each extends Queued<Op>>(
+/** Takes the oldest operation and all that fit with it. Operations with the same exclusive key stay in order. */
+function takeBatch<Op, Each extends Queued<Op>>(
   waiting: readonly Each[],
-  { max, fits = () => true, once }: Pick<BatcherOptions<Op, never>, "max" | "fits" | "once">,
+  {
+    max,
+    fits = () => true,
+    exclusiveKeyOf,
+  }: Pick<BatcherOptions<Op, never>, "max" | "fits" | "exclusiveKeyOf">,
 ): { readonly taken: readonly Each[]; readonly left: Each[] } {
   const first = waiting[0] as Each;
   const taken: Each[] = [];
   const left: Each[] = [];
-  const met = new Set<string>();
+  const usedKeys = new Set<string>();
+
   let i = 0;
   for (; i < waiting.length && taken.length < max; i++) {
     const each = waiting[i] as Each;
-    const text = once?.(each.op);
-    const isFirst = text === undefined || !met.has(text);
+    const exclusiveKey = exclusiveKeyOf?.(each.op);
+    const isFirst = exclusiveKey === undefined || !usedKeys.has(exclusiveKey);
     if (each === first || (isFirst && fits(first.op, each.op))) taken.push(each);
     else left.push(each);
-    if (text !== undefined) met.add(text);
+    if (exclusiveKey !== undefined) usedKeys.add(exclusiveKey);
   }
   return { taken, left: [...left, ...waiting.slice(i)] };
 }

@@ -1,4 +1,4 @@
-/** The findings of an examination. */
+/** Constructors for the findings of a health check. */
 import type { Finding } from "../../store/backend.js";
 
 export function good(topic: Finding["topic"], text: string): Finding {
@@ -13,10 +13,10 @@ export function problem(topic: Finding["topic"], text: string, remedy: string): 
   return { level: "problem", topic, text, remedy };
 }
 
-/** `needed`: the oldest version that works. */
+/** `needed` is the oldest supported version. */
 export function versionFinding(product: string, version: string, needed: string): Finding {
   const server = `${product} ${version}`;
-  const isSince = version.localeCompare(needed, undefined, { numeric: true }) >= 0;
-  if (isSince) return good("version", server);
+  const isSupported = version.localeCompare(needed, undefined, { numeric: true }) >= 0;
+  if (isSupported) return good("version", server);
   return problem("version", `${server} is too old`, `${product} ${needed} is needed`);
 }

@@ -1,4 +1,4 @@
-/** Records under a hash of their keys, for stores whose names cannot hold every key. */
+/** Helpers for stores whose paths can't hold every key, so that each record is stored under a hash of its key. */
 import { createHash } from "node:crypto";
 import { isExpired, withoutExpired } from "../../protocol/lock-record.js";
 import type { ClockReading } from "../../protocol/time.js";
@@ -8,22 +8,22 @@ import type { ListPage, ListRequest } from "../../store/replies.js";
 const FOLDERS_AT_ONCE = 8;
 
 /**
- * The place of a record: a folder of two hexadecimal digits, and a name of 62. With 256 folders a store can
- * be listed in parts. The record itself holds the whole key.
+ * The path of a record: a folder of 2 hex digits, and a name of 62. The 256 folders let a store be listed in pages.
+ * The record itself contains the full key.
  */
 export function hashedKey(key: string): string {
   return createHash("sha256").update(key, "utf8").digest("hex").replace(/^../, "$&/");
 }
 
 /**
- * A name for one metadata record. Its incarnation is random, so that no two records have the same name. A write
- * that is conditional on this name is conditional on the record.
+ * A digest of one record's text. Incarnations and owners are random, so a seal is never reused, not even after a
+ * wipe. A write that requires the seal to exist is therefore conditional on exactly that record.
  */
 export function sealOf(metadataText: string): string {
   return createHash("sha256").update(metadataText, "utf8").digest("hex").slice(0, 32);
 }
 
-/** The keys with a live lock in some of the folders. `read` returns the records of one. */
+/** Lists the keys with a live lock, a few folders at a time. `read` returns the records of one folder. */
 export async function listFolders(
   folders: readonly string[],
   read: (folder: string) => Promise<{
@@ -46,8 +46,8 @@ export async function listFolders(
   return { keys, next: left[at] };
 }
 
-/** Returns the folder that is searched next for records that may be deleted. Each session starts in another one. */
-export function foldersInTurn(): () => string {
+/** Returns a function that yields the next folder to purge. Each session starts at a random folder. */
+export function folderRotation(): () => string {
   let next = Math.floor(Math.random() * 256);
   return () => (next++ % 256).toString(16).padStart(2, "0");
 }

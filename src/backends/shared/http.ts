@@ -1,16 +1,16 @@
-/** What stores behind HTTP have in common: their clock, and requests without an answer. */
+/** Helpers for stores that are accessed over HTTP. */
 import { BackendError } from "../../errors/errors.js";
 import type { ClockReading } from "../../protocol/time.js";
 import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 
-/** Codes of errors after which it is certain that nothing was sent. */
+/** Error codes that prove that the request was never sent. */
 const NOT_SENT =
   /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ENOENT|EACCES|UND_ERR_CONNECT_TIMEOUT|ERR_TLS\w*|ERR_SSL\w*|CERT_\w+|DEPTH_ZERO\w+|SELF_SIGNED\w+|UNABLE_TO\w+|HOSTNAME_MISMATCH|EPROTO)$/;
 
-/** The `Date` header has whole seconds. */
+/** The `Date` header has a resolution of one second. */
 const DATE_GRAIN_MS = 1_000;
 
-/** The clock of the server that wrote a `Date` header. */
+/** Reads a server's clock from its `Date` header. Throws `BACKEND_UNSUPPORTED` if the header is missing or invalid. */
 export function clockIn(backend: string, date: unknown): ClockReading {
   const atLeastMs = typeof date === "string" ? Date.parse(date) : Number.NaN;
   if (Number.isNaN(atLeastMs)) {
@@ -20,19 +20,23 @@ export function clockIn(backend: string, date: unknown): ClockReading {
   return { atLeastMs, atMostMs: atLeastMs + DATE_GRAIN_MS };
 }
 
-/** The error of a request that was sent perhaps, or certainly not. */
+/**
+ * Converts a network error: to `BACKEND_NOT_CONNECTED` if the request was certainly not sent, otherwise to
+ * `BACKEND_DISCONNECTED`.
+ */
 export function unanswered(name: string, error: unknown): BackendError {
   const causes = causesOf(error);
   const codes = causes.map((each) => String(Reflect.get(Object(each), "code") ?? ""));
   const reasons = causes.map((each) => (each instanceof Error ? each.message : String(each)));
   const reason = reasons.find((each) => each !== "") ?? "";
-  // Some messages have the code in them.
+  // Don't repeat a code that the message already contains.
   const why = [reason, ...codes.filter((code) => !reason.includes(code))].filter(Boolean).join(" ");
+
   const wasSent = !codes.some((code) => NOT_SENT.test(code));
   return wasSent ? lostConnectionFault(name, error, why) : notConnectedFault(name, error, why);
 }
 
-/** The innermost causes. There are several for a host name with several addresses. */
+/** The root causes. A host name with several addresses has one for each address. */
 function causesOf(error: unknown): readonly unknown[] {
   if (error instanceof AggregateError && error.errors.length > 0) return error.errors.flatMap(causesOf);
   if (error instanceof Error && error.cause !== undefined) return causesOf(error.cause);

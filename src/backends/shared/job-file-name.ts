@@ -14,7 +14,7 @@ export function jobNamesOf(fileNames: readonly string[]): readonly string[] {
       const name = decodeURIComponent(fileName.slice(0, -SUFFIX.length));
       return jobFileName(name) === fileName ? [name] : [];
     } catch {
-      // Not valid percent-encoding, so it belongs to somebody else.
+      // Not valid percent-encoding, so we didn't write it.
       return [];
     }
   });

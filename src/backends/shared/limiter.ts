@@ -1,4 +1,4 @@
-/** Returns a function that runs at most `max` requests at once. The others wait in their order. */
+/** Returns a function that runs at most `max` requests concurrently. The rest wait in FIFO order. */
 export function createLimiter(max: number): <T>(request: () => Promise<T>) => Promise<T> {
   let free = max;
   const waiting: (() => void)[] = [];

@@ -1,4 +1,7 @@
-/** The metadata record of a store that cannot keep one. It is always in service, and decides alone. */
+/**
+ * An in-process substitute for the metadata record, for a store that can't hold one. Such a backend is never
+ * quarantined, and is the only member of its membership.
+ */
 import type { Deployment } from "../../store/backend.js";
 import { BackendError } from "../../errors/errors.js";
 import { formatMetadata, parseMetadata } from "../../protocol/metadata.js";
@@ -11,7 +14,7 @@ export interface LocalMetadata {
   swap(text: string): Promise<Swapped>;
 }
 
-/** `id`: names the memory. */
+/** `id` becomes part of the incarnation. */
 export function createLocalMetadata(
   deployment: Deployment,
   { name, durable, id }: { readonly name: string; readonly durable: boolean; readonly id: string },
@@ -29,6 +32,7 @@ export function createLocalMetadata(
     ballot: 0n,
     since: 0,
   });
+
   return {
     text: () => metadata,
     async swap(text) {

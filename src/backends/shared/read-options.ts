@@ -1,24 +1,24 @@
-/** The options of an adapter. Wrong ones throw `INVALID_OPTION`, which names the option. */
+/** Validates an adapter's options. An invalid one throws `INVALID_OPTION` with the option's name. */
 import { InvalidOptionError } from "../../errors/errors.js";
 import { rejectUnknownOptions } from "../../errors/validate.js";
 
 type Check = readonly [rule: string, fits: (value: never) => boolean];
 
-const isWhole = (value: number): boolean => Number.isInteger(value) && value >= 1;
+const isPositiveInteger = (value: number): boolean => Number.isInteger(value) && value >= 1;
 
-/** Those that several adapters have. */
+/** The options that several adapters have in common. */
 const CHECKS: Readonly<Record<string, Check>> = {
   name: ["a non-empty string", (name: unknown) => typeof name === "string" && name !== ""],
   prefix: [
     "1 to 64 letters, digits, `_`, `-` or `:`",
     (prefix: unknown) => typeof prefix === "string" && /^[\w:-]{1,64}$/.test(prefix),
   ],
-  requestTimeoutMs: ["a whole number from 1 to 60000", (ms: number) => isWhole(ms) && ms <= 60_000],
-  maxConnections: ["a whole number from 1", isWhole],
+  requestTimeoutMs: ["a whole number from 1 to 60000", (ms: number) => isPositiveInteger(ms) && ms <= 60_000],
+  maxConnections: ["a whole number from 1", isPositiveInteger],
 };
 const FLAG: Check = ["true or false", (value: unknown) => typeof value === "boolean"];
 
-/** Fills in the defaults, which name all options that there are. */
+/** Validates `given` and fills in the defaults. `defaults` must list every option that the adapter accepts. */
 export function readOptions<
   Options extends object,
   const Defaults extends { [Name in keyof Required<Options>]: Options[Name] },
@@ -28,6 +28,7 @@ export function readOptions<
   defaults: Defaults,
 ): { readonly [Name in keyof Defaults & keyof Options]: NonNullable<Options[Name]> | Defaults[Name] } {
   rejectUnknownOptions(given, new Set(Object.keys(defaults)), `the options of ${adapter}()`);
+
   const read: Record<string, unknown> = { ...defaults };
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;

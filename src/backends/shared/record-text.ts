@@ -1,13 +1,13 @@
-/** The record of a key as JSON, which a person who looks into the store can read. */
+/** A key's record as JSON, so that an operator who browses the store can read it. */
 import type { LockRecord } from "../../protocol/lock-record.js";
-import { noRecord } from "../../store/backend-errors.js";
+import { notALockRecord } from "../../store/backend-errors.js";
 
-/** Writes a record. It includes the key, since a store may know only its hash. */
+/** Serializes a record. The text includes the key, because the store may only know its hash. */
 export function formatRecord(key: string, { lock, counter, retainUntil }: LockRecord): string {
   return JSON.stringify({
     ql: 1,
     key,
-    // JSON leaves out what is undefined.
+    // JSON omits the fields that are undefined.
     owner: lock?.owner,
     fence: lock?.fence.toString(),
     expiresAt: lock && Math.ceil(lock.expiresAt),
@@ -16,33 +16,34 @@ export function formatRecord(key: string, { lock, counter, retainUntil }: LockRe
   });
 }
 
-/** Reads a record. Throws `BACKEND_WRONG_TYPE` for any other text. */
+/** Parses the record of `where.key`. Throws `BACKEND_WRONG_TYPE` for any other text. */
 export function parseRecord(
   text: string,
   where: { readonly backend: string; readonly key: string },
 ): LockRecord {
   const record = recordIn(text);
-  if (record?.key !== where.key) throw noRecord(where.backend, where.key);
+  if (record?.key !== where.key) throw notALockRecord(where.backend, where.key);
   return record.value;
 }
 
-/** Reads the key of a record, for listing; undefined if the text is no record. */
+/** The key that a serialized record belongs to, or undefined if the text isn't a record. */
 export function keyOfRecord(text: string): string | undefined {
   return recordIn(text)?.key;
 }
 
-/** Reads a record with its key, for listing; undefined if the text is no record. */
+/** Parses a record and its key. Undefined if the text isn't a record. */
 export function recordIn(text: string): { readonly key: string; readonly value: LockRecord } | undefined {
   const { ql, key, owner, fence, expiresAt, counter, retainUntil } = fieldsOf(text);
   if (ql !== 1 || typeof key !== "string") return undefined;
   if (!isCount(counter) || typeof retainUntil !== "number") return undefined;
+
   const value = { lock: undefined, counter: BigInt(counter), retainUntil };
   if (owner === undefined) return { key, value };
   if (typeof owner !== "string" || !isCount(fence) || typeof expiresAt !== "number") return undefined;
   return { key, value: { ...value, lock: { owner, fence: BigInt(fence), expiresAt } } };
 }
 
-/** None for a text that is no JSON. */
+/** Text that isn't JSON has no fields. */
 function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   try {
     return Object(JSON.parse(text)) as Readonly<Record<string, unknown>>;

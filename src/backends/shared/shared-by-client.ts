@@ -1,28 +1,29 @@
-/** Lockers that use the same client share one connection to its server, or one pool of connections. */
+/** Reference counting, so that lockers that use the same client share one connection or one pool. */
 
 export interface Share<T> {
-  readonly it: T;
-  /** Closes it if nobody else uses it. May be repeated. */
+  readonly resource: T;
+  /** Drops this reference, and closes the resource if it was the last one. Idempotent. */
   leave(): unknown;
 }
 
 export class SharedByClient<T> {
-  readonly #all = new WeakMap<object, { readonly it: T; users: number }>();
+  readonly #all = new WeakMap<object, { readonly resource: T; users: number }>();
 
-  /** The first user makes it. */
-  join(client: object, make: () => T, close: (it: T) => unknown): Share<T> {
-    const shared = this.#all.get(client) ?? { it: make(), users: 0 };
+  /** Takes a reference to the client's resource. The first caller creates it with `make`. */
+  join(client: object, make: () => T, close: (resource: T) => unknown): Share<T> {
+    const shared = this.#all.get(client) ?? { resource: make(), users: 0 };
     shared.users++;
     this.#all.set(client, shared);
+
     let hasLeft = false;
     return {
-      it: shared.it,
+      resource: shared.resource,
       leave: () => {
         if (hasLeft) return undefined;
         hasLeft = true;
         if (--shared.users > 0) return undefined;
         this.#all.delete(client);
-        return close(shared.it);
+        return close(shared.resource);
       },
     };
   }

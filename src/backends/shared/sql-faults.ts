@@ -1,10 +1,10 @@
-/** Errors of PostgreSQL, MySQL and MariaDB as errors of a backend. */
+/** Converts errors of PostgreSQL, MySQL and MariaDB to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 
 /**
- * By SQLSTATE of PostgreSQL, and by error number of MySQL and MariaDB. The server has undone the statement,
- * except after a `BACKEND_DISCONNECTED`.
+ * Indexed by PostgreSQL's SQLSTATE, or by the error number of MySQL and MariaDB. Except for `BACKEND_DISCONNECTED`,
+ * the server has rolled the statement back.
  */
 const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what: string])[] = [
   ["28P01 1045", "BACKEND_AUTH", "it refuses the user name or password"],
@@ -41,48 +41,53 @@ const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what:
   ],
 ];
 
-/** PgBouncer and Supabase have codes of their own, or one for all. The first is what pg says without a password. */
-const OF_POOLERS: readonly (readonly [words: RegExp, code: BackendErrorCode, what: string])[] = [
+/**
+ * PgBouncer and Supabase use non-standard codes, or one code for everything, so their errors are matched by text.
+ * The first entry is pg's own error when no password is configured.
+ */
+const POOLER_ERRORS: readonly (readonly [words: RegExp, code: BackendErrorCode, what: string])[] = [
   [/password must be a string/, "BACKEND_AUTH", "it wants a password"],
   [/authentication failed|no such user|user not found/, "BACKEND_AUTH", "it refuses the login"],
   [/max client|no more connections/i, "BACKEND_BUSY", "all connections that it allows are in use"],
 ];
 
-/** After these faults a new connection may work: it may lead to another server, or have other defaults. */
+/** After these errors, the connection is replaced. A new one may reach another server, or get other defaults. */
 export const DROPPED_AFTER: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_DISCONNECTED",
   "BACKEND_TIMEOUT",
   "BACKEND_READONLY",
 ]);
 
-/** The code with which the server refused a statement. Undefined for an error of the connection. */
+/** The code with which the server rejected a statement. Undefined for a connection error. */
 export function refusalOf(error: unknown): string | undefined {
   const inner = error instanceof BackendError ? error.cause : error;
   if (!(inner instanceof Error)) return undefined;
   const { code, errno } = inner as { readonly code?: unknown; readonly errno?: unknown };
   if ("severity" in inner && typeof code === "string" && /^[0-9A-Z]{5}$/.test(code)) return code;
-  // Numbers of the operating system, such as ECONNREFUSED, are negative.
+  // Operating system errors, such as ECONNREFUSED, have negative numbers.
   return "sqlState" in inner && typeof errno === "number" && errno > 0 ? `${errno}` : undefined;
 }
 
-/** For an error of a statement. */
+/** Converts the error of a statement. */
 export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
   const refusal = refusalOf(error);
   if (refusal === undefined) return lostConnectionFault(backend, error);
+
   const [, code, meaning] = meaningOf(refusal) ?? ["", "BACKEND_REFUSED", "it refused"];
   const kind = refusal.length === 5 ? "SQLSTATE" : "error";
   const what = `${meaning} (${messageOf(error)}, ${kind} ${refusal})`;
   return new BackendError(code, { backend, what }, error);
 }
 
-/** For an error while connecting, before any statement was sent. */
+/** Converts an error that occurred while connecting, before any statement was sent. */
 export function connectFaultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError && error.code === "BACKEND_UNSUPPORTED") return error;
   const [, code = "BACKEND_DISCONNECTED"] = meaningOf(refusalOf(error)) ?? [];
   if (code !== "BACKEND_DISCONNECTED") return faultOf(backend, error);
+
   const reason = error instanceof BackendError ? "it does not answer" : messageOf(error);
-  const [, kind, what] = OF_POOLERS.find(([words]) => words.test(reason)) ?? [];
+  const [, kind, what] = POOLER_ERRORS.find(([words]) => words.test(reason)) ?? [];
   if (kind === undefined) return notConnectedFault(backend, error, reason);
   return new BackendError(kind, { backend, what: `${what} (${reason})` }, error);
 }

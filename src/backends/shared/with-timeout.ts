@@ -1,14 +1,14 @@
-/** A timeout for clients that have none. */
+/** A timeout for client libraries that have none. */
 import { BackendError } from "../../errors/errors.js";
 
 export interface Bound {
   readonly backend: string;
   readonly timeoutMs: number;
-  /** Called at the timeout, to cancel the call. */
+  /** Called when the timeout expires, to cancel the call. */
   readonly onTimeout?: () => void;
 }
 
-/** Settles as `call`, or rejects with `BACKEND_TIMEOUT`. A later result is ignored. */
+/** Settles like `call`, or rejects with `BACKEND_TIMEOUT` after `timeoutMs`. A late result is ignored. */
 export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T> {
   const { backend, timeoutMs, onTimeout } = bound;
   return new Promise((resolve, reject) => {

@@ -1,9 +1,9 @@
-/** Errors of SQLite as errors of a backend. */
+/** Converts SQLite's errors to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 
 type Meaning = readonly [code: BackendErrorCode, what: string];
 
-/** By result code and its name. SQLite has rolled the transaction back. */
+/** Indexed by result code and by its name. SQLite has rolled the transaction back. */
 const RESULTS: readonly (readonly [result: number, name: string, ...meaning: Meaning])[] = [
   [3, "PERM", "BACKEND_NO_PERMISSION", "its file may not be used"],
   [5, "BUSY", "BACKEND_BUSY", "other processes keep its file locked"],
@@ -16,12 +16,12 @@ const RESULTS: readonly (readonly [result: number, name: string, ...meaning: Mea
   [26, "NOTADB", "BACKEND_WRONG_TYPE", "its file is no database"],
 ];
 
-/** Undefined for an error of the client. */
+/** Undefined if the error has no known result code. */
 function meaningOf(error: unknown): Meaning | undefined {
   if (!(error instanceof Error)) return undefined;
   const { errcode, rawCode, code } = error as { errcode?: number; rawCode?: number; code?: unknown };
-  // A number in node:sqlite, a name such as "SQLITE_BUSY_SNAPSHOT" in the other clients. libsql gives no code
-  // where it could not open the file.
+  // node:sqlite reports a number, and the other libraries a name such as "SQLITE_BUSY_SNAPSHOT". If libsql can't
+  // open the file, the code is only in the message.
   const number = Number(errcode ?? rawCode ?? /Unable to open.*: (\d+)/.exec(error.message)?.[1]) & 255;
   const name = typeof code === "string" ? /^SQLITE_([A-Z]+)/.exec(code)?.[1] : undefined;
   const known = RESULTS.find(([result, label]) => result === number || label === name);

@@ -1,30 +1,30 @@
-/** Checks whether a database file suits a lock. */
+/** The health check for SQLite. */
 import { dirname } from "node:path";
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, warning } from "../shared/findings.js";
 import type { LockFileOptions, Table } from "./file.js";
 
-type Examined = Pick<LockFileOptions, "file" | "host">;
+type Target = Pick<LockFileOptions, "file" | "host">;
 
-/** File systems that other hosts may or may not share. */
+/** File systems that may be shared with other hosts. */
 const PERHAPS_SHARED: ReadonlyMap<number, string> = new Map([
   [0x65_73_55_46, "FUSE"],
   [0x01_02_19_97, "9P"],
 ]);
 
-export function health(on: Table, examined: Examined): HealthCheck {
+export function health(on: Table, target: Target): HealthCheck {
   const [found] = on.prepare("SELECT sqlite_version() AS version WHERE ? = ?").all(1, 1) as {
     version?: string;
   }[];
   const server = `SQLite ${found?.version ?? "?"}`;
   return {
     server,
-    wallMs: examined.host.wallMs(),
-    findings: [...storage(examined), clock(examined)],
+    wallMs: target.host.wallMs(),
+    findings: [...storage(target), clock(target)],
   };
 }
 
-function storage({ file, host }: Examined): readonly Finding[] {
+function storage({ file, host }: Target): readonly Finding[] {
   const text = "a file on this host locks only between its processes, and is lost with its disk";
   const one = warning("storage", text, "use independent servers for a lock between hosts");
   const kind = PERHAPS_SHARED.get(host.fileSystem(dirname(file.path)) ?? 0);
@@ -33,7 +33,7 @@ function storage({ file, host }: Examined): readonly Finding[] {
   return [one, warning("storage", shared, "put it on a local disk")];
 }
 
-function clock({ host }: Examined): Finding {
+function clock({ host }: Target): Finding {
   if (host.expiryClock === "monotonic") return good("clock", "locks end by the monotonic clock");
   const text = "locks end by the wall clock, since this system has no monotonic clock that processes share";
   return warning("clock", text, "do not set the clock while locks are held");

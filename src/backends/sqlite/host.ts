@@ -1,27 +1,27 @@
 /**
- * The clocks and file systems of a host. A lock in a file ends by the monotonic clock, which all processes of
- * the host share. Only Linux has such a clock; elsewhere the wall clock replaces it.
+ * The host's clocks and file systems. A lock in a file expires by a monotonic clock that all processes on the host
+ * share. We only have such a clock on Linux, and use the wall clock elsewhere.
  */
 import { readFileSync, realpathSync, statfsSync } from "node:fs";
 import { uptime } from "node:os";
 
 export interface Host {
-  /** Changes when the host restarts. The monotonic clock then begins again. */
+  /** Changes when the host reboots, which also resets the monotonic clock. */
   readonly bootId: string;
   readonly expiryClock: "monotonic" | "wall";
   /** Milliseconds, the same in all processes of the host. */
   monotonicMs(): number;
-  /** Milliseconds since 1970. */
+  /** Unix milliseconds. */
   wallMs(): number;
-  /** When the host started, by the wall clock of now. */
+  /** When the host booted, according to the current wall clock. */
   bootedAtWallMs(): number;
-  /** The type of the file system, as a number of Linux. Undefined where it is unknown. */
+  /** The file system's Linux magic number, or undefined if unknown. */
   fileSystem(folder: string): number | undefined;
-  /** True when the file is mounted without its folder. False where it is unknown. */
+  /** True if the file is bind-mounted without its directory. False if unknown. */
   isMounted(file: string): boolean;
 }
 
-// Taken once, as by the locker: a test may fake the date, and tokens must not follow.
+// Captured at import, as in the locker: if a test fakes the date, tokens must not follow it.
 const { Date: WallClock } = globalThis;
 
 const BOOT_ID = "/proc/sys/kernel/random/boot_id";
@@ -29,25 +29,25 @@ const CLOCK_OFFSETS = "/proc/self/timens_offsets";
 const MOUNTS = "/proc/self/mountinfo";
 
 export function thisHost(): Host {
-  const bootId = known(() => readFileSync(BOOT_ID, "utf8").trim());
+  const bootId = ifAvailable(() => readFileSync(BOOT_ID, "utf8").trim());
   const aheadMs = clockAheadMs();
-  // On Linux this is CLOCK_MONOTONIC. `performance.now()` begins at 0 in each process.
+  // On Linux this is CLOCK_MONOTONIC. `performance.now()` wouldn't do, because it starts at 0 in each process.
   const sinceBootMs = (): number => Number(process.hrtime.bigint()) / 1e6 - aheadMs;
   return {
     bootId: bootId ?? "wall",
     expiryClock: bootId === undefined ? "wall" : "monotonic",
     monotonicMs: bootId === undefined ? () => WallClock.now() : sinceBootMs,
     wallMs: () => WallClock.now(),
-    // `uptime()` includes the time in suspend, but LXC shows the uptime of the container.
+    // `uptime()` includes time spent in suspend, but under LXC it is only the container's uptime.
     bootedAtWallMs: () =>
       bootId === undefined ? 0 : WallClock.now() - Math.max(uptime() * 1000, sinceBootMs()),
-    fileSystem: (folder) => known(() => statfsSync(folder).type),
+    fileSystem: (folder) => ifAvailable(() => statfsSync(folder).type),
     isMounted: (file) =>
-      known(() => mountPoints(readFileSync(MOUNTS, "utf8")).has(realpathSync(file))) ?? false,
+      ifAvailable(() => mountPoints(readFileSync(MOUNTS, "utf8")).has(realpathSync(file))) ?? false,
   };
 }
 
-/** The fifth field of each line. Blanks and backslashes in it are octal numbers. */
+/** The mount point is the fifth field of each line. Spaces and backslashes in it are escaped in octal. */
 function mountPoints(mounts: string): ReadonlySet<string> {
   const paths = mounts.split("\n").map((line) => line.split(" ")[4] ?? "");
   return new Set(
@@ -57,15 +57,15 @@ function mountPoints(mounts: string): ReadonlySet<string> {
   );
 }
 
-/** How far the monotonic clock of this process is ahead of the host's. A restored container has its own. */
+/** This process's offset from the host's monotonic clock. A restored container has its own time namespace. */
 function clockAheadMs(): number {
-  const offsets = known(() => readFileSync(CLOCK_OFFSETS, "utf8")) ?? "";
+  const offsets = ifAvailable(() => readFileSync(CLOCK_OFFSETS, "utf8")) ?? "";
   const [, seconds = 0, nanos = 0] = /^monotonic\s+(-?\d+)\s+(\d+)/m.exec(offsets) ?? [];
   return Number(seconds) * 1e3 + Number(nanos) / 1e6;
 }
 
-/** Undefined where the system has no such file, or does not tell. */
-export function known<T>(read: () => T): T | undefined {
+/** Undefined if `read` throws, because this system lacks the file or denies access to it. */
+export function ifAvailable<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {

@@ -1,13 +1,13 @@
-/** The part of node-zookeeper-client that the adapter uses, and how it makes clients of its own. */
+/** The part of node-zookeeper-client that the adapter uses, and how it creates its own clients. */
 import type { Socket } from "node:net";
 import { fieldOf } from "../shared/field-of.js";
 
-/** An entry of an access list: an `ACL` of node-zookeeper-client. */
+/** An `ACL` object of node-zookeeper-client. */
 export interface ZooKeeperAcl {
   readonly id: object;
 }
 
-/** A client of node-zookeeper-client. Structural, so that no client is imported. */
+/** A client of node-zookeeper-client. The type is structural, so that no client is imported. */
 export interface ZooKeeperLike {
   connect(): void;
   close(): void;
@@ -19,7 +19,7 @@ export interface ZooKeeperLike {
 
 type Done<Value> = (error: unknown, value: Value) => void;
 
-/** A client that the adapter made, with all that it calls. */
+/** A client that the adapter created, with all the methods that it calls. */
 export interface OwnClient extends ZooKeeperLike {
   transaction(): Transaction;
   getData(path: string, callback: (error: unknown, data: Buffer | undefined, stat: Stat) => void): void;
@@ -35,7 +35,7 @@ export interface OwnClient extends ZooKeeperLike {
   readonly connectionManager: Manager;
 }
 
-/** All steps or none. A version of 0 means any version: the client sends `version || -1`. */
+/** An atomic transaction. Version 0 means any version, because the client sends `version || -1`. */
 export interface Transaction {
   check(path: string, version: number): void;
   create(path: string, data: Buffer, acl: readonly ZooKeeperAcl[] | undefined): void;
@@ -46,11 +46,11 @@ export interface Transaction {
 
 export interface Stat {
   readonly version: number;
-  /** Big-endian milliseconds since 1970. */
+  /** Unix milliseconds, big-endian. */
   readonly mtime: Buffer;
 }
 
-/** The connection inside a client. Undocumented, but the same in all releases since 0.2. */
+/** The client's connection manager. It is undocumented, but unchanged in all releases since 0.2. */
 export interface Manager {
   readonly socket?: Socket;
   readonly servers: readonly object[];
@@ -61,13 +61,13 @@ export interface Manager {
   off(event: "state", listener: (state: number) => void): void;
 }
 
-/** Those states of a {@link Manager} that matter here. */
+/** The states of a {@link Manager} that we handle. */
 export const STATE = { disconnected: 0, connected: 2, authenticationFailed: -4 } as const;
 
-/** Short, since the session holds no ephemeral znode; within the limits of a stock server. */
+/** Short, because the session owns no ephemeral znodes, but within the limits of a default server. */
 const SESSION_TIMEOUT_MS = 10_000;
 
-/** True if the adapter can make clients of its own after it. */
+/** True if the object has the internals that we need to create our own clients from it. */
 export function isClient(client: unknown): client is ZooKeeperLike {
   const manager = fieldOf(client, "connectionManager");
   return (
@@ -83,12 +83,12 @@ export function addressOf(client: ZooKeeperLike): string {
   return fieldOf(client, "connectionManager", "connectionStringParser", "connectionString") as string;
 }
 
-/** The znode below which a client works; "" for the whole store. */
+/** The client's chroot path, or "" if it has none. */
 export function chrootOf(client: ZooKeeperLike): string {
   return /\/.+$/.exec(addressOf(client))?.[0] ?? "";
 }
 
-/** A new client for the same servers and credentials, without the chroot. It is not connected yet. */
+/** A new, unconnected client with the same servers and credentials, but without the chroot. */
 export function clientLike(client: ZooKeeperLike): OwnClient {
   const Client = client.constructor as new (address: string, options: object) => OwnClient;
   const own = new Client(addressOf(client).replace(/\/.*$/, ""), {

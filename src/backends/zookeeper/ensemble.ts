@@ -1,6 +1,6 @@
-/** The servers of a caller's client: one connection at a time, shared by all lockers of the process. */
+/** Connects to the servers of the user's client. All lockers in the process share one connection at a time. */
 import { BackendError } from "../../errors/errors.js";
-import { closedFault, renamed } from "../../store/backend-errors.js";
+import { closedFault, withBackendName } from "../../store/backend-errors.js";
 import { SharedByClient } from "../shared/shared-by-client.js";
 import { withTimeout } from "../shared/with-timeout.js";
 import { Calls } from "./calls.js";
@@ -33,14 +33,16 @@ export class Ensemble {
     );
   }
 
-  /** Runs calls on one connection, all within the bound of one request. */
+  /** Runs calls on one connection. They share a single request timeout. */
   async run<T>(calls: (on: Calls) => Promise<T>): Promise<T> {
     const { name, requestTimeoutMs: timeoutMs } = this.#options;
     if (this.#isClosed) throw closedFault(name);
+
     const connection = this.#connection();
     await connection.opened.catch((error: BackendError) => {
-      throw renamed(name, error);
+      throw withBackendName(name, error);
     });
+
     const onTimeout = (): void => {
       const what = `its connection was given up after ${timeoutMs} ms without an answer (it may still act on the request)`;
       connection.giveUp(new BackendError("BACKEND_DISCONNECTED", { backend: name, what }));
@@ -55,9 +57,12 @@ export class Ensemble {
     await this.#share.leave();
   }
 
-  /** A connection that never opened stays for a moment, so that requests get its error. */
+  /**
+   * A connection that failed to open is kept briefly, so that requests fail fast with its error instead of
+   * reconnecting.
+   */
   #connection(): Connection {
-    const shared = this.#share.it;
+    const shared = this.#share.resource;
     const last = shared.connection;
     const isTooSoon = last?.isReady === false && performance.now() - last.overAtMs < REOPEN_MS;
     if (last !== undefined && (last.over === undefined || isTooSoon)) return last;

@@ -1,6 +1,6 @@
-/** Errors of node-zookeeper-client, as `BackendError`s. */
+/** Converts the errors of node-zookeeper-client to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { lostConnectionFault, renamed } from "../../store/backend-errors.js";
+import { lostConnectionFault, withBackendName } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 export const CODE = {
@@ -18,9 +18,9 @@ export function codeOf(error: unknown): number | undefined {
   return typeof code === "number" ? code : undefined;
 }
 
-/** `lastError`: what the connection last reported, which says more than "connection loss". */
+/** `lastError` is the connection's last error, which is more specific than "connection loss". */
 export function faultOf(backend: string, error: unknown, lastError: unknown): BackendError {
-  if (error instanceof BackendError) return renamed(backend, error);
+  if (error instanceof BackendError) return withBackendName(backend, error);
   const message = messageOf(error);
   const fault = (code: BackendErrorCode, what: string): BackendError =>
     new BackendError(code, { backend, what }, error);

@@ -1,4 +1,4 @@
-/** Findings about a ZooKeeper server, for operators. */
+/** The health check for ZooKeeper. */
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import type { HealthCheck, Finding } from "../../store/backend.js";
@@ -8,8 +8,8 @@ import { good, problem } from "../shared/findings.js";
 const ASK_TIMEOUT_MS = 500;
 
 /**
- * Asks the server by its command `srvr`, which is allowed by default. `wall`: undefined on an unused server, since
- * only a write shows the clock.
+ * Uses the four-letter command `srvr`, which is allowed by default. `wall` is undefined for an unused server,
+ * because only a write reveals the clock.
  */
 export async function checkHealth(
   peer: { readonly host: string; readonly port: number } | undefined,
@@ -30,7 +30,7 @@ function roleOf(mode: string): Finding {
   return problem("role", "read-only: it has lost its ensemble", "start a majority of its servers");
 }
 
-/** The answer; "" where there is none in time. */
+/** Resolves to the response, or to "" if there is none in time. */
 function srvr(peer: { readonly host: string; readonly port: number }): Promise<string> {
   const socket = connect({ ...peer, signal: AbortSignal.timeout(ASK_TIMEOUT_MS) });
   socket.write("srvr");

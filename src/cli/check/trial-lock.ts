@@ -16,7 +16,7 @@ export async function tryLock(backend: Backend, deployment: Deployment): Promise
   const key = `${TRIAL_PREFIX}${randomBytes(6).toString("hex")}`;
   // Don't create a missing table. It would belong to the user who runs `check`, who may not be the application's
   // user.
-  const readOnly = store.metadataLocation?.separateBy === "table" ? true : undefined;
+  const readOnly = store.metadataLocation?.namespaceOption === "table" ? true : undefined;
 
   try {
     const seen = await store.read(key, { mayLockForMs: LOCK_MS, readOnly });

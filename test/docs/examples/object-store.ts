@@ -77,7 +77,7 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
       findings: [],
     }),
     close: async () => undefined,
-    metadataLocation: { metadata: "the object meta" },
+    metadataLocation: { description: "the object meta" },
   };
 
   return {

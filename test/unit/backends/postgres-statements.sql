@@ -88,7 +88,7 @@ UPDATE "quorum_lock"."locks" AS l SET wait_queue = (
 WHERE key = $2 AND expires_at > clock_timestamp() AND owner <> $3 AND EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
   AND coalesce(cardinality(l.wait_queue), 0) < 64 RETURNING 'joined';
 
--- look
+-- read
 SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint::text, encode(l.key, 'hex'), l.xmin::text, l.owner, l.fence::text,
   l.counter::text, (extract(epoch FROM l.expires_at) * 1000000)::bigint::text, (extract(epoch FROM nullif(l.retain_until, 'infinity')) * 1000000)::bigint::text, to_json(l.wait_queue)::text
 FROM (SELECT) AS one LEFT JOIN "quorum_lock"."locks" AS l ON l.key = ANY(''::bytea || $1::bytea[]);
@@ -102,7 +102,7 @@ ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, 
   expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = EXCLUDED.wait_queue
 WHERE l.xmin::text = $7 RETURNING 'written';
 
--- putAndCall
+-- putAndNotify
 INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
 SELECT $1::bytea, $2::text, $3::bigint, $4::bigint, 'epoch'::timestamptz + $5::float8 * interval '1 microsecond', 'epoch'::timestamptz + $6::float8 * interval '1 microsecond', $9::text[]
 WHERE ($7::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = $1))

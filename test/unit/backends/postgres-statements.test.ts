@@ -3,8 +3,8 @@ import { lockTable } from "../../../src/backends/postgres/places.js";
 import {
   CLOCK,
   createTable,
-  EXAMINE,
-  FIND,
+  HEALTH_CHECK,
+  FIND_TABLE,
   statementsOn,
 } from "../../../src/backends/postgres/statements.js";
 
@@ -14,8 +14,8 @@ test("the assembled SQL matches its snapshot", async () => {
   const statements = {
     createTable: { text: createTable(lockTable(["locks"])) },
     clock: CLOCK,
-    findTable: FIND,
-    healthCheck: EXAMINE,
+    findTable: FIND_TABLE,
+    healthCheck: HEALTH_CHECK,
     ...statementsOn('"quorum_lock"."locks"'),
   };
 

@@ -7,8 +7,8 @@ import { ANY_DEPLOYMENT } from "../locker/stage.js";
 const NOW_MS = 1_000;
 
 function reader() {
-  const place = { metadata: "the row" };
-  return new MetadataReader({ name: "b", deployment: ANY_DEPLOYMENT, durable: true, place });
+  const location = { metadata: "the row" };
+  return new MetadataReader({ name: "b", deployment: ANY_DEPLOYMENT, durable: true, location });
 }
 
 function look(text?: string, { origin = "here", serverId = "server" } = {}): Read<undefined> {
@@ -20,11 +20,11 @@ function look(text?: string, { origin = "here", serverId = "server" } = {}): Rea
 it("a missing metadata record, and one of another memory, is replaced by one with a new name", () => {
   const marks = reader();
   const [first, second] = [marks.read(look()), marks.read(look())];
-  expect([first.isThere, second.isThere]).toEqual([false, false]);
+  expect([first.isStored, second.isStored]).toEqual([false, false]);
   expect(first.metadata.incarnation).not.toBe(second.metadata.incarnation);
   const told = formatMetadata({ ...first.metadata, membership: "set" });
   const elsewhere = marks.read(look(told, { origin: "elsewhere" }));
-  expect(elsewhere.isThere).toBe(false);
+  expect(elsewhere.isStored).toBe(false);
   expect(elsewhere.metadata.membership).toBe("set");
   expect(elsewhere.metadata.incarnation).not.toContain(second.metadata.incarnation.split(".").at(-1));
 });
@@ -39,7 +39,7 @@ it("a metadata record of this memory stays, and its identity is one object while
   const marks = reader();
   const { metadata } = marks.read(look());
   const read = marks.read(look(formatMetadata(metadata)));
-  expect(read).toEqual({ metadata: parseMetadata(formatMetadata(metadata)), isThere: true });
+  expect(read).toEqual({ metadata: parseMetadata(formatMetadata(metadata)), isStored: true });
   const identity = marks.identityOf(read.metadata, look());
   expect(identity).toEqual({ serverId: "server", incarnation: metadata.incarnation });
   expect(marks.identityOf(metadata, look())).toBe(identity);

@@ -1,10 +1,13 @@
--- Names the memory: the process, its replication history (run_id alone misses a failover and back) and the evictions.
--- The metadata record of a volatile server begins with this name. Without it, the second value tells why.
-local function memory()
+-- Identifies the server's current data set as "RUN_ID.REPLICATION_ID.EVICTIONS". A volatile server's metadata record
+-- contains this text, so any change starts a quarantine. run_id alone would miss a failover and a failback: the same
+-- process then has another server's data.
+--
+-- Returns the incarnation and the server's role, or nil and the reason why INFO couldn't be read.
+local function currentIncarnation()
   local info = redis.pcall('INFO', 'server', 'replication', 'stats')
   if type(info) ~= 'string' then return nil, info.err end
-  local run, history = string.match(info, 'run_id:(%w+)'), string.match(info, 'master_replid:(%w+)')
-  if not run or not history then return nil, 'INFO says neither run_id nor master_replid' end
-  local evicted = string.match(info, 'evicted_keys:(%d+)') or '0'
-  return run .. '.' .. history .. '.' .. evicted, string.match(info, 'role:(%w+)')
+  local runId, replicationId = string.match(info, 'run_id:(%w+)'), string.match(info, 'master_replid:(%w+)')
+  if not runId or not replicationId then return nil, 'INFO says neither run_id nor master_replid' end
+  local evictions = string.match(info, 'evicted_keys:(%d+)') or '0'
+  return runId .. '.' .. replicationId .. '.' .. evictions, string.match(info, 'role:(%w+)')
 end
