@@ -49,7 +49,7 @@ const ADVICE_BY_MESSAGE: readonly (readonly [words: RegExp, advice: string])[] =
     "the server requires TLS: add tls=true to its URL",
   ],
   [
-    /ends new connections at once|Last error: (Failed to connect|Protocol error)/,
+    /closes new connections immediately|Last error: (Failed to connect|Protocol error)/,
     "it may require TLS, or another service may be using that port",
   ],
   [
@@ -63,13 +63,13 @@ const ADVICE_BY_MESSAGE: readonly (readonly [words: RegExp, advice: string])[] =
   [/too few of its replicas/, "start its replicas, or lower min-replicas-to-write"],
   [/row-level security policy "/, "drop that policy, or exempt the lock's user from it"],
   [/belongs to a Redis Cluster/, "use standalone servers"],
-  [/runs no scripts/, "connect to the server directly, not a Sentinel or a proxy, and allow EVAL"],
+  [/does not support scripts/, "connect to the server directly, not a Sentinel or a proxy, and allow EVAL"],
   // SQLite.
   [
     /its file (is read-only|cannot be opened|may not be used)/,
     "give this user write access to the file and its directory",
   ],
-  [/its file is no database/, "choose a different file"],
+  [/its file is not a database/, "choose a different file"],
   [/alert certificate required/i, "the server requires a client certificate: set tls.cert and tls.key"],
 ];
 

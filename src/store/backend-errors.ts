@@ -59,8 +59,12 @@ export function foreignMetadata(
   { description, namespaceOption }: MetadataLocation,
 ): BackendError {
   const ifShared =
-    namespaceOption === undefined ? "" : `; use another ${namespaceOption} if it is somebody else's`;
-  const found = /^ql\d+ /.test(text) ? "was written by another version of quorum-lock" : "has another format";
+    namespaceOption === undefined
+      ? ""
+      : `; use another ${namespaceOption} if it belongs to another application`;
+  const found = /^ql\d+ /.test(text)
+    ? "was written by another version of quorum-lock"
+    : "has an unknown format";
   const what = `its metadata record, ${description}, ${found}: ${formatValue(text)}${ifShared}`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
@@ -70,14 +74,14 @@ export function counterCorrupt(backend: string, key: string, found?: string): Ba
   const state =
     found === undefined
       ? "has reached 2^53 - 2"
-      : `is ${formatValue(found)}, which is no number or above 2^53 - 3`;
-  const what = `the counter of key ${formatValue(key)} ${state}: it cannot count any further`;
+      : `is ${formatValue(found)}, which is not a number or exceeds 2^53 - 3`;
+  const what = `the counter of key ${formatValue(key)} ${state}, so no more fencing tokens can be issued for this key`;
   return new BackendError("BACKEND_COUNTER_CORRUPT", { backend, what });
 }
 
 /** The value stored where a key's record belongs isn't a lock record. */
 export function notALockRecord(backend: string, key: string): BackendError {
-  const what = `something else than a lock is stored in the place of ${formatValue(key)}; it is left alone`;
+  const what = `the value stored for key ${formatValue(key)} is not a lock record, and was left unchanged`;
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
@@ -88,7 +92,7 @@ export function newerJobFormat(backend: string, job: string): BackendError {
 
 /** A part of the metadata record is missing. */
 export function brokenMetadata(backend: string, where: string, why: string): BackendError {
-  const what = `its metadata record ${where} is broken: ${why}. Stop all clients, wait until the longest TTL has passed, delete it, start`;
+  const what = `its metadata record ${where} is corrupt: ${why}. Stop all clients, wait until the longest TTL has passed, delete the record, and restart the clients`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
@@ -98,7 +102,7 @@ export function lostConnectionFault(
   error: unknown,
   why: string = messageOf(error),
 ): BackendError {
-  const what = `the connection broke before the answer (it may still act on the request): ${why}`;
+  const what = `the connection was lost before the response arrived (it may still act on the request): ${why}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }
 

@@ -185,7 +185,7 @@ class Fields {
   text(name: string, maxLength = Infinity): string {
     const value = this.#values[name];
     if (typeof value !== "string" || encodedLength(value) > maxLength)
-      throw this.#invalid(name, "a valid text");
+      throw this.#invalid(name, "a valid string");
     return value;
   }
 

@@ -49,7 +49,7 @@ export async function retryOnConflict<T>(
     if (done !== undefined) return done;
   }
 
-  const what = `others wrote the same key or metadata record ${MAX_TRIES} times in between; nothing was changed`;
+  const what = `other clients changed the same key or the metadata record ${MAX_TRIES} times in a row; nothing was written`;
   throw new BackendError("BACKEND_BUSY", { backend, what });
 }
 

@@ -25,14 +25,14 @@ const ON_REDIS: readonly Obstacle[] = [
     before: "ACL SETUSER billing on >secret ~billing:* &billing:* +@all",
     user: "billing:secret",
     level: "problem",
-    says: /may not run what the lock needs on its keys/,
+    says: /lacks permission for these commands on the lock's keys/,
   },
   {
     name: "a user without some of the commands",
     before: "ACL SETUSER app on >secret ~* &* +@all -set -pttl",
     user: "app:secret",
     level: "problem",
-    says: /may not run what the lock needs on its keys/,
+    says: /lacks permission for these commands on the lock's keys/,
   },
   {
     name: "a server that evicts keys",
@@ -65,7 +65,7 @@ const ON_POSTGRES: readonly Obstacle[] = [
       GRANT SELECT, INSERT, UPDATE, DELETE ON ${TABLE} TO app; ALTER TABLE ${TABLE} ENABLE ROW LEVEL SECURITY`,
     user: "app",
     level: "problem",
-    says: /row level security hides/,
+    says: /row-level security hides/,
   },
   {
     name: "row level security with a policy for reading only",
@@ -74,14 +74,14 @@ const ON_POSTGRES: readonly Obstacle[] = [
       CREATE POLICY readers ON ${TABLE} FOR SELECT USING (true)`,
     user: "app",
     level: "problem",
-    says: /row level security hides/,
+    says: /row-level security hides/,
   },
   {
     name: "default privileges that give other roles access to new tables",
     before: `CREATE ROLE visitor LOGIN; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO visitor;
       ALTER DEFAULT PRIVILEGES GRANT USAGE ON SCHEMAS TO visitor`,
     level: "warning",
-    says: /visitor may change the table/,
+    says: /visitor can modify the table/,
   },
   {
     name: "a table beside those of an application, which tools would drop",
@@ -169,7 +169,7 @@ async function overcome(
   const finding = await found();
   expect(finding).toBeDefined();
   const [, statement = "", urlEnd = ""] =
-    /^(.*?)(?:(?:; then )?write (\?\S+) .*|, and the same in .*)?$/.exec(finding?.fix ?? "") ?? [];
+    /^(.*?)(?:(?:; then )?append (\?\S+) .*|, and set it in .*)?$/.exec(finding?.fix ?? "") ?? [];
   if (statement !== "") await query(url, statement);
   address.search = urlEnd;
   expect(await found(), "the finding is gone").toBeUndefined();

@@ -72,7 +72,7 @@ const ON_REDIS: readonly Mistake[] = [
       const web = createServer((_, response) => response.end());
       return { url: `redis://127.0.0.1:${await listening(web)}` };
     },
-    says: /a web server answers there, not Redis/,
+    says: /this address belongs to an HTTP server, not Redis/,
   },
   {
     name: "TLS on a port without it",
@@ -100,7 +100,7 @@ const ON_REDIS: readonly Mistake[] = [
       await setPassword("right")();
       return { url: server.url.replace("//", "//app:wrong@"), fix: setPassword("wrong") };
     },
-    says: /refuses the user name or password.*; check the username and password$/,
+    says: /wrong username or password.*; check the username and password$/,
   },
   {
     name: "a wrong password of one new server of three",
@@ -111,7 +111,7 @@ const ON_REDIS: readonly Mistake[] = [
         [server.url.replace("//", `//${login}@`), ...others.map(({ url }) => url)].join();
       return { url: three("app:wrong"), correct: three("app:right") };
     },
-    says: /refuses the user name or password.*; check the username and password$/,
+    says: /wrong username or password.*; check the username and password$/,
   },
   {
     name: "a replica",
@@ -144,7 +144,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a Sentinel or a proxy, which know no scripts",
     args: ["--rename-command", "EVAL", "x", "--rename-command", "EVALSHA", "y"],
     make: async (_, started) => ({ correct: (await started("redis-7")).url }),
-    says: /\(it runs no scripts \(ERR unknown command 'eval(sha)?'\) \(connect to the server directly, .*\)\)$/,
+    says: /\(it does not support scripts \(ERR unknown command 'eval(sha)?'\) \(connect to the server directly, .*\)\)$/,
   },
   {
     name: "a user who may not run scripts",
@@ -250,7 +250,7 @@ function onSql(
         await limit(isPostgres ? 0 : -1)();
         return { url: as(url, "app"), fix: limit(50) };
       },
-      says: /all connections that it allows are in use.*; stop whatever is keeping the server busy, or raise its limits$/,
+      says: /it has reached its connection limit.*; stop whatever is keeping the server busy, or raise its limits$/,
     },
     {
       name: "a read-only server",

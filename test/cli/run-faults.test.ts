@@ -128,7 +128,7 @@ await describeWithServer("redis-old", "quorum-lock run on servers that are too o
     const servers = await redises(3, { server });
     const run = cli(runArgs(servers, "--key k --wait 20s", ["true"]));
     expect(await run.exited).toBe(69);
-    const reason = "failed (its server is too old: Redis 7 or Valkey 8 is needed)";
+    const reason = "failed (the server is too old: upgrade to Redis 7 or Valkey 8)";
     const named = servers.filter(({ port }) => run.stderr().includes(`:${port} ${reason}`));
     expect(named.length, run.stderr()).toBeGreaterThanOrEqual(2);
   });

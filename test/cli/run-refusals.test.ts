@@ -12,7 +12,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const url = `redis://:wr%40ng@127.0.0.1:${redis?.port}`;
     const run = cli(["run", "--backend", url, "--key", "k", "--wait", "0", "--", "echo", "ran"]);
     const line = await refusal(run, 69);
-    expect(line).toMatch(/refuses the user name or password.*check the username and password/);
+    expect(line).toMatch(/wrong username or password.*check the username and password/);
     expect(line).not.toMatch(/wr(%40|@)ng/);
     const right = cli(["run", "--backend", `${redis?.url}?name=only`, "--key", "k", "--", "true"]);
     expect([await right.exited, right.stderr()]).toEqual([0, ""]);
@@ -29,7 +29,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const line = await refusal(run, 69);
     expect(performance.now() - startedMs).toBeLessThan(50_000);
     for (const { port } of servers.slice(0, 2))
-      expect(line).toContain(`127.0.0.1:${port} failed (it refuses the user name`);
+      expect(line).toContain(`127.0.0.1:${port} failed (wrong username`);
     expect(line).toMatch(/check the username and password$/);
   });
 

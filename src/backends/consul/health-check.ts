@@ -21,8 +21,8 @@ export async function checkHealth(agent: HttpAgent): Promise<HealthCheck> {
 }
 
 function roleOf(leader: unknown): Finding {
-  if (typeof leader === "string" && leader !== "") return good("role", `a cluster with the leader ${leader}`);
-  const text = "its cluster has no leader, and refuses everything";
+  if (typeof leader === "string" && leader !== "") return good("role", `the cluster's leader is ${leader}`);
+  const text = "its cluster has no leader, and rejects all requests";
   return problem("role", text, "start a majority of its servers");
 }
 

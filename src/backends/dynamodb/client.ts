@@ -30,19 +30,19 @@ const RETRIES = { name: "retryMiddleware", step: "finalizeRequest", priority: "h
 
 /** Matched against the error's name. */
 const REFUSALS: readonly (readonly [names: RegExp, code: BackendErrorCode, what: string])[] = [
-  [/^AccessDenied/, "BACKEND_NO_PERMISSION", "its policies forbid what the lock needs"],
+  [/^AccessDenied/, "BACKEND_NO_PERMISSION", "permission denied by its IAM policies"],
   [
     /^(UnrecognizedClient|InvalidSignature|IncompleteSignature|MissingAuthentication|ExpiredToken|RequestExpired)|(Credentials|Token)Provider/,
     "BACKEND_AUTH",
-    "it refuses the credentials, or there are none",
+    "invalid or missing credentials",
   ],
   [
     /^(Throttling|ProvisionedThroughput|RequestLimit|TransactionConflict|ReplicatedWriteConflict)/,
     "BACKEND_BUSY",
-    "it takes no more requests for now",
+    "it is throttling requests",
   ],
   [/^ResourceNotFound/, "BACKEND_UNSUPPORTED", "it has no such table"],
-  [/^Validation/, "BACKEND_UNSUPPORTED", "its table has another key than its docs show"],
+  [/^Validation/, "BACKEND_UNSUPPORTED", "its table does not have the documented key schema"],
 ];
 
 export function isClient(client: unknown): client is DynamoLike {
@@ -84,13 +84,13 @@ export function faultOf(backend: string, error: unknown): BackendError {
   // Node's errors have a code; DynamoDB's don't.
   const isOfNode = typeof fieldOf(error, "code") === "string" || name === "TimeoutError";
   if (code === undefined && isOfNode) return unanswered(backend, error);
-  const why = `${what ?? "it refused"} (${name}: ${messageOf(error)})`;
+  const why = `${what ?? "request failed"} (${name}: ${messageOf(error)})`;
   return new BackendError(code ?? "BACKEND_REFUSED", { backend, what: why }, error);
 }
 
 /** A global table evaluates conditions in each region separately, so two regions would both grant the lock. */
 export function otherRegion(backend: string, theirs: string, ours: string): BackendError {
-  const what = `its table is locked through the region ${theirs}, not ${ours}, and the replicas of a global table do not agree on locks; use ${theirs}`;
+  const what = `its table is already used for locks in the region ${theirs}, not ${ours}, and the replicas of a global table could each grant the same lock; use ${theirs}`;
   return new BackendError("BACKEND_METADATA_MISMATCH", { backend, what });
 }
 
@@ -99,6 +99,6 @@ export function otherRegion(backend: string, theirs: string, ours: string): Back
  * written.
  */
 export function unconfirmed(backend: string, error: unknown): BackendError {
-  const what = `its answer was not confirmed (it may still act on the request): ${messageWithoutBackend(faultOf(backend, error))}`;
+  const what = `the write could not be confirmed (it may still act on the request): ${messageWithoutBackend(faultOf(backend, error))}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }

@@ -176,7 +176,7 @@ export class DynamoStore implements Store<string> {
     const { date, Responses, UnprocessedKeys = {} } = await this.#fetch("batchGetItem", input);
     // An item that throttling omitted from the response must not be mistaken for a missing one.
     if (Object.keys(UnprocessedKeys).length > 0) {
-      const what = "it read only a part for now (throttled)";
+      const what = "the read was throttled and is incomplete";
       throw new BackendError("BACKEND_BUSY", { backend: name, what });
     }
     return { date, items: ids.map((id) => Responses?.[table]?.find((item) => textIn(item, "key") === id)) };
@@ -265,7 +265,11 @@ function textIn(item: Item | undefined, attribute: string): string | undefined {
 function ttlFinding({ TimeToLiveDescription = {} }: Answer): Finding {
   const { AttributeName, TimeToLiveStatus = "" } = TimeToLiveDescription;
   if (AttributeName === "retainUntil" && TimeToLiveStatus.startsWith("ENABL")) {
-    return good("storage", "old records are deleted");
+    return good("storage", "expired records are deleted");
   }
-  return warning("storage", "old records are never deleted", "switch on Time to Live for retainUntil");
+  return warning(
+    "storage",
+    "expired records are never deleted",
+    "enable Time to Live on the attribute retainUntil",
+  );
 }

@@ -10,13 +10,13 @@ const REPLIES: readonly (readonly [says: RegExp, code: BackendErrorCode, what: s
   [
     /authentication failed|user name is empty|invalid auth token|auth: |authentication is not enabled|16 UNAUTHENTICATED/,
     "BACKEND_AUTH",
-    "it refuses the user name or password",
+    "wrong username or password",
   ],
-  [/permission denied|7 PERMISSION_DENIED/, "BACKEND_NO_PERMISSION", "its roles forbid what the lock needs"],
-  [/database space exceeded/, "BACKEND_OUT_OF_MEMORY", "its storage quota is used up"],
-  [OLD_TOKEN, "BACKEND_BUSY", "its users or roles were changed a moment ago"],
-  [/too many requests/, "BACKEND_BUSY", "it has more requests than it can serve"],
-  [/rpc not supported for learner/, "BACKEND_READONLY", "it is a learner, which serves no requests"],
+  [/permission denied|7 PERMISSION_DENIED/, "BACKEND_NO_PERMISSION", "permission denied by the user's roles"],
+  [/database space exceeded/, "BACKEND_OUT_OF_MEMORY", "its storage quota is exceeded"],
+  [OLD_TOKEN, "BACKEND_BUSY", "its users or roles have just changed"],
+  [/too many requests/, "BACKEND_BUSY", "it is overloaded"],
+  [/rpc not supported for learner/, "BACKEND_READONLY", "it is a learner, which does not serve requests"],
 ];
 
 export function faultOf(backend: string, error: unknown): BackendError {
@@ -29,10 +29,10 @@ export function faultOf(backend: string, error: unknown): BackendError {
     if (says.test(message)) return fault(code, `${what} (${message})`);
   if (isNotSent(error)) return notConnectedFault(backend, error);
   if (/4 DEADLINE_EXCEEDED|request timed out|leader changed|no leader/.test(message)) {
-    return fault("BACKEND_TIMEOUT", `no answer in time (it may still act on the request): ${message}`);
+    return fault("BACKEND_TIMEOUT", `timed out (it may still act on the request): ${message}`);
   }
   if (/14 UNAVAILABLE|13 INTERNAL|1 CANCELLED/.test(message)) return lostConnectionFault(backend, error);
-  return fault("BACKEND_REFUSED", `it refused: ${message}`);
+  return fault("BACKEND_REFUSED", `request failed: ${message}`);
 }
 
 /** True if the call changed nothing and the client has to log in again. */

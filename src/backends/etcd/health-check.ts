@@ -21,8 +21,8 @@ export async function checkHealth(connection: EtcdConnection): Promise<HealthChe
 
 function role({ leader, header }: EtcdStatus): Finding {
   if (leader === "0") {
-    const text = "its cluster has no leader: it grants nothing";
-    return problem("role", text, "bring a majority of its members back");
+    const text = "its cluster has no leader, so it cannot grant locks";
+    return problem("role", text, "restore a majority of its members");
   }
   return good("role", leader === header.member_id ? "leader of its cluster" : "its cluster has a leader");
 }
@@ -30,7 +30,7 @@ function role({ leader, header }: EtcdStatus): Finding {
 function alarm({ alarm: kind, memberID }: EtcdAlarm): Finding {
   const text = `alarm ${kind.toUpperCase()} of member ${BigInt(memberID).toString(16)}`;
   if (kind.toUpperCase() !== "NOSPACE") {
-    return problem("storage", `${text}: its data are damaged`, "replace that member");
+    return problem("storage", `${text}: its data is corrupt`, "replace that member");
   }
-  return problem("storage", `${text}: it refuses writes, so that nothing is granted or extended`, ALARM_OFF);
+  return problem("storage", `${text}: it rejects writes, so no lock can be granted or extended`, ALARM_OFF);
 }

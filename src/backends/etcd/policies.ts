@@ -32,7 +32,7 @@ export function safePolicies(): object {
       return policy(async (run) => {
         // This error makes the global policy retry, and etcd3 then picks the next host.
         if (isBad(hostname) && othersAreGood()) {
-          const what = "not asked, since it failed a moment ago";
+          const what = "skipped, because it failed a moment ago";
           throw new BackendError("BACKEND_NOT_CONNECTED", { backend: hostname, what });
         }
         try {

@@ -41,18 +41,18 @@ export function health(stats: Stats, settings: Stats): HealthCheck {
 function evictions(stats: Stats, settings: Stats): Finding {
   const evicted = sumOf(stats, EVICTIONS);
   if (evicted > 0) {
-    const text = `has evicted ${evicted} items that had not ended, and was quarantined each time: locks may have been among them`;
-    return problem("eviction", text, "start it with -M, with more memory (-m), and for locks only");
+    const text = `has evicted ${evicted} unexpired items, and was quarantined each time because they may have been locks`;
+    return problem("eviction", text, "start it with -M and more memory (-m), and use it only for locks");
   }
-  if (settings["evictions"] === "off") return good("eviction", "evicts nothing (-M)");
-  const text = "evicts locks and counters when its memory is used up, and is then quarantined";
-  return problem("eviction", text, "start it with -M, so that it refuses writes instead");
+  if (settings["evictions"] === "off") return good("eviction", "evictions disabled (-M)");
+  const text = "evicts locks and counters when it runs out of memory, and is then quarantined";
+  return problem("eviction", text, "start it with -M, so that it rejects writes instead");
 }
 
 function memory(stats: Stats): Finding {
   const [used, limit] = [Number(stats["bytes"]), Number(stats["limit_maxbytes"])];
   const text = `${Math.ceil(used / 1024 ** 2)} of ${Math.ceil(limit / 1024 ** 2)} MiB in use`;
   if (used < 0.8 * limit) return good("storage", text);
-  const more = "; when all is used it refuses writes, releases among them";
+  const more = "; once it is full, it rejects writes, including releases";
   return warning("storage", `${text}${more}`, "give it more memory (-m)");
 }

@@ -5,10 +5,10 @@ import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];
 
-const WRONG_PASSWORD: Reply = ["BACKEND_AUTH", "it refuses the user name or password"];
-const NO_PERMISSION: Reply = ["BACKEND_NO_PERMISSION", "its roles forbid what the lock needs"];
+const WRONG_PASSWORD: Reply = ["BACKEND_AUTH", "wrong username or password"];
+const NO_PERMISSION: Reply = ["BACKEND_NO_PERMISSION", "permission denied by the user's roles"];
 const NOT_PRIMARY: Reply = ["BACKEND_READONLY", "it is not the primary"];
-const TOO_LATE: Reply = ["BACKEND_TIMEOUT", "it gave up in time"];
+const TOO_LATE: Reply = ["BACKEND_TIMEOUT", "the operation exceeded its time limit"];
 
 /** Indexed by the server's error code. */
 const REPLIES: ReadonlyMap<unknown, Reply> = new Map([
@@ -19,14 +19,14 @@ const REPLIES: ReadonlyMap<unknown, Reply> = new Map([
   [10_058, NOT_PRIMARY],
   [50, TOO_LATE],
   [262, TOO_LATE],
-  [64, ["BACKEND_TIMEOUT", "too few members confirmed the write (it may stay)"]],
+  [64, ["BACKEND_TIMEOUT", "too few members acknowledged the write (it may still take effect)"]],
 ]);
 /** MongoDB Atlas uses this one code for all of its own errors, so they are matched by message. */
 const ATLAS_ERROR = 8_000;
 const ATLAS_REPLIES: readonly (readonly [message: RegExp, reply: Reply])[] = [
   [/not allowed|not authorized/i, NO_PERMISSION],
   [/\bauth/i, WRONG_PASSWORD],
-  [/quota|already using \d+ collections/i, ["BACKEND_OUT_OF_MEMORY", "its quota is used up"]],
+  [/quota|already using \d+ collections/i, ["BACKEND_OUT_OF_MEMORY", "its quota is exceeded"]],
 ];
 const DUPLICATE = 11_000;
 
@@ -59,12 +59,12 @@ export function faultOf(backend: string, error: unknown): BackendError {
   if (reply !== undefined) return fault(reply[0], `${reply[1]} (${messageOf(error)})`);
   if (NOT_SENT.has(name) || neverConnected(error)) return notConnected(backend, error);
   if (name === "MongoOperationTimeoutError" || name === "TimeoutError") {
-    return fault("BACKEND_TIMEOUT", "no answer in time (it may still act on the request)");
+    return fault("BACKEND_TIMEOUT", "timed out (it may still act on the request)");
   }
   // The driver passes on Node's own error when a write to a socket fails.
   const isOfNode = !name.startsWith("Mongo") && typeof fieldOf(error, "code") === "string";
   if (name.startsWith("MongoNetwork") || isOfNode) return lostConnectionFault(backend, error);
-  return fault("BACKEND_REFUSED", `it refused: ${messageOf(error)}`);
+  return fault("BACKEND_REFUSED", `request failed: ${messageOf(error)}`);
 }
 
 export function notConnected(backend: string, reason: unknown): BackendError {

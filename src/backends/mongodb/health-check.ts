@@ -38,10 +38,10 @@ export async function checkHealth(ask: (command: object) => Promise<Fields>): Pr
 function roleOf(hello: Fields): Finding {
   const replicaSet = typeof hello["setName"] === "string" ? `the replica set ${hello["setName"]}` : undefined;
   if (hello["isWritablePrimary"] === true && hello["readOnly"] !== true) {
-    return good("role", replicaSet === undefined ? "a server by itself" : `primary of ${replicaSet}`);
+    return good("role", replicaSet === undefined ? "standalone server" : `primary of ${replicaSet}`);
   }
-  const text = `a member of ${replicaSet ?? "a server by itself"} that takes no writes, and has no vote of its own`;
-  return problem("role", text, "name the replica set in the client's URL, so that it finds the primary");
+  const text = `${replicaSet === undefined ? "a standalone server" : `a member of ${replicaSet}`} that rejects writes and cannot vote`;
+  return problem("role", text, "set replicaSet in the client's URL, so that it finds the primary");
 }
 
 /** An arbiter counts towards the majority that a write needs, but stores nothing and so confirms nothing. */

@@ -50,8 +50,8 @@ function disk(flush: string | undefined): Finding {
   if (flush === "1" || flush === "3") {
     return good("durability", `durable: innodb_flush_log_at_trx_commit is ${flush}`);
   }
-  const cause = flush === "2" ? "a crash of the machine" : "a crash";
-  const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} loses about a second of locks unnoticed`;
+  const cause = flush === "2" ? "a host crash" : "a crash";
+  const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} can silently lose about a second of locks`;
   return problem("durability", text, "set innodb_flush_log_at_trx_commit = 1");
 }
 
@@ -62,7 +62,7 @@ function binlog(logBin: string | undefined, syncBinlog: string | undefined): rea
 }
 
 function storage(engine: string | undefined, table: string): Finding {
-  if (engine === undefined) return good("storage", `the table ${table} will be created at the first use`);
+  if (engine === undefined) return good("storage", `the table ${table} will be created on first use`);
   if (/^innodb$/i.test(engine)) return good("storage", `the table ${table} is InnoDB`);
   const text = `the table ${table} is ${engine}, which may lose locks in a crash`;
   return problem("storage", text, `ALTER TABLE ${table} ENGINE = InnoDB`);
@@ -72,10 +72,10 @@ function sharedDatabase(
   { table, name, user }: Readonly<Record<"table" | "name" | "user", string>>,
   engine: string | undefined,
 ): Finding {
-  const text = `the table ${table} is beside those of an application: drizzle-kit push and prisma db push would drop it, with its locks`;
+  const text = `the table ${table} is next to an application's tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
   const place = `quorum_lock.${name}`;
   const move = engine === undefined ? "" : `${moveTable(table, ["quorum_lock", name], user)}; then `;
-  return warning("storage", text, `${move}write ?table=${place} at the end of its URL, in all programs`);
+  return warning("storage", text, `${move}append ?table=${place} to its URL in all clients`);
 }
 
 function access(table: string, user: string): Finding {

@@ -78,8 +78,8 @@ export class OneServerRule {
   #check(): void {
     if (performance.now() >= this.#refusedUntilMs) return;
     const what =
-      "several servers that take writes answer at this address (a Galera or InnoDB Cluster behind a router?), and " +
-      "each connection may meet another one; give the lock the address of one server, the same for all clients";
+      "several writable servers respond at this address (a Galera or InnoDB Cluster behind a router?), and " +
+      "each connection may reach a different one; use the address of a single server, the same for all clients";
     throw new BackendError("BACKEND_UNSUPPORTED", { backend: this.#backend, what });
   }
 }

@@ -21,16 +21,16 @@ export function health(row: Row, table: LockTable): HealthCheck {
 function roleFinding(isStandby: boolean, isReadOnly: boolean): Finding {
   if (isStandby) {
     const remedy = "use the address of a primary; a standby adds nothing to a quorum";
-    return problem("role", "a standby, which refuses writes and cannot vote", remedy);
+    return problem("role", "a standby, which rejects writes and cannot vote", remedy);
   }
   if (!isReadOnly) return good("role", "primary");
   const text = "transactions are read-only (default_transaction_read_only)";
-  return problem("role", text, "set it to off for the user of the lock");
+  return problem("role", text, "set it to off for the lock's database user");
 }
 
 function diskFinding(hasFsync: boolean): Finding {
   if (hasFsync) return good("durability", "durable: fsync is on");
-  const text = "fsync is off: a crash of the machine loses locks unnoticed";
+  const text = "fsync is off: a host crash can silently lose locks";
   return problem("durability", text, "set fsync = on");
 }
 
@@ -39,7 +39,7 @@ function tableFindings(row: Row, table: LockTable): readonly Finding[] {
   const name = qualifiedNames(table)[table.schemas.indexOf(schema ?? "")];
   if (name === undefined) {
     const [first] = qualifiedNames(table);
-    if (allowed === "1") return [good("storage", `the table ${first} will be created at the first use`)];
+    if (allowed === "1") return [good("storage", `the table ${first} will be created on first use`)];
     const [own] = table.schemas;
     const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE, CREATE ON SCHEMA "${own}" TO ${user}`;
     return [problem("access", `the table ${first} is missing, and its user may not create it`, remedy)];
@@ -63,7 +63,7 @@ function persistenceFinding(isLogged: boolean, name: string): Finding {
 
 /** The remedy moves the table together with its locks, and is safe while clients are using it. */
 function sharedSchemaFinding(name: string, { schemas: [own] }: LockTable, user: string): Finding {
-  const text = `the table ${name} is beside those of an application: drizzle-kit push and prisma db push would drop it, with its locks`;
+  const text = `the table ${name} is next to an application's tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
   const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE ON SCHEMA "${own}" TO ${user}; ALTER TABLE ${name} SET SCHEMA "${own}"`;
   return warning("storage", text, remedy);
 }
@@ -80,12 +80,12 @@ function accessFinding(found: {
     const remedy = `GRANT USAGE ON SCHEMA "${schema}" TO ${user}; GRANT SELECT, INSERT, UPDATE, DELETE ON ${name} TO ${user}`;
     return problem("access", `its user lacks permissions on the table ${name}`, remedy);
   }
-  if (!isHidden) return good("access", "its user has the needed permissions");
-  const text = `row level security hides the table ${name} from its user`;
+  if (!isHidden) return good("access", "permissions OK");
+  const text = `row-level security hides the table ${name} from its user`;
   return problem("access", text, `CREATE POLICY quorum_lock ON ${name} TO ${user} USING (true)`);
 }
 
 function otherWritersFinding(name: string, otherWriters: string): Finding {
-  const text = `${otherWriters} may change the table ${name}, and so delete locks that are in use`;
+  const text = `${otherWriters} can modify the table ${name}, and could delete locks that are in use`;
   return warning("access", text, `REVOKE ALL ON ${name} FROM ${otherWriters}`);
 }

@@ -17,7 +17,7 @@ export function isVague(error: unknown): boolean {
 
 /** OpenSSL's wording, which `errors/remedies.ts` recognizes. */
 const NO_TLS = "wrong version number";
-const WANTS_TLS = "it ends new connections at once";
+const WANTS_TLS = "it closes new connections immediately";
 
 /**
  * Sends a PING over a raw socket, and resolves to the reason for the failure. Resolves to undefined if the server
@@ -53,7 +53,7 @@ export function diagnoseClosedConnection(client: RedisLike, isAgain = false): Pr
 
 function meaningOf(text: string): Error | undefined {
   const [line = ""] = text.split("\r\n", 1);
-  if (line.startsWith("HTTP/")) return new Error("a web server answers there, not Redis");
+  if (line.startsWith("HTTP/")) return new Error("this address belongs to an HTTP server, not Redis");
   // NOAUTH is expected: this socket sends no password, but the real client may have one.
   if (!line.startsWith("-") || line.startsWith("-NOAUTH")) return undefined;
   return Object.assign(new Error(line.slice(1)), { name: "ReplyError" });

@@ -48,21 +48,21 @@ type Field = (name: string) => string | undefined;
 
 function version(server: string, field: Field): Finding {
   if (Number.parseInt(field("redis_version") ?? "", 10) >= 7) return good("version", server);
-  return problem("version", `${server} is too old`, "Redis 7 or Valkey 8 is needed");
+  return problem("version", `${server} is too old`, "upgrade to Redis 7 or Valkey 8");
 }
 
 function role(field: Field): Finding {
   if (field("role") !== "slave") return good("role", "primary");
   const of = `${field("master_host") ?? "?"}:${field("master_port") ?? "?"}`;
-  const text = `replica of ${of}, which refuses writes and has no vote of its own`;
-  return problem("role", text, "name an independent primary instead; a replica adds nothing to a quorum");
+  const text = `replica of ${of}, which rejects writes and cannot vote`;
+  return problem("role", text, "use an independent primary instead; a replica adds nothing to a quorum");
 }
 
 function eviction(field: Field): Finding {
   const policy = field("maxmemory_policy");
-  if (policy === "noeviction") return good("eviction", "evicts nothing");
+  if (policy === "noeviction") return good("eviction", "noeviction");
   const text = `maxmemory-policy ${policy ?? "unknown"}`;
-  const remedy = "CONFIG SET maxmemory-policy noeviction, and the same in its configuration file";
+  const remedy = "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too";
   return field("maxmemory") === "0"
     ? warning("eviction", `${text} would evict locks once maxmemory is set`, remedy)
     : problem("eviction", `${text} evicts locks and counters under memory pressure`, remedy);
@@ -71,26 +71,29 @@ function eviction(field: Field): Finding {
 function durability(field: Field, { appendfsync, durable }: Observed): Finding {
   const appendOnly = field("aof_enabled") === "1";
   if (!durable) {
-    const though = appendOnly ? ", though it keeps an append-only file" : "";
-    return good("durability", `counts as volatile: it is quarantined after every restart${though}`);
+    const though = appendOnly ? ", even though it has an append-only file" : "";
+    return good("durability", `volatile: quarantined after every restart${though}`);
   }
   if (!appendOnly) {
-    const text =
-      "is said to be durable, but keeps no append-only file: a restart forgets locks and nobody notices";
-    return problem("durability", text, "leave durable away, or set appendonly yes and appendfsync always");
+    const text = "configured as durable, but has no append-only file: a restart would silently lose locks";
+    return problem(
+      "durability",
+      text,
+      "remove the durable option, or set appendonly yes and appendfsync always",
+    );
   }
   if (appendfsync === "always") return good("durability", "durable: appendfsync always");
   if (appendfsync === undefined) {
-    const text = "is said to be durable; appendfsync could not be read (no permission for CONFIG GET)";
-    return warning("durability", text, "make sure that appendfsync is always");
+    const text = "configured as durable; appendfsync could not be read (no permission for CONFIG GET)";
+    return warning("durability", text, "make sure that appendfsync is set to always");
   }
-  const text = `is said to be durable, but appendfsync is ${appendfsync}: a crash may lose what was acknowledged`;
-  return problem("durability", text, "set appendfsync always, or leave durable away");
+  const text = `configured as durable, but appendfsync is ${appendfsync}: a crash may lose acknowledged writes`;
+  return problem("durability", text, "set appendfsync always, or remove the durable option");
 }
 
 type Kind = "needed" | "useful";
 
-const NO_WAKE_UPS = `waiters are not called when a lock is free, and ask now and then (${DOCS}/adapters/redis)`;
+const NO_WAKE_UPS = `waiters get no wake-ups when a lock is released, and poll instead (${DOCS}/adapters/redis)`;
 
 const JOB_COMMANDS = "+hget +hset +hscan";
 const NO_JOBS = `scheduled jobs need ${JOB_COMMANDS}`;
@@ -115,7 +118,7 @@ const ACL_PROBES: readonly (readonly [command: string, kind: Kind, words: string
   ["hset JOBS j v", "useful", NO_JOBS],
   ["hscan JOBS 0", "useful", NO_JOBS],
   ["scan 0", "useful", "list needs +scan"],
-  ["config get appendfsync", "useful", "check needs +config|get to see whether it is durable"],
+  ["config get appendfsync", "useful", "check needs +config|get to verify durability"],
   ["subscribe CHANNEL", "useful", NO_WAKE_UPS],
   ["publish CHANNEL m", "useful", NO_WAKE_UPS],
   ["zadd QUEUE 1 t", "useful", NO_WAKE_UPS],
@@ -159,18 +162,18 @@ function accessFinding({ prefix, keyPrefix, user, permissions: answers, rules }:
   const remedy = `ACL SETUSER ${user} ${keys}${[...commands].join(" ")} ${JOB_COMMANDS}`;
 
   if (answers.length !== ACL_PROBES.length) {
-    return warning("access", `the server does not tell what user ${user} may do`, remedy);
+    return warning("access", `the server cannot report the permissions of user ${user}`, remedy);
   }
 
   const denied = lacking("needed");
   if (denied.length > 0) {
-    const text = `user ${user} may not run what the lock needs on its keys: ${denied.join(", ")}`;
+    const text = `user ${user} lacks permission for these commands on the lock's keys: ${denied.join(", ")}`;
     const own = ownPrefix(rules);
     if (own === undefined || own === prefix) return problem("access", text, remedy);
-    const place = `write ?prefix=${own} at the end of its URL, or set the option prefix to "${own}"`;
+    const place = `append ?prefix=${own} to its URL, or set the option prefix to "${own}"`;
     return problem("access", text, place);
   }
 
   const useful = lacking("useful").map((words) => `; ${words}`);
-  return good("access", `user ${user} may do what a lock needs${useful.join("")}`);
+  return good("access", `permissions OK for user ${user}${useful.join("")}`);
 }

@@ -4,15 +4,15 @@
  */
 import { InvalidOptionError } from "../../errors/errors.js";
 
-const UPGRADE = "update the package redis to version 5 or 6, or use ioredis";
+const UPGRADE = "upgrade the redis package to version 5 or 6, or use ioredis";
 const GROUPS =
-  "is not supported; for Sentinel and Cluster pass an ioredis client, or better independent servers";
+  "is not supported; for Sentinel or Cluster, pass an ioredis client, or preferably use independent servers";
 const POOL = "createClientPool() is not supported; use createClient()";
 const MOCK =
-  "ioredis-mock cannot run the scripts of a lock; in tests use memory() of quorum-lock/memory as backends";
+  "ioredis-mock cannot run the lock's Lua scripts; in tests, use memory() from quorum-lock/memory instead";
 const HTTP = "it speaks HTTP; use ioredis with the rediss:// address of the same database";
 const GLIDE = "its connections cannot be duplicated; use ioredis with the same address";
-const BULL = "pass the ioredis client that it has as its connection";
+const BULL = "pass the ioredis client that it uses as its connection";
 
 /** The first match wins. An object matches if it has all the properties in `has`, and not the one in `lacks`. */
 const MISTAKES: readonly (readonly [what: string, remedy: string, has: string, lacks?: string])[] = [
@@ -46,6 +46,6 @@ export function rejectUnsupportedClient(client: unknown): void {
 
 /** The value itself is omitted, because a URL may contain a password. */
 function refused(what: string, remedy: string): InvalidOptionError {
-  const rule = `an ioredis client (Redis or Cluster) or a node-redis one (${remedy})`;
+  const rule = `an ioredis client (Redis or Cluster) or a node-redis client (${remedy})`;
   return new InvalidOptionError("redis(client)", rule, what);
 }

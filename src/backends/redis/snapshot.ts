@@ -31,7 +31,7 @@ export class Snapshot {
     if (isFirst && !(await this.#takesSnapshots())) {
       if (started === 0 && number("rdb_last_load_keys_loaded") === 0) return true;
       throw this.#refused(
-        "it makes no snapshots, but has an old one, which a restart loads. Delete that file",
+        "snapshots are disabled, but it has an old snapshot that a restart would load. Delete that file",
       );
     }
 
@@ -39,7 +39,7 @@ export class Snapshot {
     const isDone = started > awaited || (started === awaited && !isSaving);
     this.#awaited = isDone ? undefined : awaited;
     if (isDone && !/^rdb_last_bgsave_status:ok/m.test(info)) {
-      throw this.#refused("it could not write its snapshot, see its log. Then run BGSAVE there");
+      throw this.#refused("it could not write its snapshot. Check its log, and then run BGSAVE on it");
     }
     if (!isDone && !isSaving) await this.#runner.command("BGSAVE", "SCHEDULE");
     return isDone;
@@ -47,7 +47,7 @@ export class Snapshot {
 
   async #takesSnapshots(): Promise<boolean> {
     const [, savePoints] = texts(await this.#runner.command("CONFIG", "GET", "save"));
-    if (savePoints === undefined) throw this.#refused("it does not tell whether it makes snapshots");
+    if (savePoints === undefined) throw this.#refused("it does not report whether snapshots are enabled");
     return savePoints !== "";
   }
 

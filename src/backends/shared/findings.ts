@@ -18,5 +18,5 @@ export function versionFinding(product: string, version: string, needed: string)
   const server = `${product} ${version}`;
   const isSupported = version.localeCompare(needed, undefined, { numeric: true }) >= 0;
   if (isSupported) return good("version", server);
-  return problem("version", `${server} is too old`, `${product} ${needed} is needed`);
+  return problem("version", `${server} is too old`, `upgrade to ${product} ${needed} or later`);
 }

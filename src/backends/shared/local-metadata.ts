@@ -37,7 +37,7 @@ export function createLocalMetadata(
     text: () => metadata,
     async swap(text) {
       if (parseMetadata(text)?.quarantinedUntil !== 0) {
-        const what = "it cannot be quarantined, since it stores no metadata record";
+        const what = "it cannot be quarantined, because it stores no metadata record";
         throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, what });
       }
       metadata = text;

@@ -7,37 +7,45 @@ import { lostConnectionFault, notConnectedFault } from "../../store/backend-erro
  * the server has rolled the statement back.
  */
 const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what: string])[] = [
-  ["28P01 1045", "BACKEND_AUTH", "it refuses the user name or password"],
-  ["28000 1698 3118 3955 4151", "BACKEND_AUTH", "it refuses the user"],
+  ["28P01 1045", "BACKEND_AUTH", "wrong username or password"],
+  ["28000 1698 3118 3955 4151", "BACKEND_AUTH", "the user is not allowed to connect"],
   ["1820 1862", "BACKEND_AUTH", "the password has expired"],
-  ["42501 1044 1142 1143 1227 1370", "BACKEND_NO_PERMISSION", "its access rules forbid what the lock needs"],
-  ["25006", "BACKEND_READONLY", "it is a standby, or read-only"],
-  ["1036 1290 1792 1836 1874", "BACKEND_READONLY", "it is a replica, or read-only"],
-  ["53300 1040 1203 1226", "BACKEND_BUSY", "all connections that it allows are in use"],
+  ["42501 1044 1142 1143 1227 1370", "BACKEND_NO_PERMISSION", "permission denied"],
+  ["25006", "BACKEND_READONLY", "it is a standby or read-only"],
+  ["1036 1290 1792 1836 1874", "BACKEND_READONLY", "it is a replica or read-only"],
+  ["53300 1040 1203 1226", "BACKEND_BUSY", "it has reached its connection limit"],
   ["3D000 1049", "BACKEND_REFUSED", "it has no such database"],
   ["57P03", "BACKEND_LOADING", "it is starting or shutting down"],
   ["55P03", "BACKEND_BUSY", "another transaction has locked the row or the table"],
   ["1205 1213 1020 1969 3024 1317", "BACKEND_BUSY", "another transaction has locked the row or the table"],
-  ["57014", "BACKEND_BUSY", "the statement took too long and was cancelled"],
-  ["40001", "BACKEND_BUSY", "another transaction was in the way"],
-  ["40P01", "BACKEND_BUSY", "other transactions were in the way"],
+  ["57014", "BACKEND_BUSY", "the statement timed out and was canceled"],
+  ["40001", "BACKEND_BUSY", "the statement conflicted with another transaction"],
+  ["40P01", "BACKEND_BUSY", "the statement deadlocked with other transactions"],
   ["53100", "BACKEND_OUT_OF_MEMORY", "its disk is full"],
   ["53200", "BACKEND_OUT_OF_MEMORY", "it is out of memory"],
-  ["1021 1037 1038 1041 1114", "BACKEND_OUT_OF_MEMORY", "it is out of memory or disk"],
-  ["42703 42804 42883 42809 42P10", "BACKEND_WRONG_TYPE", "its table was not made by the locker"],
-  ["1054 1136 1292 1364 1366 1406", "BACKEND_WRONG_TYPE", "its table was not made by the locker"],
+  ["1021 1037 1038 1041 1114", "BACKEND_OUT_OF_MEMORY", "it is out of memory or disk space"],
+  [
+    "42703 42804 42883 42809 42P10",
+    "BACKEND_WRONG_TYPE",
+    "its table does not have the schema of a lock table",
+  ],
+  [
+    "1054 1136 1292 1364 1366 1406",
+    "BACKEND_WRONG_TYPE",
+    "its table does not have the schema of a lock table",
+  ],
   ["57P01", "BACKEND_DISCONNECTED", "it was shut down"],
   ["57P02", "BACKEND_DISCONNECTED", "it crashed"],
-  ["57P05", "BACKEND_DISCONNECTED", "it ended an idle connection"],
+  ["57P05", "BACKEND_DISCONNECTED", "it closed an idle connection"],
   [
     "1053 1080 1152 1927 4031",
     "BACKEND_DISCONNECTED",
-    "it ended the connection (it may have acted on the request)",
+    "it closed the connection (it may have acted on the request)",
   ],
   [
     "1598 1665",
     "BACKEND_UNSUPPORTED",
-    "with binlog_format = STATEMENT it cannot serve read committed; ROW or MIXED is needed",
+    "READ COMMITTED does not work with binlog_format = STATEMENT; set it to ROW or MIXED",
   ],
 ];
 
@@ -46,9 +54,9 @@ const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what:
  * The first entry is pg's own error when no password is configured.
  */
 const POOLER_ERRORS: readonly (readonly [words: RegExp, code: BackendErrorCode, what: string])[] = [
-  [/password must be a string/, "BACKEND_AUTH", "it wants a password"],
-  [/authentication failed|no such user|user not found/, "BACKEND_AUTH", "it refuses the login"],
-  [/max client|no more connections/i, "BACKEND_BUSY", "all connections that it allows are in use"],
+  [/password must be a string/, "BACKEND_AUTH", "a password is required"],
+  [/authentication failed|no such user|user not found/, "BACKEND_AUTH", "login failed"],
+  [/max client|no more connections/i, "BACKEND_BUSY", "it has reached its connection limit"],
 ];
 
 /** After these errors, the connection is replaced. A new one may reach another server, or get other defaults. */
@@ -74,7 +82,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
   const refusal = refusalOf(error);
   if (refusal === undefined) return lostConnectionFault(backend, error);
 
-  const [, code, meaning] = meaningOf(refusal) ?? ["", "BACKEND_REFUSED", "it refused"];
+  const [, code, meaning] = meaningOf(refusal) ?? ["", "BACKEND_REFUSED", "request failed"];
   const kind = refusal.length === 5 ? "SQLSTATE" : "error";
   const what = `${meaning} (${messageOf(error)}, ${kind} ${refusal})`;
   return new BackendError(code, { backend, what }, error);
@@ -86,7 +94,7 @@ export function connectFaultOf(backend: string, error: unknown): BackendError {
   const [, code = "BACKEND_DISCONNECTED"] = meaningOf(refusalOf(error)) ?? [];
   if (code !== "BACKEND_DISCONNECTED") return faultOf(backend, error);
 
-  const reason = error instanceof BackendError ? "it does not answer" : messageOf(error);
+  const reason = error instanceof BackendError ? "the server does not respond" : messageOf(error);
   const [, kind, what] = POOLER_ERRORS.find(([words]) => words.test(reason)) ?? [];
   if (kind === undefined) return notConnectedFault(backend, error, reason);
   return new BackendError(kind, { backend, what: `${what} (${reason})` }, error);

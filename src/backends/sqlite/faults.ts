@@ -6,14 +6,14 @@ type Meaning = readonly [code: BackendErrorCode, what: string];
 /** Indexed by result code and by its name. SQLite has rolled the transaction back. */
 const RESULTS: readonly (readonly [result: number, name: string, ...meaning: Meaning])[] = [
   [3, "PERM", "BACKEND_NO_PERMISSION", "its file may not be used"],
-  [5, "BUSY", "BACKEND_BUSY", "other processes keep its file locked"],
+  [5, "BUSY", "BACKEND_BUSY", "other processes are keeping its file locked"],
   [6, "LOCKED", "BACKEND_BUSY", "its table is locked"],
-  [7, "NOMEM", "BACKEND_OUT_OF_MEMORY", "no memory is left"],
+  [7, "NOMEM", "BACKEND_OUT_OF_MEMORY", "out of memory"],
   [8, "READONLY", "BACKEND_READONLY", "its file is read-only"],
   [13, "FULL", "BACKEND_OUT_OF_MEMORY", "its disk is full"],
   [14, "CANTOPEN", "BACKEND_NOT_CONNECTED", "its file cannot be opened"],
   [23, "AUTH", "BACKEND_NO_PERMISSION", "its file may not be used"],
-  [26, "NOTADB", "BACKEND_WRONG_TYPE", "its file is no database"],
+  [26, "NOTADB", "BACKEND_WRONG_TYPE", "its file is not a database"],
 ];
 
 /** Undefined if the error has no known result code. */
@@ -50,8 +50,8 @@ export function faultOf(
 
 function meaningOfText(message: string): Meaning {
   if (/no such column|has no column named|values for \d+ columns/.test(message)) {
-    return ["BACKEND_WRONG_TYPE", "its table was not made by the locker"];
+    return ["BACKEND_WRONG_TYPE", "its table does not have the schema of a lock table"];
   }
   if (/^(ENOENT|EACCES)/.test(message)) return ["BACKEND_NOT_CONNECTED", "its file cannot be opened"];
-  return ["BACKEND_REFUSED", "it refused"];
+  return ["BACKEND_REFUSED", "request failed"];
 }

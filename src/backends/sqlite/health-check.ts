@@ -25,16 +25,17 @@ export function health(on: Table, target: Target): HealthCheck {
 }
 
 function storage({ file, host }: Target): readonly Finding[] {
-  const text = "a file on this host locks only between its processes, and is lost with its disk";
-  const one = warning("storage", text, "use independent servers for a lock between hosts");
+  const text = "a local file only excludes processes on this host, and is lost if its disk fails";
+  const one = warning("storage", text, "use independent servers to lock across hosts");
   const kind = PERHAPS_SHARED.get(host.fileSystem(dirname(file.path)) ?? 0);
   if (kind === undefined) return [one];
-  const shared = `the file is on ${kind}, which another host may share: clocks and file locks would not match`;
+  const shared = `the file is on ${kind}, which another host may share: clocks and file locks do not work across hosts`;
   return [one, warning("storage", shared, "put it on a local disk")];
 }
 
 function clock({ host }: Target): Finding {
-  if (host.expiryClock === "monotonic") return good("clock", "locks end by the monotonic clock");
-  const text = "locks end by the wall clock, since this system has no monotonic clock that processes share";
-  return warning("clock", text, "do not set the clock while locks are held");
+  if (host.expiryClock === "monotonic") return good("clock", "locks expire by the monotonic clock");
+  const text =
+    "locks expire by the wall clock, because this system has no monotonic clock that processes share";
+  return warning("clock", text, "do not change the clock while locks are held");
 }

@@ -31,10 +31,10 @@ export function faultOf(backend: string, error: unknown, lastError: unknown): Ba
     case CODE.noNode:
       return fault("BACKEND_REFUSED", `it has no such chroot (${message})`);
     case CODE.noAuth:
-      return fault("BACKEND_NO_PERMISSION", `its access lists forbid what the lock needs (${message})`);
+      return fault("BACKEND_NO_PERMISSION", `permission denied by its ACL (${message})`);
     case CODE.authFailed:
-      return fault("BACKEND_AUTH", `it refuses the credentials (${message})`);
+      return fault("BACKEND_AUTH", `invalid credentials (${message})`);
     default:
-      return fault("BACKEND_REFUSED", `it refused: ${message}`);
+      return fault("BACKEND_REFUSED", `request failed: ${message}`);
   }
 }

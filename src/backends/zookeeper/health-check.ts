@@ -27,7 +27,11 @@ export async function checkHealth(
 
 function roleOf(mode: string): Finding {
   if (mode !== "read-only") return good("role", mode);
-  return problem("role", "read-only: it has lost its ensemble", "start a majority of its servers");
+  return problem(
+    "role",
+    "read-only: it has lost contact with its ensemble",
+    "start a majority of its servers",
+  );
 }
 
 /** Resolves to the response, or to "" if there is none in time. */

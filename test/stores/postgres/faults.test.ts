@@ -61,7 +61,7 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const fault = await eventuallyFault(() => expectFault(acquire(wrong, "k"), "BACKEND_AUTH", /28P01/));
     expect(fault.effect).toBe("none");
     const none = session(postgres(pool(as("locks", server))));
-    await expectFault(acquire(none, "k"), "BACKEND_AUTH", /wants a password/);
+    await expectFault(acquire(none, "k"), "BACKEND_AUTH", /password is required/);
     const noDatabase = session(postgres(pool({ url: server.url.replace(/postgres$/, "nothing") })));
     await expectFault(acquire(noDatabase, "k"), "BACKEND_REFUSED", /database "nothing" does not exist/);
     const full = session(postgres(pool(as("single", server)), { table: "single_locks" }));
@@ -113,7 +113,7 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const client = await admin(server);
     await client.query("CREATE TABLE quorum_lock (id int); INSERT INTO quorum_lock VALUES (7)");
     const opened = session(postgres(pool(server)));
-    await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not made by the locker/);
+    await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not have the schema of a lock table/);
     expect((await client.query("SELECT * FROM quorum_lock")).rows).toEqual([{ id: 7 }]);
   });
 

@@ -56,7 +56,7 @@ await describeWithServer("pgbouncer", "a lock through a pooler", () => {
     session,
   }) => {
     const opened = session(postgres(pool({ url: pooler.url.replace("postgres@", "stranger@") })));
-    await expectFault(acquire(opened, "k"), "BACKEND_AUTH", /refuses the login/);
+    await expectFault(acquire(opened, "k"), "BACKEND_AUTH", /login failed/);
   });
 
   test("nothing is granted after the pooler has switched to a promoted standby", async ({

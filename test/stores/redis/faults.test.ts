@@ -86,7 +86,7 @@ for (const name of SERVERS) {
           (reason: Error) => reason.message.startsWith("BUSY"),
         ),
       );
-      const error = await expectFault(acquire(session, "k"), "BACKEND_BUSY", /script of somebody else.*BUSY/);
+      const error = await expectFault(acquire(session, "k"), "BACKEND_BUSY", /another client's script.*BUSY/);
       expect(error.effect).toBe("none");
       await redisServer.cli("SCRIPT", "KILL");
       await blocking;
@@ -207,7 +207,7 @@ for (const name of SERVERS) {
       await useAll(opened, redisServer.cli);
       await redisServer.cli("ACL", "SETUSER", "locks", "-info");
       await eventually("noticed", async () =>
-        expectFault(acquire(opened, "k"), "BACKEND_METADATA_UNREADABLE", /Allow INFO/),
+        expectFault(acquire(opened, "k"), "BACKEND_METADATA_UNREADABLE", /Grant its user \+info/),
       );
     });
   });

@@ -188,7 +188,7 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
       expect(make).toThrow(words);
     }
     expect(() => redis(createClient({ keyPrefix: Buffer.from("x") }))).toThrow(/whose keyPrefix is a string/);
-    expect(() => redis({} as Redis)).toThrow(/an ioredis client \(Redis or Cluster\) or a node-redis one/);
+    expect(() => redis({} as Redis)).toThrow(/an ioredis client \(Redis or Cluster\) or a node-redis client/);
   });
 });
 

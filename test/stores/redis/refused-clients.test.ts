@@ -26,7 +26,7 @@ const CASES: Readonly<Record<string, readonly [make: () => unknown, words: RegEx
       client.on("error", () => undefined);
       return client;
     },
-    /update the package redis to version 5 or 6.*got "a client of redis 3"/,
+    /upgrade the redis package to version 5 or 6.*got "a client of redis 3"/,
   ],
   "redis 4": [() => createClient4(), /version 5 or 6.*got "a client of redis 4"$/],
   "redis 4 with legacyMode": [
@@ -36,7 +36,7 @@ const CASES: Readonly<Record<string, readonly [make: () => unknown, words: RegEx
   "the legacy() of redis 5 and 6": [() => createClient().legacy(), /pass the client itself/],
   "ioredis-mock": [
     () => ({ ...withMethods("evalsha", "duplicate", "on"), data: new Map(), expires: new Map() }),
-    /memory\(\) of quorum-lock\/memory.*got "a client of ioredis-mock"/,
+    /memory\(\) from quorum-lock\/memory.*got "a client of ioredis-mock"/,
   ],
   "@upstash/redis": [
     () => ({ ...withMethods("evalsha", "eval"), opts: {}, client: {} }),
@@ -51,7 +51,7 @@ const CASES: Readonly<Record<string, readonly [make: () => unknown, words: RegEx
   ],
   "a queue of BullMQ": [
     () => ({ ...withMethods("on", "waitUntilReady"), opts: {}, client: Promise.resolve() }),
-    /pass the ioredis client that it has as its connection/,
+    /pass the ioredis client that it uses as its connection/,
   ],
   "a promise of a client": [async () => undefined, /a promise \(await it first\)/],
   options: [() => ({ host: "127.0.0.1", password: "secret" }), /pass new Redis\(options\)/],

@@ -34,7 +34,7 @@ await describeWithServer("redis-7", "after a review", () => {
     const c = client(await server());
     const lua = LUA.read.replace("run_id:", "no_such_line:");
     const [, , memory, why] = (await c.eval(lua, 1, "ql:meta", "1", "", "")) as readonly unknown[];
-    expect([memory, why]).toEqual([null, "INFO says neither run_id nor master_replid"]);
+    expect([memory, why]).toEqual([null, "INFO reports no run_id or no master_replid"]);
   });
 
   test("a server that was read-only for a moment is checked before it grants again", async ({

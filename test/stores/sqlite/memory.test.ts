@@ -145,7 +145,7 @@ test("a file that is no database and a missing folder have their own errors", as
   await opened.status();
   for (const each of ["", "-wal", "-shm"]) await rm(path + each, { force: true });
   await writeFile(path, "this is no database at all ".repeat(100));
-  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /no database.*\(choose a different file\)$/);
+  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not a database.*\(choose a different file\)$/);
   const folder = dirname(path);
   await rename(folder, `${folder}-moved`);
   after(() => rm(`${folder}-moved`, { recursive: true }));
@@ -162,7 +162,7 @@ test("a foreign table is left alone", async ({ path, database, session }) => {
   const client = database(path);
   client.exec("CREATE TABLE quorum_lock (id INTEGER); INSERT INTO quorum_lock VALUES (7)");
   const opened = session(sqlite(client));
-  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not made by the locker/);
+  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not have the schema of a lock table/);
   expect(client.prepare("SELECT * FROM quorum_lock").all()).toEqual([{ id: 7 }]);
 });
 
@@ -173,7 +173,7 @@ test("a network file system is refused, and the error names it", async ({ path, 
 
 test("a database in memory and other values are refused at once", async ({ database }) => {
   expect(() => sqlite(database(":memory:"))).toThrow(InvalidOptionError);
-  expect(() => sqlite({} as never)).toThrow(/an open database of better-sqlite3, libsql or node:sqlite/);
+  expect(() => sqlite({} as never)).toThrow(/an open database from better-sqlite3, libsql or node:sqlite/);
 });
 
 test("counters are deleted after their retention, but never live locks or the metadata record", async ({

@@ -26,7 +26,7 @@ test("a symbolic link leads to the same locks", async ({ path, ready, onHost }) 
 
 test("a file that is mounted without its folder is refused", async ({ path, onHost }) => {
   const mounted = onHost(path, { isMounted: (file) => file === path });
-  await expectFault(acquire(mounted, "k"), "BACKEND_UNSUPPORTED", /mount the folder/);
+  await expectFault(acquire(mounted, "k"), "BACKEND_UNSUPPORTED", /mount the directory/);
   const folder = onHost(path, { isMounted: (file) => file === dirname(path) });
   await putInService(folder);
   await grant(folder, "k");

@@ -75,7 +75,7 @@ describe("noop()", () => {
     expect((await locker.checkHealth())[0]).toMatchObject({
       health: {
         reply: {
-          findings: [{ level: "problem", text: expect.stringMatching(/excludes nobody/) as unknown }],
+          findings: [{ level: "problem", text: expect.stringMatching(/no mutual exclusion/) as unknown }],
         },
       },
     });

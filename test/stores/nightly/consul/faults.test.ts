@@ -28,7 +28,7 @@ await describeWithServer("consul", "what Consul refuses", () => {
     const error = await expectFault(
       acquire(unknown, "k"),
       "BACKEND_AUTH",
-      /refuses the token.*ACL not found/,
+      /invalid ACL token.*ACL not found/,
     );
     expect(error.effect).toBe("none");
     expect(JSON.stringify(error)).not.toContain("99999999");
@@ -37,7 +37,7 @@ await describeWithServer("consul", "what Consul refuses", () => {
     const denied = await expectFault(
       acquire(none, "k"),
       "BACKEND_NO_PERMISSION",
-      /access rules.*Permission denied/,
+      /permission denied.*Permission denied/,
     );
     expect(denied.effect).toBe("none");
 
@@ -114,13 +114,13 @@ await describeWithServer("consul", "a server that is no Consul, or in trouble", 
       what: "a page that is not found",
       listener: answering(404, "404 page not found"),
       code: "BACKEND_UNSUPPORTED",
-      words: /no Consul/,
+      words: /not Consul/,
     },
     {
       what: "a web page",
       listener: answering(200, "<html>"),
       code: "BACKEND_REFUSED",
-      words: /no Consul answers/,
+      words: /not from Consul/,
     },
     {
       what: "a redirection, which would send a token elsewhere",
@@ -138,7 +138,7 @@ await describeWithServer("consul", "a server that is no Consul, or in trouble", 
       what: "too many requests",
       listener: answering(429, "rate limit"),
       code: "BACKEND_BUSY",
-      words: /no more requests/,
+      words: /throttling requests/,
     },
     {
       what: "a lost leader",

@@ -17,7 +17,7 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     const [seal = ""] = await keysOn(place, `${place.prefix}/meta/`);
     await ask(place, "DELETE", `/v1/kv/${seal}`);
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /is broken.*is missing/);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /is corrupt.*is missing/);
     await ask(place, "PUT", "/v1/kv/other/meta", { body: "somebody else's" });
     await ask(place, "PUT", "/v1/kv/other/meta/x", { body: "" });
     const foreign = session(backendOn(place, { prefix: "other" }));

@@ -159,7 +159,9 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
     });
     const other = session(backendOn(theirs, { table: `${place.table}-other` }, SLOW));
     await expect
-      .poll(() => expectFault(acquire(other, "k"), "BACKEND_UNSUPPORTED", /another key/), { timeout: 10_000 })
+      .poll(() => expectFault(acquire(other, "k"), "BACKEND_UNSUPPORTED", /documented key schema/), {
+        timeout: 10_000,
+      })
       .toBeDefined();
     const nobody = new DynamoDB({
       region: "local",
@@ -196,7 +198,7 @@ await describeWithServer("dynamodb", "the examination", () => {
     const { server, wallMs = 0 } = await opened.checkHealth();
     expect(server).toBe("Amazon DynamoDB");
     expect(Math.abs(wallMs - Date.now())).toBeLessThan(5_000);
-    expect(await levels(opened)).toEqual(["storage: warning: old records are never deleted"]);
+    expect(await levels(opened)).toEqual(["storage: warning: expired records are never deleted"]);
     expect((await theirs.scan({ TableName: place.table })).Count).toBe(0);
   });
 
@@ -206,9 +208,9 @@ await describeWithServer("dynamodb", "the examination", () => {
       return levels(session(backendOn(await meddled(place, meddle), place, SLOW)));
     };
     const good = await with_({ TimeToLiveStatus: "ENABLED", AttributeName: "retainUntil" });
-    expect(good).toEqual(["storage: good: old records are deleted"]);
+    expect(good).toEqual(["storage: good: expired records are deleted"]);
     const other = await with_({ TimeToLiveStatus: "ENABLED", AttributeName: "expires" });
-    expect(other).toContain("storage: warning: old records are never deleted");
+    expect(other).toContain("storage: warning: expired records are never deleted");
   });
 
   test("needs no right of its own", async ({ place, meddled, session }) => {

@@ -41,7 +41,7 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     const frankfurt = session(backendOn(client(place, "eu-central-1"), place));
     await putInService(frankfurt);
     const dublin = session(backendOn(client(place, "eu-west-1"), place));
-    const words = /through the region eu-central-1, not eu-west-1.*replicas.*do not agree/;
+    const words = /in the region eu-central-1, not eu-west-1.*replicas.*grant the same lock/;
     await expectFault(acquire(dublin, "k"), "BACKEND_METADATA_MISMATCH", words);
     await expectFault(dublin.release("k", ALICE), "BACKEND_METADATA_MISMATCH", words);
     await grant(frankfurt, "k");
@@ -60,7 +60,7 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     expect(await itemOf(theirs, place, "key k")).toEqual(foreign);
     const mark = { key: { S: "meta" }, text: { S: "somebody else's" } };
     await theirs.putItem({ TableName: place.table, Item: mark });
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /another format.*somebody else's/);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*somebody else's/);
     expect(await itemOf(theirs, place, "meta")).toEqual(mark);
   });
 

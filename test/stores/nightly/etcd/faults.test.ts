@@ -32,7 +32,11 @@ for (const name of ETCDS) {
             (error: Error) => error.message.includes("space exceeded"),
           ),
       );
-      await expectFault(acquire(session, "other", MORE), "BACKEND_OUT_OF_MEMORY", /storage quota is used up/);
+      await expectFault(
+        acquire(session, "other", MORE),
+        "BACKEND_OUT_OF_MEMORY",
+        /storage quota is exceeded/,
+      );
       expect(await session.release("k", ALICE)).toBe("released");
       expect((await session.inspect("k")).lock).toBeUndefined();
       const operator = openSession(etcd(client(running)));
@@ -98,7 +102,7 @@ await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses"
     };
     await refused(session(etcd(client(running))), "BACKEND_AUTH", /user name is empty/);
     await refused(as("locks", "wrong"), "BACKEND_AUTH", /password/);
-    await refused(as("others", "secret"), "BACKEND_NO_PERMISSION", /roles forbid/);
+    await refused(as("others", "secret"), "BACKEND_NO_PERMISSION", /denied by the user's roles/);
     const credentials = { username: "locks", password: "secret" };
     const locks = by(credentials);
     // Passwords are slow to check, and not all of the time for that can be set.

@@ -162,7 +162,7 @@ await describeWithServer("memcached-1.6.38", "a memcached that cannot be reached
     after(() => guarded.close());
     for (const who of [{}, { username: "locks", password: "wrong" }]) {
       const refused = acquire(session(memcached(client({ port }, who))), "k");
-      const error = await expectFault(refused, "BACKEND_AUTH", /user name or password/);
+      const error = await expectFault(refused, "BACKEND_AUTH", /username or password/);
       expect(error.effect).toBe("none");
     }
   });

@@ -17,7 +17,7 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     expect(await locks.findOne({ _id: "k" })).toEqual(foreign);
     await locks.updateOne({ _id: { ql: "meta" } }, { $set: { text: "somebody else's" } });
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /another format.*somebody else's/);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*somebody else's/);
     expect(await locks.findOne({ _id: { ql: "meta" } })).toMatchObject({ text: "somebody else's" });
   });
 

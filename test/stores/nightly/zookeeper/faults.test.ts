@@ -47,7 +47,11 @@ await describeWithServer("zookeeper", "what ZooKeeper refuses", () => {
     expect(findings).toEqual([{ level: "good", topic: "role", text: "standalone" }]);
     expect(Math.abs((wallMs ?? 0) - Date.now())).toBeLessThan(5_000);
     const stranger = session(backendOn(server));
-    const fault = await expectFault(acquire(stranger, "k"), "BACKEND_NO_PERMISSION", /access lists.*NO_AUTH/);
+    const fault = await expectFault(
+      acquire(stranger, "k"),
+      "BACKEND_NO_PERMISSION",
+      /denied by its ACL.*NO_AUTH/,
+    );
     expect(fault.effect).toBe("none");
     const open = session(backendOn(server, { prefix: "open" }));
     await putInService(open);

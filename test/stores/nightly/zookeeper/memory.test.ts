@@ -18,9 +18,9 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     const [seal = ""] = await childrenOf(client, `/${place.prefix}/meta`);
     await removeAll(client, `/${place.prefix}/meta/${seal}`);
-    await expectFault(acquire(opened, "other"), "BACKEND_METADATA_MISMATCH", /is broken.*is missing/);
+    await expectFault(acquire(opened, "other"), "BACKEND_METADATA_MISMATCH", /is corrupt.*is missing/);
     await write(client, `/${place.prefix}/meta`, "somebody else's");
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /another format/);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format/);
     expect(await textOf(client, `/${place.prefix}/meta`)).toBe("somebody else's");
   });
 

@@ -7,7 +7,7 @@ local function currentIncarnation()
   local info = redis.pcall('INFO', 'server', 'replication', 'stats')
   if type(info) ~= 'string' then return nil, info.err end
   local runId, replicationId = string.match(info, 'run_id:(%w+)'), string.match(info, 'master_replid:(%w+)')
-  if not runId or not replicationId then return nil, 'INFO says neither run_id nor master_replid' end
+  if not runId or not replicationId then return nil, 'INFO reports no run_id or no master_replid' end
   local evictions = string.match(info, 'evicted_keys:(%d+)') or '0'
   return runId .. '.' .. replicationId .. '.' .. evictions, string.match(info, 'role:(%w+)')
 end
