@@ -1,4 +1,4 @@
-/** The conformance list on every store, but for those of `core/conformance.test.ts`. */
+/** The conformance suite on every store, except those in `core/conformance.test.ts`. */
 import { itConforms } from "./every/conformance.ts";
 import { allStores, describeStore } from "./every/store.ts";
 

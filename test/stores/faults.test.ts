@@ -1,10 +1,10 @@
-/** The faults that every store must survive. Each becomes, in time, an error that tells the cause. */
+/** The faults that every store must survive. Each must cause a timely error that names the cause. */
 import { describe } from "vitest";
 import { itSurvivesBrokenConnections } from "./every/connections.ts";
 import { testOf } from "./every/kit.ts";
 import { itIsSafeInTheMiddle } from "./every/moments.ts";
 import { itSurvivesOutages } from "./every/outages.ts";
-import { itTellsWrongSettings } from "./every/settings.ts";
+import { itReportsWrongSettings } from "./every/settings.ts";
 import { allStores, describeStore } from "./every/store.ts";
 
 for (const store of await allStores()) {
@@ -13,7 +13,7 @@ for (const store of await allStores()) {
     const test = testOf(store);
     if (store.only !== "the server") {
       describe.concurrent("a connection", () => itSurvivesBrokenConnections(test, store));
-      describe.concurrent("a client", () => itTellsWrongSettings(test, store));
+      describe.concurrent("a client", () => itReportsWrongSettings(test, store));
     }
     if (store.only === undefined)
       describe("in the middle of a request,", () => itIsSafeInTheMiddle(test, store));

@@ -1,4 +1,4 @@
-/** The conformance list on the stores that need nothing but a Redis. */
+/** The conformance suite on the stores that need no server other than Redis. */
 import { itConforms } from "../every/conformance.ts";
 import { describeStore, type Store } from "../every/store.ts";
 import { stores as redis } from "../kinds/redis.ts";

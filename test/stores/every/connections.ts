@@ -9,7 +9,7 @@ import type { Store } from "./store.ts";
 
 /** Lost connections are noticed before the next request, while it is sent, or after it. */
 const NOTICED_AFTER_MS = [0, 1, 30];
-/** For Redis a connection that breaks sooner is an attempt that failed. */
+/** The Redis adapter treats a connection that breaks sooner as a failed attempt to connect. */
 const WORKED_MS = 250;
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -20,7 +20,7 @@ async function crowd(session: BackendSession): Promise<void> {
 }
 
 export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): void {
-  test("that was dropped: the second request at the latest is answered on a new one", async ({
+  test("that was dropped is replaced by the second request at the latest", async ({
     behindProxy: { proxy, session },
   }) => {
     for (const ms of NOTICED_AFTER_MS) {
@@ -35,7 +35,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
   });
 
   test.skipIf(store.connections === "the caller's")(
-    "that was forgotten without a word: the second request is answered on a new one",
+    "that was silently dropped is replaced by the second request",
     async ({ behindProxy: { proxy, session } }) => {
       if (store.connections === "kept") await crowd(session);
       proxy.forget();
@@ -44,7 +44,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
     },
   );
 
-  test("that a proxy accepts for a dead server: requests fail in time, and work after its return", async ({
+  test("that a proxy accepts for a dead server: requests fail in time, and work once the server is back", async ({
     behindProxy: { proxy, session },
     connect,
   }) => {
@@ -60,7 +60,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
   });
 
   test.for(["both", "to-client", "to-server"] as const)(
-    "that is half-open (%s) is given up in time, and replaced when the network is back",
+    "that is half-open (%s) is abandoned in time, and replaced when the network is back",
     async (direction, { behindProxy: { proxy, session } }) => {
       proxy.cut(direction);
       const lost = await attempt(session);
@@ -85,7 +85,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
   });
 
   test.runIf(store.connections === "kept" && process.platform === "linux")(
-    "that is idle shows a sign of life every 30 seconds at least",
+    "that is idle sends a keepalive at least every 30 seconds",
     async ({ behindProxy: { proxy, session } }) => {
       await crowd(session);
       const due = signsOfLife(proxy.port);
@@ -94,7 +94,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
     },
   );
 
-  test("that is closed ends its requests in time, and refuses later ones", async ({
+  test("that is closed settles its requests in time, and rejects later ones", async ({
     behindProxy: { proxy, session },
   }) => {
     proxy.cut("to-client");

@@ -1,4 +1,4 @@
-/** Runs the first program on the page of an adapter in a new project, with only its addresses changed. */
+/** Runs the first example on an adapter's page in a new project, with only its addresses changed. */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { install, root } from "../../docs/package/installed.ts";
@@ -7,7 +7,7 @@ import { start, type StoreOfKind } from "./store.ts";
 export function itsExampleRuns(store: StoreOfKind): void {
   const { example, kind } = store;
   it.skipIf(example === undefined)(
-    "the example on its page runs, also with the rights that it names",
+    "the example on its page runs, also with the permissions that the page lists",
     async () => {
       if (example === undefined) return;
       const { packages, addresses, addressOf = ({ port }) => `127.0.0.1:${port}` } = example;

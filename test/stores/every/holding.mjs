@@ -6,8 +6,8 @@ const [prefix, ...backends] = process.argv.slice(2);
 const config = await loadConfig({ file: false, env: {}, backends });
 const locker = createLocker({ ...config.options, ttlMs: 4_000 });
 
-/** Resolves when the job has begun, which never ends. */
-function begun(call) {
+/** Resolves when the job has started. The job never finishes. */
+function started(call) {
   return new Promise((resolve, reject) => {
     call(() => new Promise(() => resolve())).catch(reject);
   });
@@ -16,8 +16,8 @@ function begun(call) {
 await Promise.all([
   locker.acquire([`${prefix}a`, `${prefix}b`], { keepAlive: true }),
   locker.semaphore(`${prefix}s`, { permits: 1 }).acquire({ keepAlive: true }),
-  begun((job) => locker.runAsLeader(`${prefix}l`, {}, job)),
-  begun((job) => locker.readWriteLock(`${prefix}rw`).withRead(job)),
+  started((job) => locker.runAsLeader(`${prefix}l`, {}, job)),
+  started((job) => locker.readWriteLock(`${prefix}rw`).withRead(job)),
 ]);
 console.log("held");
 setInterval(() => undefined, 60_000);

@@ -21,7 +21,7 @@ export const killedHolderCases: readonly RecipeCase[] = [
           each.runAsLeader(`${hosts.prefix}l`, {}, ({ token }) => void tokens.push(token)),
         ),
       );
-      // They end with their lockers if something fails before they are awaited.
+      // If something fails before these are awaited, closing their lockers settles them.
       leaders.catch(() => undefined);
 
       expect(await lock.withRead(() => "beside it")).toBe("beside it");

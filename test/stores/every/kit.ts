@@ -1,4 +1,4 @@
-/** Fixtures for the lists of this folder, and the look of every fault. */
+/** Fixtures for the suites in this folder, and assertions on what every error must contain. */
 import { afterAll, beforeAll, expect, type TestAPI } from "vitest";
 import type { Backend, BackendSession } from "../../../src/store/backend.js";
 import { BackendError } from "../../../src/errors/errors.js";
@@ -90,7 +90,7 @@ export interface Attempt {
   readonly fault: BackendError | undefined;
 }
 
-/** Fails unless the lock is granted, or refused in time with an error that says that the server is away. */
+/** Fails unless the lock is granted, or is refused in time with an error that says that the server is unreachable. */
 export async function attempt(session: BackendSession): Promise<Attempt> {
   const key = freshKey();
   const { ms, value, error } = await timed(acquire(session, key, { ttlMs: TTL_MS }));
@@ -105,10 +105,10 @@ export async function attempt(session: BackendSession): Promise<Attempt> {
   return { key, fault };
 }
 
-/** Fails unless the error names the backend, and has a code that says that the server is away. */
+/** Fails unless the error names the backend, and its code says that the server is unreachable. */
 export function unavailable(error: unknown): BackendError {
   if (!(error instanceof BackendError)) throw new Error("not a BackendError", { cause: error });
-  expect(error.code).toMatch(/^BACKEND_(TIMEOUT|DISCONNECTED|NOT_CONNECTED|SILENT)$/);
+  expect(error.code).toMatch(/^BACKEND_(TIMEOUT|DISCONNECTED|NOT_CONNECTED|UNRESPONSIVE)$/);
   expect(error.message).toContain(`backend ${error.backend}: `);
   return error;
 }

@@ -1,6 +1,6 @@
 /**
- * What others do in the middle of a request. An adapter that looks first and writes then must notice it. Each
- * case runs once for every answer of the server behind which it can happen.
+ * What other clients do in the middle of a request. An adapter that reads and then writes must notice it. Each case
+ * runs once for every server response after which it can happen.
  */
 import { expect, type TestAPI } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
@@ -10,7 +10,7 @@ import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, unavailable, type Kit } from "./kit.ts";
 import type { Store } from "./store.ts";
 
-/** The client gets an answer behind the cut, which may be the last one. */
+/** The client gets a response after the interruption, which may be the last one. */
 const LAST_ANSWER_MS = 50;
 const MAX_LATE = 5;
 
@@ -25,7 +25,7 @@ interface Scene<T> {
   readonly check: (outcome: T, key: string) => Promise<void>;
 }
 
-/** Plays the scene with the interruption behind the first answer, the second one and so on, to the last. */
+/** Runs the scenario with the interruption after the first response, then after the second, and so on. */
 async function atEveryMoment<T>({ proxy, before, ask, meanwhile, check }: Scene<T>): Promise<void> {
   let late = 0;
   for (let answers = 0; answers < MAX_ANSWERS; answers++) {
@@ -70,7 +70,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
 
   const quarantine = async (session: BackendSession): Promise<void> => void (await session.quarantine());
 
-  test("an acquire by somebody else is seen", async ({ direct, behindProxy: { proxy, session } }) => {
+  test("an acquire by another client is noticed", async ({ direct, behindProxy: { proxy, session } }) => {
     let theirs: string | undefined;
     await atEveryMoment({
       proxy,
@@ -92,11 +92,11 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     await direct.release(key, ALICE);
   };
 
-  /** Each ends the metadata. In the last one the record of the key is there again, too. */
+  /** Each starts a new incarnation. The last one also recreates the key's record. */
   const ends: Readonly<
     Record<string, (direct: BackendSession, running: RunningServer, key: string) => Promise<void>>
   > = {
-    "a quarantine by hand": quarantine,
+    "a manual quarantine": quarantine,
     ...(wipe && {
       "a wipe": (direct, running) => wiped(running, direct),
       "a wipe with new use of the key": async (direct, running, key) => {
@@ -136,7 +136,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
   );
 
   test.skipIf(wipe === undefined)(
-    "a release does not end a lock that was granted after a wipe",
+    "a release does not remove a lock that was granted after a wipe",
     async ({ running, direct, behindProxy: { proxy, session } }) => {
       await atEveryMoment({
         proxy,
@@ -155,10 +155,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     },
   );
 
-  test("a quarantine by hand does not stop a release", async ({
-    direct,
-    behindProxy: { proxy, session },
-  }) => {
+  test("a manual quarantine does not stop a release", async ({ direct, behindProxy: { proxy, session } }) => {
     await atEveryMoment({
       proxy,
       before: async (key) => {

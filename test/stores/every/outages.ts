@@ -1,4 +1,4 @@
-/** Servers that hang, die or forget. */
+/** Servers that hang, crash or lose data. */
 import { expect, type TestAPI } from "vitest";
 import { acquire, ALICE, BOB, eventually, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
 import { attempt, expectClean, expectWakeUp, freshKey, ready, recovers } from "./kit.ts";
@@ -8,7 +8,7 @@ const LONG = { ttlMs: 60_000 };
 const CRASH_ROUNDS = 3;
 
 export function itSurvivesOutages(test: TestAPI<Kit>): void {
-  test("that is stopped fails requests in time, and is used again after its return", async ({
+  test("that is paused fails requests in time, and is used again once it resumes", async ({
     running,
     direct: session,
     after,
@@ -29,15 +29,15 @@ export function itSurvivesOutages(test: TestAPI<Kit>): void {
     await expectWakeUp(session);
   });
 
-  test("that is killed fails requests at once, executes none of them later, and is found when it starts", async ({
+  test("that is killed fails requests at once, executes none of them later, and is used again after a restart", async ({
     running,
     direct: session,
     connect,
     after,
   }) => {
-    const kept = freshKey();
+    const heldKey = freshKey();
     const before = await session.status();
-    const fence = await grant(session, kept, LONG);
+    const fence = await grant(session, heldKey, LONG);
     let restarted: Promise<void> | undefined;
     after(() => restarted ?? running.restart("kept"));
     await running.freeze();
@@ -49,7 +49,11 @@ export function itSurvivesOutages(test: TestAPI<Kit>): void {
 
     const fresh = connect(running.port);
     for (const each of [session, fresh]) {
-      for (const ask of [() => acquire(each, kept), () => each.release(kept, ALICE), () => each.status()]) {
+      for (const ask of [
+        () => acquire(each, heldKey),
+        () => each.release(heldKey, ALICE),
+        () => each.status(),
+      ]) {
         const { ms, error } = await timed<unknown>(ask());
         const { code, effect, message } = unavailable(error);
         expect({ code, effect }).toEqual({ code: "BACKEND_NOT_CONNECTED", effect: "none" });
@@ -68,8 +72,8 @@ export function itSurvivesOutages(test: TestAPI<Kit>): void {
       return;
     }
     expect(status.identity.incarnation).toBe(before.identity.incarnation);
-    expect(await session.inspect(kept)).toMatchObject({ lock: { owner: ALICE, fence }, counter: fence });
-    expect((await acquire(session, kept, { owner: BOB })).kind).toBe("held");
+    expect(await session.inspect(heldKey)).toMatchObject({ lock: { owner: ALICE, fence }, counter: fence });
+    expect((await acquire(session, heldKey, { owner: BOB })).kind).toBe("held");
     await expectWakeUp(session);
   });
 
@@ -93,7 +97,7 @@ export function itSurvivesOutages(test: TestAPI<Kit>): void {
     }
   });
 
-  test("that lost its data is quarantined, and counts as another memory", async ({
+  test("that lost its data is quarantined, and has a new incarnation", async ({
     running,
     direct: session,
   }) => {

@@ -10,8 +10,8 @@ import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.ts";
 import { PASSWORDS, type Store } from "./store.ts";
 
-export function itTellsWrongSettings(test: TestAPI<Kit>, store: Store): void {
-  test("with an unknown host name is told so", async ({ running, open, after }) => {
+export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
+  test("with an unknown host name gets an error that says so", async ({ running, open, after }) => {
     const lost = open(
       store.connect({ host: "no-such-host.invalid", port: 8500, dir: running.dir, place: PLACE }, after),
     );
@@ -53,7 +53,7 @@ export function itTellsWrongSettings(test: TestAPI<Kit>, store: Store): void {
   });
 
   test.skipIf(store.login === undefined)(
-    "with a wrong password is refused without telling it, and uses a new one for new connections",
+    "with a wrong password is rejected without revealing it, and uses a new password for new connections",
     async ({ open, running, after }) => {
       const login = await store.login?.(running, after);
       if (login === undefined) throw new Error("no login");

@@ -1,6 +1,6 @@
 /**
- * The description of a store, by which the lists of this folder run on every one of them. `../kinds/` has a file for
- * each kind of `src/config/kinds.ts`, and a new store needs no other.
+ * Describes a store, so that the suites in this folder can run on all of them. `../kinds/` has one file for each
+ * kind in `src/config/kinds.ts`, and that is the only file that a new store needs.
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
@@ -12,7 +12,7 @@ import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 
 export type After = Kit["after"];
-/** What the lists need of a server. A store of files has a folder only. */
+/** What the suites need to know about a server. A file-based store only has a directory. */
 export type Running = Pick<RunningServer, "port" | "url" | "dir" | "keepsData" | "restart" | "stop">;
 
 export interface Address {
@@ -24,8 +24,8 @@ export interface Address {
   readonly place: string;
 }
 
-/** Replaces the usual deadline of an adapter that has one, for many requests at once on a busy machine. */
-export interface StragglerWait {
+/** Overrides the adapter's request timeout, for many concurrent requests on a busy machine. */
+export interface Timeouts {
   readonly requestTimeoutMs?: number;
 }
 
@@ -33,7 +33,7 @@ export interface StragglerWait {
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export interface Store {
-  /** Tells stores of one kind apart, such as by the client. */
+  /** Distinguishes stores of the same kind, for example by their client. */
   readonly variant?: string;
   /** Missing where there is nothing to install. */
   readonly server?: ServerName;
@@ -44,24 +44,24 @@ export interface Store {
   readonly runs?: "core" | "day" | "conformance by day";
   /** Default: all lists. */
   readonly lists?: readonly List[];
-  /** A backend through a client as people make them. */
-  readonly connect: (address: Address, after: After, patience?: StragglerWait) => Backend;
-  /** Makes a place, for an adapter that makes none. */
+  /** Creates a backend with a client that is configured as users would. */
+  readonly connect: (address: Address, after: After, timeouts?: Timeouts) => Backend;
+  /** Creates a namespace, for an adapter that doesn't create its own. */
   readonly make?: (server: Running, place: string) => Promise<unknown>;
-  /** Deletes a place with its metadata record. Default: the server is started again without its data. */
+  /** Deletes a namespace and its metadata record. Default: restart the server without its data. */
   readonly wipe?: (server: Running, place: string) => Promise<unknown>;
   /** False for a store without a clock, which takes proposals as they are. */
   readonly clampsProposals?: boolean;
-  /** False where its way to the server carries no wake-ups. Default: what the backend says. */
+  /** False if wake-ups can't reach the client. Default: the backend's capability. */
   readonly wakes?: false;
   /** The number of cases at once. Default 12. */
   readonly atOnce?: number;
 
-  /** Who has the connections: the adapter, which keeps idle ones or closes them soon, or the caller's client. */
+  /** Who owns the connections: the adapter, which either keeps idle ones or closes them, or the caller's client. */
   readonly connections?: "kept" | "closed soon" | "the caller's";
-  /** False where requests under way go on after `close()`, until their time is up. Default true. */
+  /** False if requests in flight continue after `close()` until they time out. Default true. */
   readonly closesAtOnce?: boolean;
-  /** False where a store does not name its server, so that only one place is noticed twice. Default true. */
+  /** False if the store has no server id, so that a duplicate is only noticed in the same namespace. Default true. */
   readonly namesServer?: boolean;
   /** For a further client or version of a store: the faults that depend on it. Default: all. */
   readonly only?: "the client" | "the server";
@@ -78,16 +78,16 @@ export interface Store {
 /** A user of the server with the first of the {@link PASSWORDS}, and clients that log in as this user. */
 export interface Login {
   readonly backends: readonly Backend[];
-  /** Makes the server accept only this password, and ends the connections of the user. */
+  /** Makes the server accept only this password, and closes the user's connections. */
   readonly accept: (password: string) => Promise<unknown>;
   /** Gives another password to the clients. Missing where a client keeps its first one. */
   readonly use?: (password: string) => void;
 }
 
-/** A token of Consul must look like these. */
+/** These have the format that Consul requires for a token. */
 export const PASSWORDS = ["aaaaaaaa-1111-2222-3333-444444444444", "bbbbbbbb-1111-2222-3333-444444444444"];
 
-/** The first program on the page of the adapter. */
+/** The first example on the adapter's page. */
 export interface Example {
   /** Its imports beside this package. */
   readonly packages: readonly string[];
@@ -96,7 +96,7 @@ export interface Example {
   readonly servers: number;
   /** Default: `127.0.0.1:PORT`. */
   readonly addressOf?: (server: Running) => string;
-  /** Makes a user with the rights that the page names, and returns the address for this user. */
+  /** Creates a user with the permissions that the page lists, and returns that user's address. */
   readonly leastRights?: (server: Running, statement: string) => Promise<string>;
 }
 
@@ -134,7 +134,7 @@ export function start(
 
 let made = 0;
 
-/** A place that no other test uses. */
+/** A namespace that no other test uses. */
 export function freshPlace(): string {
   return `place_${process.pid}_${++made}`;
 }

@@ -1,4 +1,4 @@
-/** Stores that send wake-ups: how soon the next waiter has a released lock, and how a wait ends when none arrive. */
+/** Stores that send wake-ups: how soon the next waiter gets a released lock, and what happens if none arrive. */
 import { afterAll, beforeAll, expect } from "vitest";
 import type { Backend, BackendSession } from "../../../src/store/backend.js";
 import type { Locker } from "../../../src/api/locker.js";
@@ -24,9 +24,9 @@ interface Place {
   readonly backend: (port: number) => Backend;
 }
 
-/** No waiter asks again sooner without a wake-up. */
+/** Without a wake-up, no waiter polls sooner than this. */
 const ASK_EVERY_MS = 2_000;
-/** Sooner than the backstop, by which a locker that is called asks about once a second. */
+/** Shorter than the fallback poll, which a locker with wake-ups makes about once a second. */
 const SOON_MS = 600;
 const ROUNDS = 5;
 const RACES = 40;
@@ -64,7 +64,7 @@ export function itHandsOver(store: StoreOfKind): void {
     },
   });
 
-  test("a released lock is with the next in line long before anybody asks again", async ({
+  test("a released lock goes to the next waiter long before any waiter polls", async ({
     place,
     lockerOn,
   }) => {
@@ -75,7 +75,10 @@ export function itHandsOver(store: StoreOfKind): void {
     for (let round = 1; round <= ROUNDS; round++) {
       const lease = await holder.acquire("k", { waitMs: WAIT_MS });
       const waiting = waiter.acquire("k", { waitMs: WAIT_MS });
-      await waitUntil({ what: "it stands in line", timeoutMs: WAIT_MS }, async () => seen.stood() === round);
+      await waitUntil(
+        { what: "it is in the wait queue", timeoutMs: WAIT_MS },
+        async () => seen.stood() === round,
+      );
       expect((await holder.inspect("k")).waiters).toBe(1);
       const from = performance.now();
       await lease.release();
@@ -84,12 +87,12 @@ export function itHandsOver(store: StoreOfKind): void {
       expect(next.token).toBeGreaterThan(lease.token);
       await next.release();
     }
-    figure(`${kind}: from the release to the next in line`, `median ${median(took).toFixed(1)} ms`);
+    figure(`${kind}: from the release to the next waiter`, `median ${median(took).toFixed(1)} ms`);
     // A busy machine delays some, and a missing wake-up all.
     expect(Math.min(...took)).toBeLessThan(SOON_MS);
   });
 
-  test("a ticket that comes while the lock is released has it, or is called: every time", async ({
+  test("a waiter that joins during a release always gets the lock or a wake-up", async ({
     place,
     session,
   }) => {
@@ -118,9 +121,9 @@ export function itHandsOver(store: StoreOfKind): void {
     figure(`${kind}: tickets that met a release`, `${stood} of ${RACES} held`);
   });
 
-  // Redis sends a wake-up once. If its connection is gone, the waiter asks by itself, somewhat later.
+  // Redis sends a wake-up only once. If its connection is down, the waiter polls somewhat later.
   test.skipIf(kind === "redis")(
-    "a connection that breaks while it waits: called again on another one",
+    "a waiter whose connection breaks is woken on a new one",
     async ({ place, lockerOn, after }) => {
       const proxy = await startTcpProxy({ targetPort: place.port });
       after(() => proxy.close());
@@ -132,7 +135,7 @@ export function itHandsOver(store: StoreOfKind): void {
         const before = seen.called();
         const waiting = waiter.acquire("k", { waitMs: 2 * WAIT_MS });
         await waitUntil(
-          { what: "it stands in line", timeoutMs: WAIT_MS },
+          { what: "it is in the wait queue", timeoutMs: WAIT_MS },
           async () => seen.called() > before,
         );
         proxy.drop();
@@ -149,9 +152,9 @@ export function itHandsOver(store: StoreOfKind): void {
 
 interface Observed {
   readonly backend: Backend;
-  /** How many waits stood in line. */
+  /** How many waiters joined the queue. */
   stood(): number;
-  /** How often it was called. */
+  /** How many wake-ups arrived. */
   called(): number;
 }
 

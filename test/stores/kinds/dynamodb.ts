@@ -16,10 +16,10 @@ export const stores: readonly Store[] = [
     lists: ["conformance", "faults", "recipes", "example", "deployment"],
     closesAtOnce: false,
     namesServer: false,
-    connect({ host, port, place }, after, patience) {
+    connect({ host, port, place }, after, timeouts) {
       const client = clientOf({ host, port });
       after(() => client.destroy());
-      return dynamodb(client, { table: place, name: `${host}:${port}`, ...patience });
+      return dynamodb(client, { table: place, name: `${host}:${port}`, ...timeouts });
     },
     fromUrl(url, after) {
       const client = clientOf({ port: Number(new URL(url).port) });

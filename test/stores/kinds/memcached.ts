@@ -10,7 +10,7 @@ const newest: Store = {
   connections: "kept",
   atOnce: 40,
   connect({ host, port, place }, after) {
-    // As careless as memjs can be told to be. The adapter's own connection is not.
+    // The least safe settings that memjs allows. The adapter's own connection must not inherit them.
     const client = Client.create(`${host}:${port}`, { retries: 5, retry_delay: 0.05, failover: true });
     after(() => client.close());
     return memcached(client, { prefix: place });

@@ -66,10 +66,10 @@ export function as(user: string, server: RunningServer): { readonly url: string 
   return { url: server.url.replace("postgres@", `${user}@`) };
 }
 
-/** The statement with which `quorum-lock check` would mend the rights. */
+/** The statement that `quorum-lock check` suggests to fix the permissions. */
 export async function remedyOf(session: BackendSession): Promise<string> {
   const { findings } = await session.checkHealth();
   return (
-    findings.find(({ topic, level }) => topic === "access" && level !== "good")?.remedy ?? "nothing to mend"
+    findings.find(({ topic, level }) => topic === "access" && level !== "good")?.remedy ?? "nothing to fix"
   );
 }

@@ -57,7 +57,7 @@ await describeWithServer("postgres", "a locker over one PostgreSQL", () => {
     expect((await callers.query("SELECT 1 AS one")).rows).toEqual([{ one: 1 }]);
   });
 
-  test("TRUNCATE and a crash that empties an unlogged table count as a loss of memory", async ({ inUse }) => {
+  test("TRUNCATE and a crash that empties an unlogged table count as a data loss", async ({ inUse }) => {
     const { server, session, client } = await inUse();
     const before = await session.status();
     await client.query("TRUNCATE quorum_lock");

@@ -51,11 +51,11 @@ await describeWithServer("pgbouncer", "a lock through a pooler", () => {
     expect(await state()).toEqual(before);
   });
 
-  test("a user whom the pooler does not know has a wrong name, and no dead server", async ({
+  test("a user that the pooler does not know gets an authentication error, not a connection error", async ({
     pool,
     session,
   }) => {
-    const opened = session(postgres(pool({ url: pooler.url.replace("postgres@", "stranger@") })));
+    const opened = session(postgres(pool({ url: pooler.url.replace("postgres@", "unknown@") })));
     await expectFault(acquire(opened, "k"), "BACKEND_AUTH", /login failed/);
   });
 

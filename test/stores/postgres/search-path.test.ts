@@ -119,7 +119,7 @@ await describeWithServer("pgbouncer", "whatever the search_path", () => {
     for (const each of connected) each.release();
   });
 
-  test("functions of other roles in public never run with the rights of the lock's user", async ({
+  test("other roles' functions in public never run with the privileges of the lock's user", async ({
     pool,
     admin,
     locker,

@@ -1,4 +1,4 @@
-/** The operations of one turn of the event loop share script calls, and each has the same effect as alone. */
+/** The operations of one turn of the event loop share script calls, and each has the same effect as it would alone. */
 import { raise } from "../../../src/testing/conformance/stage.js";
 import { describe, expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
@@ -17,7 +17,7 @@ import {
   test,
 } from "../../tools/kit.ts";
 
-/** How many scripts the server has run since it was last asked to forget. */
+/** How many scripts the server has run since its statistics were last reset. */
 async function scriptsRun(server: RunningRedis): Promise<number> {
   const stats = String(await server.cli("INFO", "commandstats"));
   const calls = (command: string): number =>

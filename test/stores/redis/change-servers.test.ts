@@ -1,4 +1,4 @@
-/** A change of the servers that decide, on servers that write snapshots: none may bring back a former set. */
+/** A reconfiguration on servers that write snapshots. No restart may bring back a previous membership. */
 import { describe, expect } from "vitest";
 import type { ChangeProgress } from "../../../src/index.js";
 import type { ServerName } from "../../../scripts/servers.mjs";
@@ -13,7 +13,7 @@ async function field(server: RunningRedis, name: string): Promise<string | undef
   return new RegExp(`^${name}:(\\S+)`, "m").exec(info)?.[1];
 }
 
-/** The version of the set that the server has stored, and the number of its servers. */
+/** The version and size of the membership that the server has stored. */
 async function setOf(server: RunningRedis): Promise<string> {
   const [, , , , set = "-"] = String(await server.cli("GET", "ql:meta")).split(" ");
   const [, version = "", , ids = ""] = set.split("/");

@@ -1,4 +1,4 @@
-/** A Redis whose clock was wrong when its memory began. */
+/** A Redis whose clock was wrong when its incarnation started. */
 import { describe, expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { startWithClock, whyNoFakedClock } from "../../tools/servers/faked-clock.ts";

@@ -34,7 +34,7 @@ await describeWithServer("redis-7", "a Sentinel group", () => {
     },
   );
 
-  describe.concurrent("moves its connections to the new master after a planned failover", () => {
+  describe.concurrent("moves its connections to the new primary after a manual failover", () => {
     for (const [name, { openSentinelClient }] of Object.entries(EVERY_IOREDIS)) {
       plainTest(
         `although the password of the Sentinel has changed, with ${name}`,

@@ -1,4 +1,7 @@
-/** Every fault between a client and a real server becomes, in time, a coded error that names the backend and the cause. */
+/**
+ * Every fault between a client and a real server causes a timely error with a code, the backend's name and the
+ * cause.
+ */
 import { raise as confirm } from "../../../src/testing/conformance/stage.js";
 import { readFileSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
@@ -23,7 +26,7 @@ import {
   timed,
 } from "../../tools/kit.ts";
 
-/** Notes how long it takes until a durable session works again. */
+/** Records how long it takes until a durable session works again. */
 async function recovers(what: string, session: BackendSession): Promise<void> {
   const ms = await eventually(`recovery after ${what}`, () => session.status());
   figure(`recovery after ${what}`, `${ms.toFixed(0)} ms`);
@@ -133,21 +136,21 @@ await describeWithServer("redis-7", "a refusal", () => {
   });
 });
 
-/** The rights for the wait queue and for wake-ups. */
+/** The permissions for the wait queue and for wake-ups. */
 const QUEUE = "&ql:i:* +subscribe +publish +zadd +zrem +zpopmin +zrange";
 const LEAST = "on >secret ~{ql:* ~ql:meta +evalsha +eval +info +get +set +del +pttl +pexpire +time";
 const COMMANDS = ["evalsha", "eval", "info", "get", "set", "del", "pttl", "pexpire", "time"];
 
-test("the page names these rights", () => {
+test("the page lists these permissions", () => {
   const page = readFileSync(new URL("../../../docs/adapters/redis.md", import.meta.url), "utf8");
-  const [, rights = ""] = /^user locks (.*)$/m.exec(page) ?? [];
-  expect(rights.split(" ").sort()).toEqual(
+  const [, permissions = ""] = /^user locks (.*)$/m.exec(page) ?? [];
+  expect(permissions.split(" ").sort()).toEqual(
     `${LEAST} ${QUEUE}`.replace("secret", "PASSWORD").split(" ").sort(),
   );
 });
 
 for (const name of SERVERS) {
-  await describeWithServer(name, "the least ACL", (serverName) => {
+  await describeWithServer(name, "the minimal ACL", (serverName) => {
     const as = { username: "locks", password: "secret" };
 
     test("suffices for all operations and for wake-ups", async ({ server, client, session }) => {
@@ -160,7 +163,7 @@ for (const name of SERVERS) {
       expect(ofOurs, "denied, but for what the client does as a courtesy").toEqual([]);
     });
 
-    test("without the rights for the wait queue suffices for all operations, but wakes no waiter", async ({
+    test("without the permissions for the wait queue suffices for all operations, but wakes no waiter", async ({
       server,
       client,
       session,

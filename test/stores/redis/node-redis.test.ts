@@ -169,7 +169,7 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
     expect(redis(createClient({ socket: { path: "/run/redis.sock", tls: false } })).name).toBe(
       "/run/redis.sock",
     );
-    // The stored list of members has this address. Another one would refuse clients of other versions.
+    // The stored membership contains this address. Changing it would lock out clients of other versions.
     const texts = { socket: { host: "db.internal", port: "7000" as never }, database: "3" as never };
     expect(redis(createClient(texts)).address).toBe("db.internal:6379");
   });

@@ -21,7 +21,7 @@ await describeWithServer("redis-7", "the README's scheduled job over Redis", () 
     await project.remove();
   });
 
-  test("runs on two machines as it stands, each time on one", async () => {
+  test("runs unchanged on two hosts, each time on only one", async () => {
     const code = block("Run a scheduled job once", readFileSync(`${root}README.md`, "utf8"));
     expect(code).toContain(`"* * * * *"`);
     // Each second instead of each minute.

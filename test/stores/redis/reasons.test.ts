@@ -1,4 +1,4 @@
-/** The server's own reason is in every refusal, whatever the client says of the end of its connection. */
+/** Every refusal contains the server's own reason, whatever the client reports about the closed connection. */
 import { createServer } from "node:tls";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { expect } from "vitest";
@@ -17,12 +17,12 @@ await describeWithServer("redis-7", "a refused lock names the reason", (serverNa
         const { client, close } = make({ port, ...login });
         after(close);
         const ours = locker({ backends: [redis(client)], waitMs });
-        const told: string[] = [];
+        const messages: string[] = [];
         for (let i = 0; i < 3; i++) {
           const error = (await ours.acquire("k").catch((reason: unknown) => reason)) as NoQuorumError;
-          told.push(error.message);
+          messages.push(error.message);
         }
-        return told;
+        return messages;
       };
 
       const full = await server({ server: serverName, args: ["--maxclients", "5"] });

@@ -14,7 +14,7 @@ interface OldPackage {
 /** It has no types. */
 const { createClient: createClient3 } = createRequire(import.meta.url)("redis-3") as OldPackage;
 
-/** Stands in for a client of a package that is not installed here. */
+/** A substitute for a client whose package isn't installed here. */
 function withMethods(...names: readonly string[]): object {
   return Object.fromEntries(names.map((name) => [name, () => undefined]));
 }

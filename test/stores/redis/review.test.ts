@@ -33,8 +33,8 @@ await describeWithServer("redis-7", "after a review", () => {
   test("a server whose INFO does not name its process is refused", async ({ server, client }) => {
     const c = client(await server());
     const lua = LUA.read.replace("run_id:", "no_such_line:");
-    const [, , memory, why] = (await c.eval(lua, 1, "ql:meta", "1", "", "")) as readonly unknown[];
-    expect([memory, why]).toEqual([null, "INFO reports no run_id or no master_replid"]);
+    const [, , incarnation, why] = (await c.eval(lua, 1, "ql:meta", "1", "", "")) as readonly unknown[];
+    expect([incarnation, why]).toEqual([null, "INFO reports no run_id or no master_replid"]);
   });
 
   test("a server that was read-only for a moment is checked before it grants again", async ({
@@ -49,7 +49,7 @@ await describeWithServer("redis-7", "after a review", () => {
     await master.cli("REPLICAOF", "127.0.0.1", String(replica.port));
     await expectFault(acquire(session, "key", { owner: BOB }), "BACKEND_READONLY");
     await master.cli("REPLICAOF", "NO", "ONE");
-    // Its memory may be another one by now, and the next operation must be preceded by a look.
+    // It may be a new incarnation by now, so the next operation must read first.
     let reply: AcquireReply | undefined;
     await eventually("an answer", async () => (reply = await acquire(session, "key", { owner: BOB })));
     expect(reply?.kind).toBe("quarantined");

@@ -1,5 +1,5 @@
-// A program whose job blocks the event loop under a lock. Its argument says how; it prints a line of JSON when the job
-// begins, and one at its end.
+// A process whose job blocks the event loop under a lock. Its argument says how. It prints a line of JSON when the
+// job starts, and another when it finishes.
 import { createLocker } from "../../../dist/index.js";
 import { loadConfig } from "../../../dist/config/index.js";
 

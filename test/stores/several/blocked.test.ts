@@ -15,7 +15,7 @@ import { startCluster } from "../../tools/servers/redis-groups.ts";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 
-const PROGRAM = fileURLToPath(new URL("blocked-process.mjs", import.meta.url));
+const SCRIPT = fileURLToPath(new URL("blocked-process.mjs", import.meta.url));
 const RELEASED = fileURLToPath(new URL("released-process.mjs", import.meta.url));
 /** Long enough for a busy machine to load the clients in another thread. */
 const TTL_MS = 10_000;
@@ -50,7 +50,7 @@ async function play(
 ): Promise<{ readonly said: readonly Said[]; readonly nextAtMs: number }> {
   const { urls } = options;
   const argument = JSON.stringify({ ttlMs: TTL_MS, blockMs: BLOCK_MS, ...options });
-  const child = spawn(process.execPath, [PROGRAM, argument], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [SCRIPT, argument], { stdio: ["ignore", "pipe", "inherit"] });
   const said: Said[] = [];
   const reading = (async () => {
     for await (const line of createInterface({ input: child.stdout })) said.push(JSON.parse(line) as Said);
@@ -130,7 +130,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
     try {
       const urls = cluster.nodes.map(({ port }) => `redis://127.0.0.1:${port}`);
       const argument = JSON.stringify({ urls, client: "cluster", ttlMs: TTL_MS, blockMs: BLOCK_MS });
-      const { stdout } = await promisify(execFile)(process.execPath, [PROGRAM, argument]);
+      const { stdout } = await promisify(execFile)(process.execPath, [SCRIPT, argument]);
       expect(stdout).toContain('"isHeld":true');
     } finally {
       await cluster.stop();

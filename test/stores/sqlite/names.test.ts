@@ -1,4 +1,4 @@
-/** A file with two names has two write-ahead logs, so that two programs could hold the same lock. */
+/** A file with two names has two write-ahead logs, so two processes could hold the same lock. */
 import { link, mkdir, symlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";

@@ -8,8 +8,8 @@ import { test } from "./kit.ts";
 
 test("a locker works with node:sqlite", async ({ path }) => {
   const node = await runtime("node");
-  const program = fileURLToPath(new URL("node-sqlite-process.mjs", import.meta.url));
-  const { stdout } = await promisify(execFile)(node, [program, path], { timeout: 20_000 });
+  const script = fileURLToPath(new URL("node-sqlite-process.mjs", import.meta.url));
+  const { stdout } = await promisify(execFile)(node, [script, path], { timeout: 20_000 });
   expect(JSON.parse(stdout)).toEqual({
     held: "LOCK_HELD",
     released: "released",

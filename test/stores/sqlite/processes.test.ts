@@ -21,10 +21,10 @@ interface Seen {
 }
 
 async function hammer(path: string, synchronous: string): Promise<Seen> {
-  const program = fileURLToPath(new URL("hammer-process.mjs", import.meta.url));
+  const script = fileURLToPath(new URL("hammer-process.mjs", import.meta.url));
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    [program, path, String(FOR_MS), synchronous],
+    [script, path, String(FOR_MS), synchronous],
     {
       timeout: 30_000,
     },

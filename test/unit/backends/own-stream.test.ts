@@ -9,7 +9,7 @@ import { postgres } from "../../../src/backends/postgres.js";
 test.each([
   ["postgres", (stream: () => Socket, name: string) => postgres(new pg.Pool({ stream }), { name })],
   ["mysql", (stream: () => Socket, name: string) => mysql(mysql2.createPool({ stream }), { name })],
-])("%s: such a client connects only for a lock, and its name tells the server", (_, make) => {
+])("%s: such a client only connects for a lock, and its name identifies the server", (_, make) => {
   const stream = vi.fn(() => new Socket());
   expect(["a", "b"].map((name) => make(stream, name).address)).toEqual(["a", "b"]);
   expect(stream).not.toHaveBeenCalled();

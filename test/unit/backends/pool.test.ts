@@ -1,4 +1,4 @@
-/** Requests that share a few connections, and never wait for ever. */
+/** Requests that share a few connections, and never wait forever. */
 import { expect, test, vi } from "vitest";
 import { sharePool, type Pool, type PooledConnection } from "../../../src/backends/shared/pool.js";
 import type { BackendError } from "../../../src/errors/errors.js";
@@ -169,7 +169,7 @@ test("a broken connection is replaced", async () => {
   expect(await lanes.use(async ({ number }) => number)).toBe(3);
 });
 
-test("the error of a request that waited in vain says why there is no further connection", async () => {
+test("the error of a request that timed out waiting says why no further connection was opened", async () => {
   const { connect } = server(1);
   const lanes = connect();
   const { opened, open } = gate();

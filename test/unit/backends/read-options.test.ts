@@ -5,7 +5,7 @@ import { readOptions } from "../../../src/backends/shared/read-options.js";
 const DEFAULTS = { name: "a", prefix: "ql", maxConnections: 4, requestTimeoutMs: 1_000, durable: false };
 const read = (given: object): unknown => readOptions("redis", given, DEFAULTS as never);
 
-it("what is left out or undefined has its default", () => {
+it("an option that is omitted or undefined gets its default", () => {
   expect(read({ name: undefined, maxConnections: 1 })).toEqual({ ...DEFAULTS, maxConnections: 1 });
 });
 

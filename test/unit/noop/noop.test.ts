@@ -1,4 +1,4 @@
-/** `noop()`: grants everything, alone, and says so. The conformance list must notice that it is no lock. */
+/** `noop()` grants everything, must be the only backend, and warns about it. The conformance suite must reject it. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
@@ -82,7 +82,7 @@ describe("noop()", () => {
     await locker.close();
   });
 
-  it("says so on standard error, once for a process, unless it is told to be quiet", () => {
+  it("warns on stderr once per process, unless it is quiet", () => {
     const stderrOf = (options: string): string => {
       const script = `import { createLocker } from "quorum-lock";
         import { noop } from "quorum-lock/noop";
@@ -91,13 +91,13 @@ describe("noop()", () => {
       return spawnSync(process.execPath, args, { cwd: ROOT, encoding: "utf8" }).stderr;
     };
     expect(stderrOf("")).toMatch(
-      /^\(node:\d+\) \[QUORUM_LOCK_NOOP\] QuorumLockWarning: backend noop grants everything.*: nothing is locked\n/,
+      /^\(node:\d+\) \[QUORUM_LOCK_NOOP\] QuorumLockWarning: backend noop grants every lock.*: nothing is locked\n/,
     );
     expect(stderrOf("").split("nothing is locked")).toHaveLength(2);
     expect(stderrOf("{ quiet: true }")).toBe("");
   });
 
-  it("is no lock, which the conformance list notices", async () => {
+  it("fails the conformance suite", async () => {
     const failed: string[] = [];
     for (const each of conformanceCases.filter(({ needs = [] }) => needs.length === 0)) {
       const { context, drive } = virtualSetup((clock) =>

@@ -8,7 +8,7 @@ import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 
 const TTL_MS = 1_000;
 
-describe("the memory of held locks", () => {
+describe("the cache of held locks", () => {
   function setUp() {
     const clock = { nowMs: 0 };
     const held = new HeldLocks<number>(() => clock.nowMs);

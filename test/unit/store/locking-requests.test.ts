@@ -8,7 +8,7 @@ import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 const KEY = "job";
 const OWNER = "alice";
 
-/** A session whose fast path does nothing for alice, and says so late. */
+/** A session whose fast path declines alice's requests, after a delay. */
 async function openLateSession(): Promise<{ readonly session: BackendSession; readonly answer: () => void }> {
   const backend = memory();
   let answer = (): void => undefined;
@@ -28,7 +28,7 @@ async function openLateSession(): Promise<{ readonly session: BackendSession; re
 const REQUEST = { key: KEY, owner: OWNER, ttlMs: 1_000, proposal: 1n };
 const EXTENSION = { key: KEY, owner: OWNER, ttlMs: 1_000, token: 1n, fence: 1n, mayHeal: true };
 
-it("a release ends an acquire and an extension that the fast path leaves to the session later", async () => {
+it("a release cancels an acquire and an extension that the fast path declines later", async () => {
   const { session, answer } = await openLateSession();
   const asked = [session.acquire(REQUEST), session.extend(EXTENSION)];
   await session.release(KEY, OWNER);
@@ -38,7 +38,7 @@ it("a release ends an acquire and an extension that the fast path leaves to the 
   expect((await session.inspect(KEY)).lock).toBeUndefined();
 });
 
-it.each(["acquire", "extend"] as const)("the releases of others do not end an %s", async (name) => {
+it.each(["acquire", "extend"] as const)("the releases of other owners do not cancel an %s", async (name) => {
   const { session, answer } = await openLateSession();
   await session.release(KEY, OWNER);
   const asked = name === "acquire" ? session.acquire(REQUEST) : session.extend(EXTENSION);

@@ -7,43 +7,43 @@ import { ANY_DEPLOYMENT } from "../locker/stage.js";
 const NOW_MS = 1_000;
 
 function reader() {
-  const location = { metadata: "the row" };
+  const location = { description: "the row" };
   return new MetadataReader({ name: "b", deployment: ANY_DEPLOYMENT, durable: true, location });
 }
 
-function look(text?: string, { origin = "here", serverId = "server" } = {}): Read<undefined> {
+function readOf(text?: string, { origin = "here", serverId = "server" } = {}): Read<undefined> {
   const now = { atLeastMs: NOW_MS, atMostMs: NOW_MS };
   const metadata = text === undefined ? undefined : { value: text, version: undefined };
   return { now, wall: now, metadata, origin, serverId };
 }
 
-it("a missing metadata record, and one of another memory, is replaced by one with a new name", () => {
-  const marks = reader();
-  const [first, second] = [marks.read(look()), marks.read(look())];
+it("a missing metadata record, or one from another incarnation, is replaced by a new incarnation", () => {
+  const metadataReader = reader();
+  const [first, second] = [metadataReader.read(readOf()), metadataReader.read(readOf())];
   expect([first.isStored, second.isStored]).toEqual([false, false]);
   expect(first.metadata.incarnation).not.toBe(second.metadata.incarnation);
-  const told = formatMetadata({ ...first.metadata, membership: "set" });
-  const elsewhere = marks.read(look(told, { origin: "elsewhere" }));
+  const installed = formatMetadata({ ...first.metadata, membership: "members" });
+  const elsewhere = metadataReader.read(readOf(installed, { origin: "elsewhere" }));
   expect(elsewhere.isStored).toBe(false);
-  expect(elsewhere.metadata.membership).toBe("set");
+  expect(elsewhere.metadata.membership).toBe("members");
   expect(elsewhere.metadata.incarnation).not.toContain(second.metadata.incarnation.split(".").at(-1));
 });
 
 it("a metadata record of another format is refused by name, and left alone", () => {
-  expect(() => reader().read(look("ql2 d.here.c0ffee 3 2 60000 1 0 -"))).toThrow(
+  expect(() => reader().read(readOf("ql2 d.here.c0ffee 3 2 60000 1 0 -"))).toThrow(
     "was written by another version of quorum-lock",
   );
 });
 
-it("a metadata record of this memory stays, and its identity is one object while nothing changes", () => {
-  const marks = reader();
-  const { metadata } = marks.read(look());
-  const read = marks.read(look(formatMetadata(metadata)));
+it("a metadata record of this incarnation is kept, and its identity is the same object until it changes", () => {
+  const metadataReader = reader();
+  const { metadata } = metadataReader.read(readOf());
+  const read = metadataReader.read(readOf(formatMetadata(metadata)));
   expect(read).toEqual({ metadata: parseMetadata(formatMetadata(metadata)), isStored: true });
-  const identity = marks.identityOf(read.metadata, look());
+  const identity = metadataReader.identityOf(read.metadata, readOf());
   expect(identity).toEqual({ serverId: "server", incarnation: metadata.incarnation });
-  expect(marks.identityOf(metadata, look())).toBe(identity);
-  expect(marks.identityOf(metadata, look("", { serverId: "another" }))).toEqual({
+  expect(metadataReader.identityOf(metadata, readOf())).toBe(identity);
+  expect(metadataReader.identityOf(metadata, readOf("", { serverId: "another" }))).toEqual({
     ...identity,
     serverId: "another",
   });

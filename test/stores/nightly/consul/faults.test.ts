@@ -15,7 +15,7 @@ const MASTER = "11111111-2222-3333-4444-555555555555";
 const ACL = `acl { enabled = true default_policy = "deny" tokens { master = "${MASTER}" default = "${MASTER}" } }`;
 
 await describeWithServer("consul", "what Consul refuses", () => {
-  test("unknown tokens and missing rights have errors of their own, and the documented rights are enough", async ({
+  test("unknown tokens and missing permissions have distinct errors, and the documented permissions suffice", async ({
     consulServer,
     session,
   }) => {
@@ -62,11 +62,11 @@ await describeWithServer("consul", "what Consul refuses", () => {
     await putInService(wide);
     const known = await wide.status();
     expect(known.identity.serverId).not.toBe(known.identity.incarnation);
-    const examined = await wide.checkHealth();
-    expect(examined.server).toMatch(/^Consul 1\./);
+    const health = await wide.checkHealth();
+    expect(health.server).toMatch(/^Consul 1\./);
     // Two heartbeats and an election of a second each, by the settings of this server.
-    expect(examined.failoverMs).toBe(3_000);
-    expect(examined.findings.map(({ level }) => level)).toEqual(examined.findings.map(() => "good"));
+    expect(health.failoverMs).toBe(3_000);
+    expect(health.findings.map(({ level }) => level)).toEqual(health.findings.map(() => "good"));
   });
 });
 
@@ -81,7 +81,7 @@ async function tokenFor(server: { readonly port: number }, rules: string): Promi
   return (JSON.parse(text) as { SecretID: string }).SecretID;
 }
 
-await describeWithServer("consul", "a server that is no Consul, or in trouble", () => {
+await describeWithServer("consul", "a server that is not Consul, or is unhealthy", () => {
   test("a request is not repeated when its connection breaks, and its effect is unknown", async ({
     session,
     after,

@@ -40,7 +40,7 @@ export function backendOn(
   return consul(addressOf(server), { ...(prefix === undefined ? {} : { prefix }), ...options });
 }
 
-/** Consul's own interface, asked by somebody else. */
+/** Calls Consul's HTTP API directly, as another application would. */
 export async function ask(
   server: { readonly port: number },
   method: "GET" | "PUT" | "DELETE",

@@ -21,7 +21,7 @@ interface Units {
   writes: number;
 }
 
-/** What DynamoDB charges, which answers tell if they are asked. */
+/** The capacity units that DynamoDB charges, which it reports on request. */
 function counting(sum: Units): Meddle {
   return async ({ operation }, forward) => {
     const reply = await forward({ ReturnConsumedCapacity: "TOTAL" });
@@ -63,7 +63,7 @@ await describeWithServer("dynamodb", "docs/adapters/dynamodb.md", () => {
       await grant(opened, "k", { ttlMs: 10_000 }).then(() =>
         rowOf("an extension", () => opened.extend(extension)),
       ),
-      await rowOf("an attempt to lock a key that somebody else has", () =>
+      await rowOf("an attempt to lock a key that another client holds", () =>
         acquire(opened, "k", { owner: BOB }),
       ),
     ];
@@ -71,7 +71,7 @@ await describeWithServer("dynamodb", "docs/adapters/dynamodb.md", () => {
     expect(printed.map((line) => line.replaceAll(/ {2,}/g, " "))).toEqual(rows.map((row) => `| ${row} |`));
   });
 
-  test("names the rights that a lock needs", async ({ place, meddled, session }) => {
+  test("lists the permissions that locking needs", async ({ place, meddled, session }) => {
     const used = new Set<string>();
     const noting: Meddle = ({ operation }, forward) => {
       used.add(`dynamodb:${operation}`);

@@ -90,7 +90,7 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
 });
 
 await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
-  test("an item that a throttled read left out does not pass for missing", async ({
+  test("an item that a throttled read omits is not mistaken for a missing one", async ({
     place,
     meddled,
     session,
@@ -180,7 +180,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
   });
 });
 
-await describeWithServer("dynamodb", "the examination", () => {
+await describeWithServer("dynamodb", "the health check", () => {
   const levels = async (session: BackendSession): Promise<readonly string[]> => {
     const { findings } = await session.checkHealth();
     return findings.map(({ topic, level, text }) => `${topic}: ${level}: ${text}`);
@@ -213,7 +213,7 @@ await describeWithServer("dynamodb", "the examination", () => {
     expect(other).toContain("storage: warning: expired records are never deleted");
   });
 
-  test("needs no right of its own", async ({ place, meddled, session }) => {
+  test("needs no extra permission", async ({ place, meddled, session }) => {
     const denied: Meddle = async ({ operation }, forward) =>
       operation.startsWith("Describe") ? refusal("AccessDeniedException") : forward();
     const opened = session(backendOn(await meddled(place, denied), place, SLOW));

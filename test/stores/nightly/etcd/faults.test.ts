@@ -10,7 +10,7 @@ const MORE = { ttlMs: TTL_MS };
 
 for (const name of ETCDS) {
   await describeWithServer(name, "an etcd that hangs or dies", () => {
-    test("a full etcd releases locks but grants none, and examine says why", async ({
+    test("a full etcd releases locks but grants none, and the health check says why", async ({
       server,
       inService,
       client,
@@ -64,7 +64,7 @@ for (const name of ETCDS) {
 }
 
 await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses", () => {
-  test("a missing or wrong password and missing rights have errors of their own, and the documented rights are enough", async ({
+  test("a missing or wrong password and missing permissions have distinct errors, and the documented permissions suffice", async ({
     server,
     client,
     session,
@@ -110,7 +110,7 @@ await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses"
     await putInService(locks);
     await grant(locks, "k", MORE);
     expect(await locks.release("k", ALICE)).toBe("released");
-    // Its token ends when it was not used for a second, and another one is got.
+    // The auth token expires after a second without use, and the client gets a new one.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     await eventually("its password is accepted again", () => grant(locks, "k", MORE));
     // The caller's client has another one from now on.

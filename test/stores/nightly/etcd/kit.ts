@@ -9,14 +9,14 @@ import type { StartOptions } from "../../../tools/servers/start-options.ts";
 
 export const ETCDS: readonly EtcdName[] = ["etcd-3.4", "etcd-3.5"];
 
-/** Locks of the tests last 5 s, so that none ends by accident. */
+/** The tests' locks last 5 s, so that none expires by accident. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxTtlMs: 10_000, clockSkewMs: 500 });
 export const TTL_MS = 5_000;
 
 const made: Etcd3[] = [];
 
 /** The adapter makes its own client by the constructor of the caller's. */
-class Noted extends Etcd3 {
+class RecordingClient extends Etcd3 {
   constructor(options: IOptions) {
     super(options);
     made.push(this);
@@ -51,7 +51,7 @@ export const test = plainTest.extend<Kit>({
   client: async ({ after }, use) => {
     await use((servers, options = {}) => {
       const hosts = [servers].flat().map(({ port }) => `http://127.0.0.1:${port}`);
-      const client = new Noted({ hosts, ...options });
+      const client = new RecordingClient({ hosts, ...options });
       after(() => client.close());
       return client;
     });
@@ -65,7 +65,7 @@ export const test = plainTest.extend<Kit>({
   },
 });
 
-/** For a test to look into the server with. */
+/** A client with which a test inspects the server. */
 export function looking(server: { readonly port: number }): Etcd3 {
   return new Etcd3({ hosts: `http://127.0.0.1:${server.port}` });
 }

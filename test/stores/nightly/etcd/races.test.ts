@@ -1,4 +1,4 @@
-/** Changes between a look and its write: the transaction compares everything that was read. */
+/** Changes between a read and its write. The transaction compares everything that was read. */
 import type { Etcd3 } from "etcd3";
 import { expect } from "vitest";
 import { etcd } from "../../../../src/backends/etcd.js";
@@ -20,7 +20,7 @@ function beforeNextWrite(client: Etcd3, meanwhile: () => Promise<unknown>): void
   };
 }
 
-await describeWithServer("etcd-3.5", "between a look and its write", () => {
+await describeWithServer("etcd-3.5", "between a read and its write", () => {
   test("a shorter extension does not shorten a longer one", async ({
     server,
     client,
@@ -39,7 +39,7 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     expect((await opened.inspect("k")).lock?.remainingMs).toBeGreaterThan(5_000);
   });
 
-  test("an ended lease for counters is replaced, and the lock is granted", async ({
+  test("an expired counter lease is replaced, and the lock is granted", async ({
     server,
     client,
     session,
@@ -61,7 +61,7 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     expect(await keysOf(running, "ql/f/")).toEqual(["ql/f/b"]);
   });
 
-  test("a metadata record that was deleted while its quarantine goes on is written anew", async ({
+  test("a metadata record that was deleted during its quarantine is written again", async ({
     server,
     client,
     session,
@@ -83,11 +83,11 @@ await describeWithServer("etcd-3.5", "between a look and its write", () => {
     const running = await server("etcd-3.5");
     const opened = await inService(running);
     const theirs = client(running);
-    for (const key of ["ql/l/theirs", "ql/f/theirs too"]) await theirs.put(key).value("somebody else's");
+    for (const key of ["ql/l/theirs", "ql/f/theirs too"]) await theirs.put(key).value("foreign data");
     for (const key of ["theirs", "theirs too"]) {
       await expect(acquire(opened, key, MORE)).rejects.toMatchObject({ code: "BACKEND_WRONG_TYPE" });
     }
-    expect(await theirs.get("ql/l/theirs").string()).toBe("somebody else's");
-    expect(await theirs.get("ql/f/theirs too").string()).toBe("somebody else's");
+    expect(await theirs.get("ql/l/theirs").string()).toBe("foreign data");
+    expect(await theirs.get("ql/f/theirs too").string()).toBe("foreign data");
   });
 });

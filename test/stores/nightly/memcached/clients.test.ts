@@ -52,7 +52,7 @@ await describeWithServer(NAME, "a client of the user's own", () => {
       // Without the one that asks.
       return Number(/curr_connections (\d+)/.exec(stats)?.[1]) - 1;
     };
-    // The server takes a moment to see that whoever started it, or asked before, is gone.
+    // The server takes a moment to notice that earlier connections have closed.
     const none = 0;
     await expect.poll(connections, { timeout: 1_000 }).toBe(none);
     const sessions = [0, 1, 2].map(() => session(memcached(own)));
@@ -77,7 +77,7 @@ await describeWithServer(NAME, "a client of the user's own", () => {
     const session = await inService(running);
     await grant(session, "plain/key:1", MORE);
     expect(await say(running, "get ql:k:plain/key:1\r\n", "END\r\n")).toContain('"key":"plain/key:1"');
-    for (const key of ["with blank", "é", "x".repeat(512), "line\nbreak"]) await grant(session, key, MORE);
+    for (const key of ["with space", "é", "x".repeat(512), "line\nbreak"]) await grant(session, key, MORE);
     expect(await say(running, "get ql:k:with\r\n", "END\r\n")).toBe("END\r\n");
   });
 

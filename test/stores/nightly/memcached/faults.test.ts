@@ -43,7 +43,7 @@ async function evict(server: { readonly port: number }, filler: Client): Promise
 }
 
 for (const name of MEMCACHEDS) {
-  await describeWithServer(name, "a memcached that hangs, dies or forgets", () => {
+  await describeWithServer(name, "a memcached that hangs, crashes or loses data", () => {
     test("requests work while a test replaces nextTick, as Jest does", async ({ server, inService }) => {
       const session = await inService(await server(name));
       await grant(session, "before", MORE);
@@ -70,9 +70,9 @@ for (const name of MEMCACHEDS) {
       const running = await server(name);
       const session = await inService(running);
       await grant(session, "k", MORE);
-      const [, mark = ""] = (await say(running, "get ql:meta\r\n", "END\r\n")).split("\r\n");
+      const [, metadata = ""] = (await say(running, "get ql:meta\r\n", "END\r\n")).split("\r\n");
       await say(running, "flush_all\r\n", "OK\r\n");
-      await say(running, `set ql:meta 0 0 ${mark.length}\r\n${mark}\r\n`, "STORED\r\n");
+      await say(running, `set ql:meta 0 0 ${metadata.length}\r\n${metadata}\r\n`, "STORED\r\n");
       expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("quarantined");
     });
 
@@ -101,7 +101,7 @@ for (const name of MEMCACHEDS) {
       });
     });
 
-    test("a memcached without memory refuses writes and keeps its locks", async ({
+    test("a memcached that is out of memory rejects writes and keeps its locks", async ({
       server,
       client,
       inService,
@@ -173,7 +173,7 @@ await describeWithServer("memcached-1.6.38", "a memcached that cannot be reached
     await expectFault(list, "BACKEND_UNSUPPORTED", /cannot be listed/);
   });
 
-  test("examine finds nothing wrong with the recommended options", async ({ server, inService }) => {
+  test("the health check finds nothing wrong with the recommended options", async ({ server, inService }) => {
     const good = await inService(await server("memcached-1.6.38", { args: ["-M", "-F"] }));
     const { server: version, findings, wallMs } = await good.checkHealth();
     expect(version).toBe("memcached 1.6.38");

@@ -49,7 +49,7 @@ await describeWithServers(MYSQL_SERVERS, "a demoted primary", (product) => {
   });
 
   test.for(["test", "app"])(
-    "the next connection of the user %s leads to the new primary, where old leases end in the quarantine",
+    "the next connection of the user %s leads to the new primary, where old leases expire during the quarantine",
     async (user, { mysqlServer, pool, session, after }) => {
       const [old, next] = await Promise.all([
         mysqlServer(product, ["--server-id=1"]),

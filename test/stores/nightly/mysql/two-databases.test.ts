@@ -1,4 +1,4 @@
-/** Programs that name one server with different databases, as two services of one company do. */
+/** Clients that use different databases on one server, as two services of one company do. */
 import { expect } from "vitest";
 import { mysql, type MysqlBackendOptions } from "../../../../src/backends/mysql.js";
 import type { Locker } from "../../../../src/index.js";
@@ -8,7 +8,7 @@ import type { RunningServer } from "../../../tools/servers/running-server.ts";
 import { test } from "./kit.ts";
 
 await describeWithServers(MYSQL_SERVERS, "two databases of one server", (product) => {
-  test("have one table of locks, unless a program names its own", async ({ mysqlServer, pool, locker }) => {
+  test("share one lock table, unless a client names its own", async ({ mysqlServer, pool, locker }) => {
     const server = await mysqlServer(product);
     await pool(server).query("CREATE DATABASE orders");
     const over = (database: string, options: MysqlBackendOptions = {}): Locker =>
@@ -25,7 +25,7 @@ await describeWithServers(MYSQL_SERVERS, "two databases of one server", (product
     const same = over("orders", { table: "test.quorum_lock" });
     expect(await same.tryAcquire("job")).toMatchObject({ acquired: false });
     expect(await over("orders", { table: "orders.quorum_lock" }).acquire("job")).toBeDefined();
-    // Once it is there, its programs need not name it.
+    // Once the table exists, its clients needn't name it.
     expect(await over("orders").acquire("other")).toBeDefined();
     await lease.release();
   });
@@ -67,7 +67,7 @@ await describeWithServers(MYSQL_SERVERS, "two databases of one server", (product
     expect(await locker({ backends: [backend] }).acquire("job")).toMatchObject({ key: "job" });
   });
 
-  test("get one table also from programs that start at the same moment", async ({
+  test("get one table even if their clients start at the same moment", async ({
     mysqlServer,
     pool,
     session,

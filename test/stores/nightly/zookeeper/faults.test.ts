@@ -46,9 +46,9 @@ await describeWithServer("zookeeper", "what ZooKeeper refuses", () => {
     expect(product).toBe("ZooKeeper 3.8.0");
     expect(findings).toEqual([{ level: "good", topic: "role", text: "standalone" }]);
     expect(Math.abs((wallMs ?? 0) - Date.now())).toBeLessThan(5_000);
-    const stranger = session(backendOn(server));
+    const anonymous = session(backendOn(server));
     const fault = await expectFault(
-      acquire(stranger, "k"),
+      acquire(anonymous, "k"),
       "BACKEND_NO_PERMISSION",
       /denied by its ACL.*NO_AUTH/,
     );

@@ -1,4 +1,4 @@
-/** Loss of memory between the look and the write of a request, and the stored data. */
+/** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
@@ -11,20 +11,20 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     await putInService(opened);
     await grant(opened, "k");
     const [path = ""] = await recordsOf(client, place.prefix);
-    await write(client, path, "somebody else's");
+    await write(client, path, "foreign data");
     await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
-    expect(await textOf(client, path)).toBe("somebody else's");
+    expect(await textOf(client, path)).toBe("foreign data");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     const [seal = ""] = await childrenOf(client, `/${place.prefix}/meta`);
     await removeAll(client, `/${place.prefix}/meta/${seal}`);
     await expectFault(acquire(opened, "other"), "BACKEND_METADATA_MISMATCH", /is corrupt.*is missing/);
-    await write(client, `/${place.prefix}/meta`, "somebody else's");
+    await write(client, `/${place.prefix}/meta`, "foreign data");
     await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format/);
-    expect(await textOf(client, `/${place.prefix}/meta`)).toBe("somebody else's");
+    expect(await textOf(client, `/${place.prefix}/meta`)).toBe("foreign data");
   });
 
-  test("a release leaves the next holder's lock alone after the znode was deleted by hand", async ({
+  test("a release leaves the next holder's lock alone after the znode was deleted manually", async ({
     place,
     session,
     witness,
@@ -41,7 +41,7 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     expect((await second.inspect("k")).lock?.owner).toBe(BOB);
   });
 
-  test("a lock whose seal was deleted by hand can be released", async ({ place, session, witness }) => {
+  test("a lock whose seal was deleted manually can be released", async ({ place, session, witness }) => {
     const client = await witness(place);
     const opened = session(backendOn(place));
     await putInService(opened);

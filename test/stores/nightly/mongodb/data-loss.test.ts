@@ -1,4 +1,4 @@
-/** Loss of memory between the look and the write of a request, and the stored data. */
+/** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
@@ -10,18 +10,18 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     const locks = theirs.db(place.database).collection<Document>("locks");
     const opened = session(backendOn(theirs, place));
     await putInService(opened);
-    const foreign = { _id: "k", text: "somebody else's", retainUntil: new Date(0) };
+    const foreign = { _id: "k", text: "foreign data", retainUntil: new Date(0) };
     await locks.insertOne(foreign);
     await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     expect(await locks.findOne({ _id: "k" })).toEqual(foreign);
-    await locks.updateOne({ _id: { ql: "meta" } }, { $set: { text: "somebody else's" } });
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*somebody else's/);
-    expect(await locks.findOne({ _id: { ql: "meta" } })).toMatchObject({ text: "somebody else's" });
+    await locks.updateOne({ _id: { ql: "meta" } }, { $set: { text: "foreign data" } });
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*foreign data/);
+    expect(await locks.findOne({ _id: { ql: "meta" } })).toMatchObject({ text: "foreign data" });
   });
 
-  test("the server deletes old documents by itself, but no lock before its end", async ({
+  test("the server deletes old documents by itself, but never a live lock", async ({
     place,
     client,
     session,

@@ -56,7 +56,7 @@ test("a wrong wall clock before a restart of the host cannot make old locks last
   expect((await acquire(after, "k", { owner: BOB })).kind).toBe("granted");
 });
 
-test("a container with its own boot id respects a lock until its end by the wall clock", async ({
+test("a container with its own boot id respects a lock until it expires by the wall clock", async ({
   path,
   onHost,
 }) => {
@@ -105,7 +105,7 @@ test.runIf(canShift)("a container with a shifted monotonic clock sees the clock 
   expect(Math.abs(Number(stdout) - thisHost().monotonicMs())).toBeLessThan(60_000);
 });
 
-test("a step of the wall clock neither ends nor lengthens a lock", async ({ path, onHost }) => {
+test("a step of the wall clock neither shortens nor lengthens a lock", async ({ path, onHost }) => {
   let stepMs = 0;
   const session = onHost(path, { wallMs: () => Date.now() + stepMs });
   await putInService(session);
@@ -118,7 +118,7 @@ test("a step of the wall clock neither ends nor lengthens a lock", async ({ path
   expect(lock?.remainingMs).toBeLessThanOrEqual(60_000);
 });
 
-test("a deleted or replaced file counts as a loss of memory, even for a process that has it open", async ({
+test("a deleted or replaced file counts as a data loss, even for a process that has it open", async ({
   path,
   ready,
 }) => {
@@ -134,7 +134,7 @@ test("a deleted or replaced file counts as a loss of memory, even for a process 
   expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
 });
 
-test("a file that is no database and a missing folder have their own errors", async ({
+test("a file that is not a database and a missing directory have distinct errors", async ({
   path,
   database,
   session,
@@ -201,7 +201,7 @@ test("a quarantine under a clock that was ahead begins again when the clock is c
   expect("remainingMs" in reply && reply.remainingMs).toBeLessThanOrEqual(DEPLOYMENT.quarantineMs + 2);
 });
 
-test("a look creates neither the table nor the file", async ({ path, database, session }) => {
+test("a read-only request creates neither the table nor the file", async ({ path, database, session }) => {
   const client = database(path);
   const opened = session(sqlite(client));
   client.exec("CREATE TABLE somebody_elses (a)");

@@ -1,4 +1,4 @@
-/** A server that lost its memory, or may have, does not vote until what it forgot has ended. On real servers. */
+/** A real server that may have lost data doesn't vote until all locks that it may have lost have expired. */
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
@@ -17,8 +17,8 @@ import {
 } from "../../tools/kit.ts";
 
 for (const name of SERVERS) {
-  await describeWithServer(name, "a single server that forgets", (serverName) => {
-    test.concurrent("counts the delay of a bootstrap from its request, also while an older look is unanswered", async ({
+  await describeWithServer(name, "a single server that loses data", (serverName) => {
+    test.concurrent("counts the delay of a bootstrap from its request, even while an older read is unanswered", async ({
       server,
       proxyTo,
       client,
@@ -35,7 +35,7 @@ for (const name of SERVERS) {
       await redisServer.cli("CONFIG", "RESETSTAT");
       proxy.cut("to-client");
       const looked = opened.status();
-      await eventually("the look", async () =>
+      await eventually("the read", async () =>
         String(await redisServer.cli("INFO", "commandstats")).includes("cmdstat_evalsha"),
       );
       const lookedBy = await serverMs();
@@ -90,7 +90,7 @@ for (const name of SERVERS) {
       expect((await acquire(session, "free", { owner: BOB })).kind).toBe("quarantined");
     });
 
-    test.concurrent("is quarantined after a failover, and again after the way back", async ({
+    test.concurrent("is quarantined after a failover, and again after the failback", async ({
       server,
       client,
       session,

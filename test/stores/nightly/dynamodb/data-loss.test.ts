@@ -1,4 +1,4 @@
-/** Loss of memory between the look and the write of a request, and the stored data. */
+/** A data loss between a request's read and its write, and the stored data. */
 import type { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { expect } from "vitest";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
@@ -7,7 +7,7 @@ import { backendOn, test, type Place } from "./kit.ts";
 
 const SLOW = { requestTimeoutMs: 20_000 };
 
-await describeWithServer("dynamodb", "between the look and the write of a request", () => {
+await describeWithServer("dynamodb", "between a request's read and its write", () => {
   test("every read is strongly consistent", async ({ place, meddled, session }) => {
     const reads: string[] = [];
     const theirs = await meddled(place, ({ operation, text }, forward) => {
@@ -51,20 +51,20 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     const theirs = client(place);
     const opened = session(backendOn(theirs, place));
     await putInService(opened);
-    const foreign = { key: { S: "key k" }, text: { S: "somebody else's" } };
+    const foreign = { key: { S: "key k" }, text: { S: "foreign data" } };
     await theirs.putItem({ TableName: place.table, Item: foreign });
     await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     await opened.quarantine();
     expect(await itemOf(theirs, place, "key k")).toEqual(foreign);
-    const mark = { key: { S: "meta" }, text: { S: "somebody else's" } };
-    await theirs.putItem({ TableName: place.table, Item: mark });
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*somebody else's/);
-    expect(await itemOf(theirs, place, "meta")).toEqual(mark);
+    const metadata = { key: { S: "meta" }, text: { S: "foreign data" } };
+    await theirs.putItem({ TableName: place.table, Item: metadata });
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*foreign data/);
+    expect(await itemOf(theirs, place, "meta")).toEqual(metadata);
   });
 
-  test("DynamoDB may delete old items, but no lock before its end and never the metadata record", async ({
+  test("DynamoDB may delete old items, but never a live lock or the metadata record", async ({
     client,
     place,
     session,

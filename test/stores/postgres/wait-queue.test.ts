@@ -27,7 +27,7 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
   });
   afterAll(() => server.stop());
 
-  test("the connection for notifications is open only while somebody waits", async ({
+  test("the connection for notifications is only open while there are waiters", async ({
     pool,
     admin,
     locker,
@@ -67,8 +67,8 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
       return ms;
     });
     await client.query("ROLLBACK");
-    const { rows } = await client.query(`SELECT line FROM ${table} WHERE key = 'k'`);
-    expect(rows).toEqual([{ line: null }]);
+    const { rows } = await client.query(`SELECT wait_queue FROM ${table} WHERE key = 'k'`);
+    expect(rows).toEqual([{ wait_queue: null }]);
     expect(await session.release("k", ALICE)).toBe("released");
   });
 
@@ -101,10 +101,10 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
     const ticket = { id: "1", since: 1n, waitsMs: 60_000 };
     const waits = { key: "k", owner: BOB, ttlMs: 5_000, proposal: proposal(), ticket };
     expect((await session.acquire(waits)).kind).toBe("held");
-    const anew = { key: "k", owner: BOB, ttlMs: 5_000, token: 1n, mayHeal: true };
-    await eventually("it ends", async () => (await session.extend(anew)).kind === "recreated");
+    const recreation = { key: "k", owner: BOB, ttlMs: 5_000, token: 1n, mayHeal: true };
+    await eventually("the lock expires", async () => (await session.extend(recreation)).kind === "recreated");
     expect((await session.acquire(waits)).kind).toBe("granted");
-    const { rows } = await client.query(`SELECT line FROM ${table} WHERE key = 'k'`);
-    expect(rows).toEqual([{ line: null }]);
+    const { rows } = await client.query(`SELECT wait_queue FROM ${table} WHERE key = 'k'`);
+    expect(rows).toEqual([{ wait_queue: null }]);
   });
 });

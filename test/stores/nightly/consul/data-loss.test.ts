@@ -1,4 +1,4 @@
-/** Loss of memory between the look and the write of a request, and the stored data. */
+/** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
@@ -10,19 +10,19 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     await putInService(opened);
     await grant(opened, "k");
     const [record = ""] = await keysOn(place, `${place.prefix}/keys/`);
-    await ask(place, "PUT", `/v1/kv/${record}`, { body: "somebody else's" });
+    await ask(place, "PUT", `/v1/kv/${record}`, { body: "foreign data" });
     await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
     await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
-    expect((await ask(place, "GET", `/v1/kv/${record}?raw`)).text).toBe("somebody else's");
+    expect((await ask(place, "GET", `/v1/kv/${record}?raw`)).text).toBe("foreign data");
     expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
     const [seal = ""] = await keysOn(place, `${place.prefix}/meta/`);
     await ask(place, "DELETE", `/v1/kv/${seal}`);
     await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /is corrupt.*is missing/);
-    await ask(place, "PUT", "/v1/kv/other/meta", { body: "somebody else's" });
+    await ask(place, "PUT", "/v1/kv/other/meta", { body: "foreign data" });
     await ask(place, "PUT", "/v1/kv/other/meta/x", { body: "" });
     const foreign = session(backendOn(place, { prefix: "other" }));
     await expectFault(foreign.status(), "BACKEND_METADATA_MISMATCH");
-    expect((await ask(place, "GET", "/v1/kv/other/meta?raw")).text).toBe("somebody else's");
+    expect((await ask(place, "GET", "/v1/kv/other/meta?raw")).text).toBe("foreign data");
   });
 
   test("keys of the application are neither read nor changed", async ({ place, session }) => {
