@@ -5,7 +5,7 @@
 import { reportText } from "../dist/cli/commands/inspect.js";
 import { diagnose } from "../dist/cli/check/diagnose.js";
 import { checkReportText } from "../dist/cli/check/report.js";
-import { accessQuestions, health } from "../dist/backends/redis/health-check.js";
+import { aclProbes, health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
 
@@ -17,17 +17,16 @@ function redis(policy) {
   const memory = `maxmemory:${policy === "noeviction" ? 0 : 10_485_760}\nmaxmemory_policy:${policy}`;
   const info = `redis_version:7.0.15\nrole:master\naof_enabled:0\n${memory}`;
   const stored = { prefix: "ql", keyPrefix: "" };
-  // A user with only the rights that every lock needs.
-  const rights = accessQuestions(stored)
+  // A user with only the permissions that every lock needs.
+  const permissions = aclProbes(stored)
     .map((question) => (/^(flushall|config set|del quorum-lock-somebody)/.test(question) ? "0" : "1"))
     .join("");
   return health({
     info,
     serverMs: 0,
-    mark: "ql2",
     ...stored,
     user: "locks",
-    rights,
+    permissions,
     rules: [],
     appendfsync: "no",
     durable: false,
