@@ -145,7 +145,11 @@ test("a file that is not a database and a missing directory have distinct errors
   await opened.status();
   for (const each of ["", "-wal", "-shm"]) await rm(path + each, { force: true });
   await writeFile(path, "this is no database at all ".repeat(100));
-  await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not a database.*\(choose a different file\)$/);
+  await expectFault(
+    acquire(opened, "k"),
+    "BACKEND_WRONG_TYPE",
+    /not a database.*\(choose a different file\)$/,
+  );
   const folder = dirname(path);
   await rename(folder, `${folder}-moved`);
   after(() => rm(`${folder}-moved`, { recursive: true }));
