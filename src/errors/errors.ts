@@ -463,10 +463,7 @@ export class QuarantinedError extends AcquireFailureError {
   override readonly name: string = "QuarantinedError";
   readonly code = "QUARANTINED";
 
-  constructor(
-    data: AcquireFailureData,
-    hint = "wait, or run quorum-lock init with the same options if no lock was in use",
-  ) {
+  constructor(data: AcquireFailureData, hint?: string) {
     super(quarantinedText(data, hint), data, remedyAgainst(data));
   }
 }

@@ -52,14 +52,19 @@ export function heldText(reason: HeldReason): string {
   }
 }
 
-export function quarantinedText({ key, retryAfterMs }: AcquireFailureData, hint: string): string {
-  const resumes =
-    retryAfterMs === undefined ? "when their quarantine ends" : `in ${durationText(retryAfterMs)}`;
-  return (
-    `lock ${formatValue(key)} cannot be granted yet: backends restarted and may have lost locks (a first use, failover, eviction ` +
-    `or flush looks the same). Locking resumes ${resumes}; ${hint}; tests that flush their store should use ` +
-    `memory() or restartGuard: "off"`
-  );
+/** `hint` replaces the usual advice if the backends may be new, or if the endpoint list needs attention. */
+export function quarantinedText(
+  { key, votes, retryAfterMs }: AcquireFailureData,
+  hint: string | undefined,
+): string {
+  const names = votes.filter(({ vote }) => vote === "quarantined").map(({ backend }) => backend);
+  const who = names.length === 0 ? "a backend" : names.join(" and ");
+  const what = hint === undefined ? "restarted and may have lost locks" : "may have lost locks";
+  const when = retryAfterMs === undefined ? "after the quarantine" : `in ${durationText(retryAfterMs)}`;
+  const advice =
+    hint ??
+    'if no lock was in use, run quorum-lock init with the same options; in tests, use memory() or restartGuard: "off"';
+  return `lock ${formatValue(key)} is unavailable: ${who} ${what}. Locking resumes ${when}; ${advice}`;
 }
 
 export function attemptsText({ attempts, waitedMs }: AcquireFailureData): string {

@@ -66,7 +66,7 @@ it.each<[bug: string, caseName: string, bugs: Bugs]>([
   ],
   [
     "a forced release keeps the version",
-    "a release after a forced release is refused",
+    "a release after a forced release is rejected",
     { keepsVersion: (_, next) => next.lock === undefined },
   ],
   [

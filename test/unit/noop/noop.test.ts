@@ -70,8 +70,8 @@ describe("noop()", () => {
     locker.on("warning", ({ text }) => heard.push(text));
     await locker.acquire("a");
     await locker.acquire("b");
-    expect(heard).toEqual([expect.stringMatching(/^noop grants everything and excludes nobody/)]);
-    expect(logged.filter((line) => line.includes("excludes nobody"))).toHaveLength(1);
+    expect(heard).toEqual([expect.stringMatching(/^noop grants every lock, so nothing is protected/)]);
+    expect(logged.filter((line) => line.includes("nothing is protected"))).toHaveLength(1);
     expect((await locker.checkHealth())[0]).toMatchObject({
       health: {
         reply: {
@@ -106,7 +106,7 @@ describe("noop()", () => {
       const running = each.run(context);
       await (drive?.(running) ?? running).catch(() => failed.push(each.name));
     }
-    expect(failed).toContain("another owner gets the lock when its TTL has ended, and not before");
+    expect(failed).toContain("another owner gets the lock once its TTL has passed, and not before");
     expect(failed.length).toBeGreaterThan(20);
   });
 });
