@@ -1,4 +1,13 @@
 /** The error classes of quorum-lock, with their codes and data. The longer texts are in messages.ts. */
+import type {
+  AcquireFailureData,
+  BackendErrorCode,
+  ConfigPlace,
+  HeldReason,
+  Holder,
+  LossReason,
+  VoteReport,
+} from "./details.js";
 import { formatValue } from "./format.js";
 import {
   attemptsText,
@@ -13,74 +22,20 @@ import { adviceFor, CAN_RUN, remedyFor } from "./remedies.js";
 import { causeWithoutPasswords, sentenceWithoutPasswords, withoutPasswords } from "./secrets.js";
 import { formatForUncaught, setExplanation } from "./uncaught.js";
 
+export type {
+  AcquireFailureData,
+  BackendErrorCode,
+  ConfigPlace,
+  HeldReason,
+  Holder,
+  LocalLease,
+  LossReason,
+  VoteReport,
+} from "./details.js";
 export { causeChainOf, describeError, describeStack, formatValue, messageOf } from "./format.js";
 export { messageWithoutBackend, placeText } from "./messages.js";
 export { ALARM_OFF, CAN_RUN, DOCS } from "./remedies.js";
 export { formatForUncaught } from "./uncaught.js";
-
-/** How one backend responded in an attempt. Every quorum error has one report per backend. */
-export interface VoteReport {
-  readonly backend: string;
-  /**
-   * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the attempt
-   * did not need this backend (see the option `fanOut`).
-   */
-  readonly vote:
-    | "granted"
-    | "held"
-    | "denied"
-    | "quarantined"
-    | "confirmed"
-    | "fault"
-    | "no-answer"
-    | "not-asked";
-  /** Milliseconds from the attempt's first request to this backend's response, or until the attempt stopped waiting. */
-  readonly elapsedMs: number;
-  /** Milliseconds until the other owner's lock expires or the quarantine ends, if the backend reported it. */
-  readonly remainingMs?: number;
-  /** The code of {@link VoteReport.error}. */
-  readonly code?: BackendErrorCode;
-  readonly error?: Error;
-}
-
-/** Codes of {@link BackendError}. */
-export type BackendErrorCode =
-  /** The request timed out. It may or may not have been executed. */
-  | "BACKEND_TIMEOUT"
-  /** There is no connection, so nothing was sent. */
-  | "BACKEND_NOT_CONNECTED"
-  /** The connection broke before the response. The request may or may not have been executed. */
-  | "BACKEND_DISCONNECTED"
-  /** The circuit breaker is open: too many requests are unanswered, so no more are sent until the backend responds. */
-  | "BACKEND_UNRESPONSIVE"
-  /** The credentials are missing or wrong. */
-  | "BACKEND_AUTH"
-  /** The user lacks a permission that locking needs. */
-  | "BACKEND_NO_PERMISSION"
-  /** The server is a read-only replica. */
-  | "BACKEND_READONLY"
-  /** The server is still loading its data. */
-  | "BACKEND_LOADING"
-  /** Another client's script or transaction blocks the server. */
-  | "BACKEND_BUSY"
-  /** The server is out of memory. Releases still work. */
-  | "BACKEND_OUT_OF_MEMORY"
-  /** Unrelated data is stored under one of the lock's keys. */
-  | "BACKEND_WRONG_TYPE"
-  /** A stored counter is not a number, or has reached its limit. */
-  | "BACKEND_COUNTER_CORRUPT"
-  /** The metadata record cannot be read, so there is no telling whether the backend has lost locks. */
-  | "BACKEND_METADATA_UNREADABLE"
-  /** The metadata record was written by clients with different settings. Only this backend is kept from voting. */
-  | "BACKEND_METADATA_MISMATCH"
-  /** The backend lacks the current membership: it is new, was removed, or lost its data. */
-  | "BACKEND_NOT_A_MEMBER"
-  /** Two backends point to the same server. `acquire` rejects with `SAME_BACKEND`. */
-  | "BACKEND_SAME_SERVER"
-  /** The server is too old, or lacks a feature that the adapter needs. */
-  | "BACKEND_UNSUPPORTED"
-  /** The server rejected the request for another reason, which the message quotes. */
-  | "BACKEND_REFUSED";
 
 /** Every code that an error of quorum-lock can carry. */
 export type ErrorCode =
@@ -217,22 +172,6 @@ export class InvalidKeyError extends QuorumLockError {
   }
 }
 
-/** Where a configuration value came from. */
-export type ConfigPlace =
-  /** Lines and columns start at 1. `key` is the path to the value, such as `backends[0].password`. */
-  | {
-      readonly kind: "file";
-      readonly file: string;
-      readonly line: number;
-      readonly column: number;
-      readonly key: string;
-    }
-  | { readonly kind: "variable"; readonly name: string }
-  /** A command-line flag, such as `--ttl`. */
-  | { readonly kind: "option"; readonly name: string }
-  /** An option of `loadConfig`, such as `ttlMs`. */
-  | { readonly kind: "code"; readonly name: string };
-
 /** `INVALID_CONFIG`: a configuration value is not allowed. The message never contains a password. */
 export class ConfigError extends QuorumLockError {
   override readonly name: string = "ConfigError";
@@ -348,16 +287,6 @@ export class BackendError extends QuorumLockError {
   }
 }
 
-/** The details of a failed acquire. */
-export interface AcquireFailureData {
-  readonly key: string;
-  readonly votes: readonly VoteReport[];
-  readonly attempts: number;
-  readonly waitedMs: number;
-  /** Milliseconds after which a retry may succeed. Undefined if the backends gave no hint. */
-  readonly retryAfterMs: number | undefined;
-}
-
 abstract class AcquireFailureError extends QuorumLockError implements AcquireFailureData {
   readonly key: string;
   readonly votes: readonly VoteReport[];
@@ -375,6 +304,7 @@ abstract class AcquireFailureError extends QuorumLockError implements AcquireFai
     this.attempts = data.attempts;
     this.waitedMs = data.waitedMs;
     this.retryAfterMs = data.retryAfterMs;
+
     if (votes.length === 0) return;
     const lines = [
       `${start}:`,
@@ -384,33 +314,6 @@ abstract class AcquireFailureError extends QuorumLockError implements AcquireFai
     setExplanation(this, sentenceWithoutPasswords(lines.join("\n")));
   }
 }
-/** The process that holds a lock. */
-export interface Holder {
-  /** The holder's `label` option. By default, its host name and process id. */
-  readonly label: string;
-  /** Roughly when it acquired the lock, subject to clock skew. Undefined if that cannot be derived from the token. */
-  readonly since: Date | undefined;
-}
-
-/** A lease of this process that blocks another of its calls. */
-export interface LocalLease {
-  readonly token: bigint;
-  /** True if the lease belongs to a `withLock` that encloses the blocked call. */
-  readonly isOuter: boolean;
-}
-
-/** What stands in the way of an acquire. It determines the message of a {@link LockHeldError}. */
-export type HeldReason =
-  | { readonly kind: "another-owner"; readonly holder?: Holder | undefined }
-  | { readonly kind: "this-process"; readonly lease: LocalLease; readonly holder?: Holder | undefined }
-  /** The votes are split between several owners. */
-  | { readonly kind: "contended" }
-  /** Another reentrant call inside the same `withLock` is using the lock. */
-  | { readonly kind: "sibling-call" }
-  /** An enclosing `withRead` or `withWrite` holds the lock, so waiting would deadlock. */
-  | { readonly kind: "enclosing-call" }
-  /** All permits of a semaphore are taken. */
-  | { readonly kind: "no-permit" };
 
 /** `LOCK_HELD`: another owner holds the lock, or the votes are split between several owners. */
 export class LockHeldError extends AcquireFailureError {
@@ -489,14 +392,6 @@ export class ClosedError extends QuorumLockError {
     super("this locker is closed; create a new one with createLocker()");
   }
 }
-
-/**
- * Why a lease was lost before its release.
- * - "expired": it was not extended in time.
- * - "revoked": a forced release or an eviction deleted the lock on so many backends that no quorum is left.
- * - "closed": its locker was closed.
- */
-export type LossReason = "expired" | "revoked" | "closed";
 
 /** `LEASE_LOST`: the lease is no longer valid, or has less validity left than the caller needs. */
 export class LeaseLostError extends QuorumLockError {

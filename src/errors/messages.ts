@@ -1,5 +1,5 @@
 /** The parts of error messages that depend on an error's data. */
-import type { AcquireFailureData, ConfigPlace, HeldReason, LeaseLostError, VoteReport } from "./errors.js";
+import type { AcquireFailureData, ConfigPlace, HeldReason, LossReason, VoteReport } from "./details.js";
 import { formatValue } from "./format.js";
 import { CAN_RUN } from "./remedies.js";
 
@@ -97,8 +97,15 @@ export function voteText({ backend, vote, remainingMs, error }: VoteReport): str
   }
 }
 
+interface Loss {
+  readonly key: string;
+  readonly token: bigint;
+  readonly reason: LossReason | "released" | "too-short";
+  readonly blockedMs: number | undefined;
+}
+
 export function leaseLostText(
-  { key, token, reason, blockedMs }: Pick<LeaseLostError, "key" | "token" | "reason" | "blockedMs">,
+  { key, token, reason, blockedMs }: Loss,
   finishedJob: { readonly result: unknown } | undefined,
 ): string {
   const { why, nextStep } = blockedMs === undefined ? LOSS_TEXTS[reason] : blockedText(blockedMs);
@@ -119,7 +126,7 @@ interface LossText {
 
 const REACQUIRE = "stop the work, and acquire the lock again";
 
-const LOSS_TEXTS: Readonly<Record<LeaseLostError["reason"], LossText>> = {
+const LOSS_TEXTS: Readonly<Record<Loss["reason"], LossText>> = {
   expired: { why: "it was not extended in time", nextStep: REACQUIRE },
   revoked: { why: "the lock was revoked (force-released, evicted or deleted)", nextStep: REACQUIRE },
   closed: { why: "its locker was closed", nextStep: "release leases before you close the locker" },

@@ -15,12 +15,7 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
     if (!known.has(option)) {
       // The value is not shown, because it may be a password that was meant for the client.
       const rule = `one of ${which}: ${[...known].join(", ")}`;
-      throw new InvalidOptionError(
-        option,
-        rule,
-        typeof value,
-        `unknown option "${option}"; expected ${rule}`,
-      );
+      throw new InvalidOptionError(option, rule, typeof value);
     }
   }
 }

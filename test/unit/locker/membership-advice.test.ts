@@ -279,7 +279,7 @@ it.each([
         findings.flatMap(({ topic, remedy }) => (topic === "state" && remedy) || []),
       );
     };
-    expect(await check()).toEqual(["if it was only tried, run quorum-lock quarantine b3"]);
+    expect(await check()).toEqual(["if that was only a test, run quorum-lock quarantine b3"]);
     await quarantine(stage, client, "b3");
     await stage.wait(client.locker.withLock("job", () => undefined));
     await stage.time.advance(5_000);
