@@ -1,5 +1,5 @@
 /** Argument checks that the locker, the adapters and the guards share. */
-import { InvalidOptionError } from "./errors.js";
+import { formatValue, InvalidOptionError } from "./errors.js";
 
 /**
  * Rejects a misspelled option, which would otherwise silently get its default. `which` names the options in the
@@ -15,7 +15,12 @@ export function rejectUnknownOptions(options: object, known: ReadonlySet<string>
     if (!known.has(option)) {
       // The value is not shown, because it may be a password that was meant for the client.
       const rule = `one of ${which}: ${[...known].join(", ")}`;
-      throw new InvalidOptionError(option, rule, typeof value);
+      throw new InvalidOptionError(
+        option,
+        rule,
+        typeof value,
+        `unknown option ${formatValue(option)}; expected ${rule}`,
+      );
     }
   }
 }

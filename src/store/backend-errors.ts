@@ -102,7 +102,7 @@ export function lostConnectionFault(
   error: unknown,
   why: string = messageOf(error),
 ): BackendError {
-  const what = `the connection was lost before the response arrived (it may still act on the request): ${why}`;
+  const what = `the connection was lost before the response arrived (it may still execute the request): ${why}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }
 

@@ -144,7 +144,7 @@ describe("a leader", () => {
   it("refuses wrong arguments by name", async () => {
     const { locker } = createStage().client();
     await expect(locker.runAsLeader("a", { waitMs: 1 } as never, () => 1)).rejects.toThrow(
-      "option waitMs must be one of",
+      'unknown option "waitMs"; expected one of',
     );
     await expect(locker.runAsLeader("a", {}, "f" as never)).rejects.toThrow("must be a function");
     await expect(locker.runAsLeader("", {}, () => 1)).rejects.toThrow("a key must be");

@@ -257,5 +257,7 @@ test("wrong arguments are refused by name", () => {
   expect(() => createMetricsExporter(locker, { groupKey: "invoice" as never })).toThrow(
     /groupKey must be a function/,
   );
-  expect(() => instrumentLocker(locker, { group: 1 } as never)).toThrow(/group must be one of/);
+  expect(() => instrumentLocker(locker, { group: 1 } as never)).toThrow(
+    /unknown option "group"; expected one of/,
+  );
 });
