@@ -100,7 +100,7 @@ export async function attempt(session: BackendSession): Promise<Attempt> {
     return { key, fault: undefined };
   }
   const fault = unavailable(error);
-  const words = fault.effect === "unknown" ? /may still act/ : /not connected|request was not sent/;
+  const words = fault.effect === "unknown" ? /may still execute/ : /not connected|request was not sent/;
   expect(fault.message).toMatch(words);
   return { key, fault };
 }

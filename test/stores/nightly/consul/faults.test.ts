@@ -98,7 +98,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
     const fault = await expectFault(
       acquire(session(backendOn({ port })), "k"),
       "BACKEND_DISCONNECTED",
-      /may still act/,
+      /may still execute/,
     );
     expect(fault.effect).toBe("unknown");
     expect(requests).toBe(1);

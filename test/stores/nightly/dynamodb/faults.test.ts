@@ -49,12 +49,12 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
     const opened = session(backendOn(await meddled(place, lost.meddle), place, SLOW), { maxTtlMs: 60_000 });
     await held(opened);
     lost.on = true;
-    const released = await expectFault(opened.release("k", ALICE), "BACKEND_DISCONNECTED", /may still act/);
+    const released = await expectFault(opened.release("k", ALICE), "BACKEND_DISCONNECTED", /may still execute/);
     expect(released.effect).toBe("unknown");
     expect(lost.sent).toBe(1);
     expect((await opened.inspect("k")).lock, "it was released").toBeUndefined();
     lost.sent = 0;
-    await expectFault(acquire(opened, "k"), "BACKEND_DISCONNECTED", /may still act/);
+    await expectFault(acquire(opened, "k"), "BACKEND_DISCONNECTED", /may still execute/);
     expect(lost.sent).toBe(1);
     const { lock } = await opened.inspect("k");
     expect(await grant(opened, "k"), "the same grant").toBe(lock?.fence);
@@ -138,7 +138,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
     const fault = await expectFault(
       acquire(opened, "k"),
       "BACKEND_DISCONNECTED",
-      /may still act.*Throttling/,
+      /may still execute.*Throttling/,
     );
     expect(fault.effect).toBe("unknown");
   });
