@@ -1,7 +1,7 @@
 /**
- * What is going to happen in a simulated world, the earliest first; of two at the same instant, the one planned
- * first. The same as the queue of the published virtual time, without its allocations: millions of these a minute
- * pass through.
+ * The event queue of a simulated world. Events run in time order, and ties run in the order they were scheduled. It
+ * behaves like the queue of the published virtual time but avoids its allocations, because it handles millions of
+ * events a minute.
  */
 
 /** Something that is going to happen. */
@@ -20,11 +20,11 @@ export interface Agenda {
   takeUntil(endMs: number): Happening | undefined;
 }
 
-/** Nothing is planned. */
+/** No events are scheduled. */
 export function createAgenda(): Agenda {
   /** A binary heap: the parent of entry `i` is entry `(i - 1) >> 1`. */
   const heap: Happening[] = [];
-  let planned = 0;
+  let nextOrder = 0;
 
   function takeFirst(): void {
     const last = heap.pop();
@@ -51,7 +51,7 @@ export function createAgenda(): Agenda {
 
   return {
     plan(atMs: number, run: () => void): Happening {
-      const entry: Happening = { atMs, order: planned++, run };
+      const entry: Happening = { atMs, order: nextOrder++, run };
       let at = heap.length;
       heap.push(entry);
       while (at > 0) {

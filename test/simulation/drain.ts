@@ -1,8 +1,7 @@
 /**
- * Letting promises settle between two events of virtual time. A world is written as a generator that yields where a
- * stretch of time passes; whoever runs it has the microtask queue run dry ahead of each event of the stretch and behind
- * the last one, and decides how. Both ways are complete whatever the length of a chain of promises, and a test compares
- * their traces.
+ * Lets promises settle between two events of virtual time. A world is a generator that yields whenever time should
+ * pass. Its runner drains the microtask queue before each event and after the last one, in one of two ways. Both
+ * handle promise chains of any length, and a test compares their traces.
  */
 
 /** A stretch of virtual time: has the next event happen; false when there is none left in it. */
@@ -11,7 +10,7 @@ export type Stretch = () => boolean;
 /** A world in progress: it yields the stretches of its time, and returns what came of it. */
 export type Running<T> = Generator<Stretch, T, void>;
 
-/** Runs the microtask queue dry, and tells of unhandled rejections; undefined where Node offers no such call. */
+/** Drains the microtask queue and reports unhandled rejections; undefined if this Node version has no such call. */
 type Tick = (() => void) | undefined;
 
 /**

@@ -12,7 +12,7 @@ export function* found(servers: readonly Server[], deployment: Deployment, kerne
   yield kernel.until(kernel.nowMs, () => true);
 }
 
-/** Puts one server into service, as if it had never forgotten which servers decide. */
+/** Puts one server into service, as if it had never lost its membership. */
 export function foundOn(server: Server, servers: readonly Server[], deployment: Deployment): void {
   const ids = servers.map(({ name }) => shortHash(name));
   const set = { ...forcedMembership("found", { ids, quorum: deployment.quorum }, 0), version: 2 };

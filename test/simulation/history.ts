@@ -6,26 +6,26 @@ import type { Sharing } from "./sharing.js";
 
 /** The assumptions of the protocol under which a world runs; they decide which rules of a promise apply. */
 export interface Assumptions {
-  /** No backend lost its memory: tokens are ordered whatever the clocks do. */
-  readonly memoryKept: boolean;
+  /** No backend lost its data, so tokens are ordered whatever the clocks do. */
+  readonly noDataLoss: boolean;
   /** Wall clocks of backends agree within clockSkewMs; they hold the proposals of clients in bounds. */
   readonly wallClocksAgree: boolean;
   /** Locks end by clocks within the drift, and not at arbitrary moments. */
   readonly expiryByClock: boolean;
-  /** At every loss of memory another backend remembered, so that no deployment was started over the heads of holders. */
+  /** Another backend survived every data loss, so no deployment was bootstrapped again while locks were held. */
   readonly somethingRemembers: boolean;
   /** Nothing goes wrong that could cost a waiter its turn. */
   readonly calm: boolean;
 }
 
-/** When a lease got an end. */
+/** One expiry time of a lease, and when it was set. */
 export interface EndRecord {
   readonly setAtMs: number;
   /** By the clock of its holder. */
   readonly validUntil: Instant;
-  /** When the extension began that gave it, in true time; undefined for the first end. */
+  /** When the extension that set it started, in true time; undefined for the initial expiry. */
   readonly sentAtMs?: number | undefined;
-  /** It came when the end before it had passed, in a process that had run all the time in between. */
+  /** It was set after the previous expiry had passed, although the process had been running throughout. */
   readonly behindOldEnd?: boolean;
 }
 
@@ -39,9 +39,9 @@ export interface LeaseRecord {
   readonly wonAtMs: number;
   /** When the attempt that won it began. */
   readonly attemptAtMs: number;
-  /** The ends that it had, the first one first. */
+  /** Its expiry times, oldest first. */
   readonly ends: EndRecord[];
-  /** What the clock shows by which its process judges it, at a point of true time. */
+  /** Reads the holder's lease clock at a point of true time. */
   readonly probe: (trueMs: number) => Instant;
   /** When its process gave it up, lost it, or died. */
   overAtMs: number;
@@ -70,7 +70,7 @@ export interface OverstatedRecord {
   readonly remainingMs: number;
 }
 
-/** At the end all faults but those of a minority were over, nobody held, and somebody tried. */
+/** The final attempt to acquire a free lock, made when only a minority of backends is still faulty. */
 export interface LastAcquireRecord {
   readonly key: string;
   readonly waitedMs: number;
@@ -135,41 +135,41 @@ export interface WaitRecord {
   endedAtMs: number;
 }
 
-/** What a backend did that concerns the line of a key, in the order in which it did it. */
-export type LineRecord = {
+/** An operation on the wait queue of a key, in the order in which the backend executed it. */
+export type QueueRecord = {
   readonly atMs: number;
   /** The event of the world in which the backend did it. */
   readonly event: number;
-  /** What the backend remembers by: another memory knows nothing of the line. */
-  readonly memory: string;
+  /** The backend's incarnation. A new incarnation starts with empty queues. */
+  readonly incarnation: string;
 } & (
   | {
       readonly kind: "asked";
       readonly key: string;
-      /** The connection and ticket; undefined for somebody who does not stand in line. */
+      /** The connection and ticket; undefined for a client that isn't queued. */
       readonly who: string | undefined;
       readonly since: bigint;
       readonly waitsMs: number;
-      /** "reserved": held, since it is kept for somebody else. */
+      /** "reserved": refused because the key is reserved for another waiter. */
       readonly answer: "granted" | "held" | "reserved";
       readonly remainingMs: number;
     }
-  /** Its lock was taken away: given back, or by an operator. */
+  /** The lock was released, by its holder or by an operator. */
   | {
       readonly kind: "freed";
       readonly key: string;
       /** The reservation counts from there, if a client read the record before it wrote it. */
       readonly readAtMs?: number;
-      /** Whose ticket was given back with it, to be in line before the next one is called. */
+      /** The ticket sent with the release, which is queued before the next waiter is called. */
       readonly back?: { readonly who: string; readonly since: bigint; readonly waitsMs: number };
     }
   | { readonly kind: "left"; readonly key: string; readonly who: string }
-  /** A client read and swapped the record, so that there is a lock. An extension leaves its ticket in line. */
+  /** A client created a lock by swapping the record. An extension leaves its ticket in the queue. */
   | { readonly kind: "created"; readonly key: string; readonly who: string; readonly stands: boolean }
   | { readonly kind: "called"; readonly who: string; readonly inMs: number }
 );
 
-/** One waiter that stood in line on backends. */
+/** One waiter that was queued on backends. */
 export interface WaiterRecord {
   /** Its locker and ticket. */
   readonly name: string;
@@ -177,7 +177,7 @@ export interface WaiterRecord {
   readonly since: bigint;
   /** When its first attempt with a ticket began. */
   readonly askedAtMs: number;
-  /** Since when it stands in line, by the memory of a backend. */
+  /** When it joined the queue, by backend incarnation. */
   readonly stoodAtMs: Map<string, number>;
   /** Of its attempts. */
   readonly owners: string[];
@@ -193,8 +193,8 @@ export interface WakeRecord {
   readonly triedAtMs: number;
 }
 
-/** The bounds within which the lines of a world can be judged. */
-export interface LineBounds {
+/** The bounds within which the wait queues of a world can be checked. */
+export interface QueueBounds {
   readonly driftPpm: number;
   /** The coarsest clock of a backend shows steps of this. */
   readonly grainMs: number;
@@ -202,9 +202,9 @@ export interface LineBounds {
   readonly attemptMs: number;
   /** How many backends call those who wait. */
   readonly backends: number;
-  /** The longest that a key may be nobody's while somebody waits for it; undefined where that is not judged. */
+  /** How long a key may stay free while a client waits for it; undefined if this isn't checked. */
   readonly maxIdleMs: number | undefined;
-  /** When what was wrong in the world ended, and with it what is judged of lines. */
+  /** When the world's faults ended. Wait queues are checked only up to this time. */
   readonly endedAtMs: number;
 }
 
@@ -212,8 +212,8 @@ export interface LineBounds {
 export interface History {
   readonly seed: number;
   readonly assumptions: Assumptions;
-  readonly lineBounds: LineBounds;
-  readonly line: readonly LineRecord[];
+  readonly queueBounds: QueueBounds;
+  readonly queue: readonly QueueRecord[];
   readonly waiters: readonly WaiterRecord[];
   readonly wakes: readonly WakeRecord[];
   readonly leases: readonly LeaseRecord[];
@@ -229,16 +229,16 @@ export interface History {
   readonly sharing: Sharing | undefined;
   readonly holds: readonly HoldRecord[];
   readonly waits: readonly WaitRecord[];
-  /** How long somebody may wait while there is room, in milliseconds; undefined where that is not judged. */
+  /** How long a client may wait while there is room, in milliseconds; undefined if this isn't checked. */
   readonly maxRoomMs: number | undefined;
   /** When a backend last granted an acquire, late ones and duplicates included, by its owner. */
   readonly grants: ReadonlyMap<string, number>;
   readonly lastAcquires: readonly LastAcquireRecord[];
-  /** What was left over after everybody had gone, in one sentence each. */
+  /** What leaked after all clients had closed, one sentence each. */
   readonly leaks: readonly string[];
 }
 
-/** What is promised; `docs/internals/guarantees.md` says it at length. */
+/** The guarantees, which `docs/internals/guarantees.md` describes in full. */
 export type Promised =
   | "exclusion"
   | "order"
@@ -247,7 +247,7 @@ export type Promised =
   | "no resurrection"
   | "loss signal"
   | "progress"
-  | "waiting in line"
+  | "wait queue"
   | "runs once"
   | "sharing"
   | "no leaks";
@@ -270,7 +270,10 @@ export function isValidAt(lease: Pick<LeaseRecord, "ends" | "probe" | "overAtMs"
   return end !== undefined && trueMs < lease.overAtMs && lease.probe(trueMs) < end;
 }
 
-/** Whether it is valid, and no operator took it away: its holder is not told of that at once, and is believed no more. */
+/**
+ * Whether the lease is valid and not revoked. A holder doesn't learn of a revocation at once, so its own view no
+ * longer counts.
+ */
 export function isHeldAt(history: Pick<History, "forced">, lease: LeaseRecord, trueMs: number): boolean {
   if (!isValidAt(lease, trueMs)) return false;
   return !history.forced.some(

@@ -36,7 +36,7 @@ export async function judge(plan: Plan, options: JudgeOptions = {}): Promise<Jud
   };
 }
 
-/** Thousands of errors a second, of which nobody reads where they were made; with a trace somebody may. */
+/** Worlds create thousands of errors a second, and their stack traces are only of interest when tracing. */
 async function withoutStacks<T>(without: boolean, run: () => Promise<T>): Promise<T> {
   const before = Error.stackTraceLimit;
   if (without) Error.stackTraceLimit = 0;

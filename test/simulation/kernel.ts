@@ -1,4 +1,4 @@
-/** True time of one world, what is planned in it, its dice and its trace. */
+/** One world's true time, event queue, random numbers and trace. */
 import { seededRandom, type Random } from "../../src/testing/random.js";
 import { createAgenda, type Happening } from "./agenda.js";
 import type { Stretch } from "./drain.js";
@@ -9,7 +9,7 @@ export interface TraceLine {
   /** The client or backend that it happened to; "world" for faults of no single one. */
   readonly lane: string;
   readonly text: string;
-  /** What kind of thing it was, for whoever draws it. */
+  /** The kind of event, for rendering. */
   readonly kind: "fault" | "send" | "execute" | "reply" | "lease" | "write" | "phase";
 }
 

@@ -1,8 +1,8 @@
 /**
- * One simulated client process: the `system` of its lockers. Unlike the published virtual process it can be stopped
- * *in the middle of code*, between any look at a clock and what is done with it: what the code does after such a
- * pause takes effect that much later, and nothing reaches the process before. That is exact, since code that runs
- * sees the world only through its clocks and through messages.
+ * One simulated client process, which is the `system` of its lockers. Unlike the published virtual process, it can
+ * pause *in synchronous code*, between reading a clock and using the value. Whatever the code does after such a
+ * pause takes effect that much later, and nothing reaches the process in the meantime. This is exact, because
+ * running code observes the world only through clocks and messages.
  */
 import {
   instant,
@@ -54,8 +54,8 @@ export interface SimProcess {
   suspend(ms: number): void;
   /** The machine is stopped from outside: none of its clocks runs. Outside of the assumptions. */
   freeze(ms: number): void;
-  /** After so many more looks at a clock, the code stops right behind the look. */
-  pauseAfter(looks: number, ms: number): void;
+  /** Pauses the code right after that many more clock reads. */
+  pauseAfter(reads: number, ms: number): void;
   jumpWall(ms: number): void;
   /** `kill -9`. */
   crash(): void;
@@ -72,8 +72,8 @@ interface SimTimer {
 export const START_MS = 1_800_000_000_000;
 const MIN_TIMER_MS = 1;
 const MAX_ZERO_MS = 1_000_000;
-/** Code that looks at its clocks so often in one instant asks again and again for ever, and time would never go on. */
-const MAX_LOOKS_AT_ONCE = 100_000;
+/** Code that reads its clocks this often in one instant is in an endless loop, and time would never advance. */
+const MAX_READS_AT_ONCE = 100_000;
 
 /** A process that starts now. */
 export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): SimProcess {
@@ -94,10 +94,10 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
   let lastProposal = 0n;
   let crashed = false;
   let timers = 0;
-  let looksLeft = 0;
+  let readsLeft = 0;
   let pauseMs = 0;
-  let lookedAtMs = 0;
-  let looksAtOnce = 0;
+  let lastReadAtMs = 0;
+  let readsAtOnce = 0;
 
   const atMs = (): number => Math.max(kernel.nowMs, aheadUntilMs);
   const awakeMs = (): number => Math.max(atMs(), suspendedUntilMs) - sleptMs;
@@ -114,16 +114,16 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
   }
 
   function pauseHere(): void {
-    if (kernel.nowMs !== lookedAtMs) {
-      lookedAtMs = kernel.nowMs;
-      looksAtOnce = 0;
+    if (kernel.nowMs !== lastReadAtMs) {
+      lastReadAtMs = kernel.nowMs;
+      readsAtOnce = 0;
     }
-    if (++looksAtOnce > MAX_LOOKS_AT_ONCE) {
+    if (++readsAtOnce > MAX_READS_AT_ONCE) {
       throw new Error(
-        `${name} goes round in circles at ${lookedAtMs} ms: it looked at its clocks ${MAX_LOOKS_AT_ONCE} times`,
+        `${name} is in an endless loop at ${lastReadAtMs} ms: it read its clocks ${MAX_READS_AT_ONCE} times`,
       );
     }
-    if (looksLeft > 0 && --looksLeft === 0) {
+    if (readsLeft > 0 && --readsLeft === 0) {
       aheadUntilMs = atMs() + pauseMs;
       kernel.trace?.({
         atMs: atMs(),
@@ -138,7 +138,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     return Math.max(timer.awakeDueMs + sleptMs, runsAgainAtMs());
   }
 
-  /** Fires when the process has been awake long enough; looks again whenever it slept or was busy in between. */
+  /** Fires when the process has been awake long enough. Checks again if it was suspended or busy in between. */
   function planTimer(timer: SimTimer): void {
     timer.next = kernel.plan(dueAtMs(timer), () => {
       if (crashed) return;
@@ -225,8 +225,8 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     freeze(ms: number): void {
       frozen.push({ fromMs: sleep(ms), ms });
     },
-    pauseAfter(looks: number, ms: number): void {
-      looksLeft = Math.max(1, looks);
+    pauseAfter(reads: number, ms: number): void {
+      readsLeft = Math.max(1, reads);
       pauseMs = ms;
     },
     jumpWall(ms: number): void {

@@ -22,7 +22,7 @@ export interface Recorder {
   sent(process: SimProcess, operation: string, args: readonly unknown[]): void;
   /** Returns the owner of the attempt that won it. */
   acquired(process: SimProcess, event: LockerEvents["acquired"]): string | undefined;
-  /** The caller got the lease of which the event told. */
+  /** The caller received the lease that the event announced. */
   given(process: SimProcess, lease: HeldLease): LeaseRecord | undefined;
   extended(process: SimProcess, event: LockerEvents["extended"]): void;
   /** The renewal worker has extended the lease of this owner. */
@@ -79,7 +79,7 @@ export function createRecorder(kernel: Kernel): Recorder {
     return hash;
   }
 
-  function tell(process: SimProcess, kind: "lease" | "write", text: string): void {
+  function traceEvent(process: SimProcess, kind: "lease" | "write", text: string): void {
     kernel.trace?.({ atMs: process.atMs(), lane: process.name, kind, text });
   }
 
@@ -125,7 +125,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       if (attempt === undefined) return undefined;
       enter(process, event, attempt);
       if (!raised.has(attempt.owner)) fast++;
-      tell(process, "lease", `holds ${event.key} with token ${event.token}`);
+      traceEvent(process, "lease", `holds ${event.key} with token ${event.token}`);
       return attempt.owner;
     },
 
@@ -159,7 +159,7 @@ export function createRecorder(kernel: Kernel): Recorder {
         sentAtMs: extending.get(owner)?.atMs,
         behindOldEnd,
       });
-      tell(process, "lease", `extended ${record.key} with token ${record.token}`);
+      traceEvent(process, "lease", `extended ${record.key} with token ${record.token}`);
     },
 
     extendedElsewhere(owner: string, validUntil: Instant): void {
@@ -181,7 +181,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       }
       entry.lossNoted = true;
       record.overAtMs = Math.min(record.overAtMs, atMs);
-      tell(process, "lease", `lost ${record.key} with token ${record.token}: ${event.reason}`);
+      traceEvent(process, "lease", `lost ${record.key} with token ${record.token}: ${event.reason}`);
     },
 
     over(lease: LeaseRecord, atMs: number): void {
@@ -207,7 +207,7 @@ export function createRecorder(kernel: Kernel): Recorder {
     said(process: SimProcess, lease: LeaseRecord, remainingMs: number): void {
       const end = lease.ends.at(-1)?.validUntil;
       const atMs = process.atMs();
-      // A pause right behind the look makes any answer old; that is what guards are for.
+      // A pause right after the check makes any answer stale, which is what guards are for.
       if (end === undefined || remainingMs <= 0 || process.disturbedUntilMs() >= atMs) return;
       if (lease.probe(atMs) > end + ROUNDING_MS) overstated.push({ atMs, lease, remainingMs });
     },

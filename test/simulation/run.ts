@@ -30,7 +30,7 @@ export interface Selection {
   readonly withinMs: number | undefined;
 }
 
-/** Told after every world; the run ends when it says so. */
+/** Called after every world, and decides whether the run stops. */
 export type Listener = (
   tallies: ReadonlyMap<ProfileName, Tally>,
   failure: Failure | undefined,

@@ -79,7 +79,7 @@ test.each(SCENES)("who first has a majority gets the lock: $name", async (scene)
   expect(world.leases()[0]?.client.charAt(0)).toBe(first);
 });
 
-test("a reader who breaks things is told what it means, in whatever scene", async () => {
+test("explains the effect of a reader's faults in every scene", async () => {
   const { player, next } = await open(SCENES[0]);
   const until = async (sentence: string): Promise<void> => {
     const said = new Set<string>();

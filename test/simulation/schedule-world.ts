@@ -429,7 +429,7 @@ class Simulation implements World {
   /** Each server restarts empty, or from the snapshot that was taken before this incident. */
   async loseData(servers: readonly number[], how?: "empty"): Promise<void> {
     this.entries.push({ atMs: this.nowMs(), isDataLoss: true });
-    // If all members forgot the membership while former members remember it, an operator would have to step in.
+    // If all members lost the membership while former members still store it, an operator would have to step in.
     const isEveryMember = servers.length === this.members.length && servers.length < SERVER_COUNT;
     const keepsMembership = isEveryMember ? servers[0] : undefined;
 

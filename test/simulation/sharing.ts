@@ -14,14 +14,14 @@ export type Sharing =
 const NAME = "shared";
 const SLOTS = 16;
 
-/** All locks that the clients take, so that the end of a world looks for those that are left. */
+/** All locks that the clients take, so that the end of a world can check them for leaks. */
 export function keysOf(sharing: Sharing): readonly string[] {
   if (sharing.kind === "leader") return [NAME];
   const [unit, count] = sharing.kind === "semaphore" ? ["permit", sharing.permits] : ["slot", SLOTS];
   return [...Array.from({ length: count }, (_, i) => `${NAME}#${unit}-${i + 1}`), `${NAME}#${unit}-gate`];
 }
 
-/** The part of a lease that a job looks at. */
+/** The part of a lease that a job uses. */
 interface Held {
   readonly remainingMs: number;
   readonly signal: AbortSignal;
@@ -53,7 +53,7 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
   }
 
   /** What the lease says now. After a pause in the middle of code the answer is old, and says nothing. */
-  function look(hold: HoldRecord, lease: Held): void {
+  function sample(hold: HoldRecord, lease: Held): void {
     const { remainingMs } = lease;
     const atMs = process.atMs();
     if (remainingMs <= 0 || process.disturbedUntilMs() >= atMs) return;
@@ -65,10 +65,10 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
     const { client, writes } = wait;
     const record: HoldRecord = { client, writes, ends: [], probe: process.probe, overAtMs: Infinity };
     holds.push(record);
-    look(record, lease);
+    sample(record, lease);
     for (let steps = dice.pick(STEPS); steps > 0; steps--) {
       await sleep(dice.between(0, profile.stepMs ?? 10));
-      look(record, lease);
+      sample(record, lease);
     }
     record.overAtMs = Math.min(record.overAtMs, process.atMs());
   }

@@ -1,4 +1,4 @@
-/** Cuts the fault list of a failing world down to one from which nothing can be left out. */
+/** Shrinks the fault list of a failing world until no fault can be removed. */
 import type { Fault } from "./faults.js";
 import { judge } from "./judge.js";
 import type { Plan } from "./plan.js";
@@ -15,8 +15,8 @@ export function withFaults(plan: Plan, indexes: readonly number[]): Plan {
 }
 
 /**
- * Indexes of the faults that are needed for `checker` to find something: chunks are left out, halved down to single
- * faults, until none can be (delta debugging).
+ * Returns the indexes of the faults that `checker` needs to find a violation. Removes ever smaller chunks, down to
+ * single faults, until none can be removed (delta debugging).
  */
 export async function shrink(plan: Plan, checker: string): Promise<readonly number[]> {
   let needed: readonly number[] = plan.faults.map((_, index) => index);

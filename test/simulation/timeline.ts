@@ -1,4 +1,4 @@
-/** A world's trace for people: a lane for each client and backend. */
+/** A human-readable trace of a world, with a lane for each client and backend. */
 import type { TraceLine } from "./kernel.js";
 
 const MARKS: { readonly [Kind in TraceLine["kind"]]: string } = {

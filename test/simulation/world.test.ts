@@ -9,7 +9,7 @@ import { deploymentOf } from "./world.js";
 
 const NAMES = Object.keys(PROFILES) as ProfileName[];
 
-it.each(NAMES)("looks at backends with the figures of the lockers, in profile %s", (name) => {
+it.each(NAMES)("inspects backends with the lockers' settings in profile %s", (name) => {
   for (let seed = 1; seed <= 20; seed++) {
     const plan = drawPlan(seed, name);
     const opened: Deployment[] = [];

@@ -48,7 +48,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
         expect(faults / worlds).toBeGreaterThan(name === "wiped" || name === "late" ? 2 : 5);
         // The first moments of a deployment are over before many leases are won.
         const isAboutTheStart = "fromTheStart" in PROFILES[name];
-        // Where backends forget all the time, they are mostly in quarantine.
+        // Backends that keep losing their data are in quarantine most of the time.
         const minLeases = name === "decided" || name === "witnessed" ? 0.1 : isAboutTheStart ? 0.05 : 1;
         expect(leases / worlds).toBeGreaterThan(minLeases);
       },

@@ -2,7 +2,7 @@ import type { History, Violation } from "../history.js";
 import { checkCalls } from "./calls.js";
 import { checkExclusion } from "./exclusion.js";
 import { checkLeaks } from "./leaks.js";
-import { checkLine } from "./line.js";
+import { checkQueue } from "./queue.js";
 import { checkLiveness } from "./liveness.js";
 import { checkLossSignal } from "./loss-signal.js";
 import { checkResurrection } from "./resurrection.js";
@@ -23,7 +23,7 @@ export const CHECKERS: Readonly<Record<string, (history: History) => readonly Vi
   "loss signal": checkLossSignal,
   liveness: checkLiveness,
   leaks: checkLeaks,
-  line: checkLine,
+  queue: checkQueue,
   waking: checkWaking,
   turns: checkTurns,
   standstill: checkStandstill,

@@ -1,4 +1,4 @@
-/** If a majority is healthy and nobody holds, somebody gets the lock within the stated bound. */
+/** If a majority is healthy and the lock is free, a client acquires it within the stated bound. */
 import type { History, Violation } from "../history.js";
 
 export function checkLiveness(history: History): readonly Violation[] {

@@ -26,8 +26,8 @@ export function checkResurrection(history: History): readonly Violation[] {
 }
 
 function behindANewerOne(history: History, lease: LeaseRecord, end: EndRecord): string | undefined {
-  // A round that backends confirmed just before an operator took the lock away may end when somebody else has it
-  // already.
+  // A round that the backends confirmed just before an operator revoked the lock may finish after another client
+  // has acquired it.
   if (!history.assumptions.expiryByClock || !isHeldAt(history, lease, end.setAtMs)) return undefined;
   const newer = history.leases.find(
     (other) => other.key === lease.key && other.wonAtMs < end.setAtMs && other.attemptAtMs > lease.wonAtMs,
@@ -36,7 +36,7 @@ function behindANewerOne(history: History, lease: LeaseRecord, end: EndRecord): 
 }
 
 function behindAForce(history: History, lease: LeaseRecord, end: EndRecord): string | undefined {
-  if (!history.assumptions.memoryKept) return undefined;
+  if (!history.assumptions.noDataLoss) return undefined;
   const grantedAtMs = history.grants.get(lease.owner) ?? 0;
   const forced = history.forced.find(
     ({ key, atMs, doneAtMs }) =>

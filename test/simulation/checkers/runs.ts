@@ -1,6 +1,6 @@
 /**
- * Jobs that run once: a scheduled time starts at most once, and so does a period. A time that nobody started has a
- * reason, and "already-ran" names a run that somebody started, or might have.
+ * Checks run-once jobs. Each scheduled time and each period starts at most once. A time is never skipped without a
+ * reason, and "already-ran" names a run that started, or may have started.
  */
 import type { History, RunRecord, Violation } from "../history.js";
 import { START_MS } from "../process.js";
@@ -23,23 +23,23 @@ export function checkRuns({ runs, assumptions }: History): readonly Violation[] 
   for (const run of runs) {
     const lastMs = run.lastRunAtMs;
     if (lastMs !== undefined && !runs.some((each) => isOrMayBe(each, run, assumptions.calm))) {
-      found(`${text(run)} was told of a run at ${lastMs - START_MS} ms that nobody started`);
+      found(`${text(run)} was given a last run at ${lastMs - START_MS} ms that never started`);
     }
     if (lastMs !== undefined && run.scheduledMs !== undefined && lastMs < run.scheduledMs) {
-      found(`${text(run)} was left out because of the run before it, at ${lastMs - START_MS} ms`);
+      found(`${text(run)} was skipped because of the previous run, at ${lastMs - START_MS} ms`);
     }
     if (
       assumptions.calm &&
       run.outcome !== undefined &&
       !["ran", "already-ran", "superseded"].includes(run.outcome)
     ) {
-      found(`${text(run)} was left out, though nothing went wrong: ${run.outcome}`);
+      found(`${text(run)} was skipped, though nothing went wrong: ${run.outcome}`);
     }
   }
   return violations;
 }
 
-/** Whether `second` should have been left out because of `first`. */
+/** Whether `second` should have been skipped because of `first`. */
 function isSecond(first: Started, second: Started): boolean {
   if (second.key !== first.key || second.start.token <= first.start.token) return false;
   // A job that was interrupted may run again.
@@ -49,26 +49,26 @@ function isSecond(first: Started, second: Started): boolean {
   return second.start.atMs - first.start.lockedAtMs < PART_OF_PERIOD * first.job.everyMs;
 }
 
-/** Whether `told` may have been left out because of `run`, which started, or may have been recorded without that. */
-function isOrMayBe(run: RunRecord, told: RunRecord, isCalm: boolean): boolean {
-  if (run.key !== told.key) return false;
+/** Whether `skipped` can be explained by `run`, which either started or may have been recorded without starting. */
+function isOrMayBe(run: RunRecord, skipped: RunRecord, isCalm: boolean): boolean {
+  if (run.key !== skipped.key) return false;
   const isNamed =
-    run.scheduledMs === undefined ? isOfPeriod(run, told) : run.scheduledMs === told.lastRunAtMs;
+    run.scheduledMs === undefined ? isOfPeriod(run, skipped) : run.scheduledMs === skipped.lastRunAtMs;
   if (run.start !== undefined) return isNamed;
   if (isCalm || run.outcome === "already-ran") return false;
-  // A host that does not know what was run leaves out all up to now.
+  // A host that doesn't know which times have run skips all times up to now.
   return isNamed || run.job.ifUnknown === "skip";
 }
 
 /**
- * A period more than it is. A host may be paused before it starts the job, and a backend that had not heard of a run
- * takes it for as much younger as it was told late.
+ * Allows one extra period. A host may be paused before it starts the job, and a backend that learns of a run late
+ * underestimates its age by that delay.
  */
 const MAX_PERIODS = 2;
 
-/** The clock of a host names the run of a period, so that only true time tells whether it was the same period. */
-function isOfPeriod({ start, calledAtMs, job }: RunRecord, told: RunRecord): boolean {
-  return told.calledAtMs - (start?.atMs ?? calledAtMs) < MAX_PERIODS * job.everyMs;
+/** A periodic run is identified by the host's clock, so only true time can show whether two runs share a period. */
+function isOfPeriod({ start, calledAtMs, job }: RunRecord, skipped: RunRecord): boolean {
+  return skipped.calledAtMs - (start?.atMs ?? calledAtMs) < MAX_PERIODS * job.everyMs;
 }
 
 function text({ key, client, scheduledMs, calledAtMs }: RunRecord): string {

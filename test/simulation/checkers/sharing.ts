@@ -28,9 +28,9 @@ function tooMany(history: History): readonly Violation[] {
   return violations;
 }
 
-/** Looks for a stretch of time in which somebody waited all the time, and there was room all the time. */
+/** Finds an interval throughout which a client waited although there was room for it. */
 function idle(history: History): readonly Violation[] {
-  const { holds, waits, maxRoomMs, lineBounds } = history;
+  const { holds, waits, maxRoomMs, queueBounds } = history;
   if (maxRoomMs === undefined) return [];
   const violations: Violation[] = [];
   for (const { client } of holds.filter(({ ends }) => ends.length === 0)) {
@@ -40,7 +40,7 @@ function idle(history: History): readonly Violation[] {
   const isActive = ({ ends, overAtMs }: HoldRecord, atMs: number): boolean =>
     (ends[0]?.setAtMs ?? Infinity) <= atMs && atMs < overAtMs;
   for (const { client, fromMs, endedAtMs } of waits) {
-    const untilMs = Math.min(endedAtMs, lineBounds.endedAtMs);
+    const untilMs = Math.min(endedAtMs, queueBounds.endedAtMs);
     const changes = holds
       .flatMap(({ ends, overAtMs }) => [ends[0]?.setAtMs ?? Infinity, overAtMs])
       .filter((atMs) => atMs > fromMs && atMs < untilMs)

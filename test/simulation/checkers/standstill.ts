@@ -1,11 +1,11 @@
 /**
- * Where nothing goes wrong and somebody stands in line, the key is soon somebody's: waiters do not take votes from
- * one another for ever, not even where no backend more than the quorum votes.
+ * When nothing goes wrong and a client is queued, the key is soon acquired. Waiters must not split the votes
+ * indefinitely, even if only a bare quorum of backends is voting.
  */
 import type { History, Violation } from "../history.js";
 
 export function checkStandstill(history: History): readonly Violation[] {
-  const { maxIdleMs, endedAtMs } = history.lineBounds;
+  const { maxIdleMs, endedAtMs } = history.queueBounds;
   if (maxIdleMs === undefined) return [];
   const violations: Violation[] = [];
   for (const waiter of history.waiters) {
@@ -22,7 +22,7 @@ export function checkStandstill(history: History): readonly Violation[] {
       if (maxIdleMs === undefined || untilMs - fromMs <= maxIdleMs) return;
       violations.push({
         checker: "standstill",
-        promise: "waiting in line",
+        promise: "wait queue",
         what: `nobody had ${waiter.key} from ${fromMs.toFixed(3)} ms on for ${(untilMs - fromMs).toFixed(0)} ms, though ${waiter.name} waited for it`,
       });
     }

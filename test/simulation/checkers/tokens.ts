@@ -13,14 +13,14 @@ import {
 } from "../history.js";
 
 export function checkTokens(history: History): readonly Violation[] {
-  const { memoryKept, wallClocksAgree, expiryByClock, somethingRemembers } = history.assumptions;
+  const { noDataLoss, wallClocksAgree, expiryByClock, somethingRemembers } = history.assumptions;
   const violations: Violation[] = [];
   const byTime = [...history.leases].sort((a, b) => a.wonAtMs - b.wonAtMs || a.id - b.id);
   byTime.forEach((lease, i) => {
     for (const before of byTime.slice(0, i)) {
       if (before.key !== lease.key) continue;
-      // Where counters were forgotten only wall clocks keep tokens apart.
-      const unclocked: Promised = memoryKept ? "uniqueness" : "order";
+      // Once counters have been lost, only wall clocks keep tokens ordered.
+      const unclocked: Promised = noDataLoss ? "uniqueness" : "order";
       if (before.token === lease.token) {
         violations.push(violation(unclocked, "the same token twice", [before, lease]));
       } else if (lease.token > before.token) continue;
@@ -32,7 +32,7 @@ export function checkTokens(history: History): readonly Violation[] {
         expiryByClock &&
         // Where two may hold at once, the one that won first may say so later.
         somethingRemembers &&
-        (memoryKept || wallClocksAgree) &&
+        (noDataLoss || wallClocksAgree) &&
         isHeldAt(history, lease, lease.wonAtMs)
       ) {
         violations.push(violation("order", "a lower token, though it was won later", [before, lease]));

@@ -1,12 +1,12 @@
 /**
- * First come, first served where nothing goes wrong: whoever stands in line on all backends is not passed again and
- * again by those who came later.
+ * First come, first served when nothing goes wrong: later arrivals don't repeatedly pass a waiter that is queued on
+ * all backends.
  */
 import type { History, LeaseRecord, Violation, WaiterRecord } from "../history.js";
 
 /**
- * So often may a waiter be passed: by whoever asks in the moment in which a key is free, by a split vote, and by those
- * who waited behind others of their locker before they asked.
+ * How often a waiter may be passed: by a client that asks just as the key becomes free, after a split vote, and by
+ * calls that queued inside their own locker before they asked.
  */
 const MAX_PASSED = 6;
 
@@ -18,7 +18,7 @@ export function checkTurns(history: History): readonly Violation[] {
   const beganAtMs = (lease: LeaseRecord): number => waiterOf.get(lease.owner)?.askedAtMs ?? lease.attemptAtMs;
   const violations: Violation[] = [];
   for (const waiter of history.waiters) {
-    const stoodAtMs = standsFrom(waiter, history.lineBounds.backends);
+    const stoodAtMs = standsFrom(waiter, history.queueBounds.backends);
     if (stoodAtMs === undefined) continue;
     const passed = history.leases.filter(
       (lease) =>
@@ -30,8 +30,8 @@ export function checkTurns(history: History): readonly Violation[] {
     if (passed.length <= MAX_PASSED) continue;
     violations.push({
       checker: "turns",
-      promise: "waiting in line",
-      what: `waiter ${waiter.name} of ${waiter.key} stood in line on all backends from ${stoodAtMs.toFixed(3)} ms, and ${passed.length} who came later went first`,
+      promise: "wait queue",
+      what: `waiter ${waiter.name} of ${waiter.key} was queued on all backends from ${stoodAtMs.toFixed(3)} ms, and ${passed.length} later arrivals went first`,
     });
   }
   return violations;

@@ -8,14 +8,14 @@ import type { History, Violation } from "../history.js";
 const SETTLE_MS = 25;
 
 export function checkWaking(history: History): readonly Violation[] {
-  const { attemptMs, driftPpm } = history.lineBounds;
+  const { attemptMs, driftPpm } = history.queueBounds;
   // A call may come in the middle of an attempt, which ends first.
   const boundMs = (attemptMs + SETTLE_MS) / (1 - driftPpm / 1e6);
   return history.wakes
     .filter(({ calledAtMs, triedAtMs }) => triedAtMs - calledAtMs > boundMs)
     .map(({ waiter, calledAtMs, triedAtMs }) => ({
       checker: "waking",
-      promise: "waiting in line",
+      promise: "wait queue",
       what: `waiter ${waiter} was called at ${calledAtMs.toFixed(3)} ms, and had not tried ${(triedAtMs - calledAtMs).toFixed(0)} ms later`,
     }));
 }

@@ -44,13 +44,13 @@ const ONLY_SEEN_BY: Readonly<Record<string, string>> = {
   "loss signal": "a loss is noticed by requests only",
   liveness: "a quarantine that never ends",
   leaks: "a straggler is not released",
-  line: "the last in line goes first",
+  queue: "the last waiter goes first",
   waking: "a call wakes nobody",
-  turns: "tickets count backwards, so that who came last goes first",
-  standstill: "what a lost attempt gives back does not name its ticket",
-  runs: "one backend tells the last run",
+  turns: "tickets count backwards, so the latest arrival goes first",
+  standstill: "a lost attempt releases without its ticket",
+  runs: "one backend decides the last run",
   calls: "several keys are taken in the order of each call",
-  sharing: "a writer leaves out one slot",
+  sharing: "a writer skips one slot",
 };
 
 describe("the simulation", () => {

@@ -1,12 +1,12 @@
 /**
- * Writes what happens to the lines of waiters: what each backend executed, in the order in which it did, whom it
- * called, and what the waiters made of it. Sees messages only, never the inside of a backend or a locker.
+ * Records the activity of the wait queues: what each backend executed and in which order, which waiters it called,
+ * and how they reacted. It sees only messages, never the internal state of a backend or a locker.
  */
 import type { Condition } from "../../src/store/store.js";
 import type { AcquireRequest } from "../../src/store/backend.js";
 import type { Ticket } from "../../src/protocol/key-queue.js";
 import { withoutExpired, type AcquireAnswer, type LockRecord } from "../../src/protocol/lock-record.js";
-import type { LineRecord, WaiterRecord, WakeRecord } from "./history.js";
+import type { QueueRecord, WaiterRecord, WakeRecord } from "./history.js";
 import type { Kernel } from "./kernel.js";
 import type { SimProcess } from "./process.js";
 
@@ -19,27 +19,31 @@ export interface Caller {
 }
 
 /** Of one world. */
-export interface LineLog {
-  /** A locker makes a request, wherever that gets to. */
+export interface QueueLog {
+  /** A locker sends a request, which may or may not arrive. */
   made(caller: Caller, operation: string, args: readonly unknown[]): void;
   /** The attempt of that owner won. */
   won(owner: string): void;
-  /** A backend executed a request. `memory` names what it remembers by. */
+  /** A backend executed a request. `incarnation` is its incarnation. */
   executed(
-    by: { readonly caller: Caller; readonly memory: string },
+    by: { readonly caller: Caller; readonly incarnation: string },
     operation: string,
     args: readonly unknown[],
     value: unknown,
   ): void;
-  /** An operator took a lock away. */
-  forced(memory: string, key: string): void;
+  /** An operator revoked a lock. */
+  forced(incarnation: string, key: string): void;
   /** A backend calls a ticket of that connection. */
-  called(memory: string, connection: string, call: { readonly ticket: string; readonly inMs: number }): void;
-  /** The locker heard of it. */
+  called(
+    incarnation: string,
+    connection: string,
+    call: { readonly ticket: string; readonly inMs: number },
+  ): void;
+  /** The locker received the call. */
   heard(caller: Caller, call: { readonly ticket: string; readonly inMs: number }): void;
   /** No more time passes in which anything must happen. */
   end(): void;
-  records(): readonly LineRecord[];
+  records(): readonly QueueRecord[];
   waiters(): readonly WaiterRecord[];
   wakes(): readonly WakeRecord[];
 }
@@ -53,8 +57,8 @@ interface Waiter {
   readonly calledAtMs: Map<string, number>;
 }
 
-export function createLineLog(kernel: Kernel): LineLog {
-  const records: LineRecord[] = [];
+export function createQueueLog(kernel: Kernel): QueueLog {
+  const records: QueueRecord[] = [];
   const wakes: WakeRecord[] = [];
   /** By locker and ticket. */
   const waiters = new Map<string, Waiter>();
@@ -108,15 +112,15 @@ export function createLineLog(kernel: Kernel): LineLog {
     const waiter = waiters.get(name);
     if (waiter !== undefined) wake(name, waiter, atMs);
     waiters.delete(name);
-    // It may have given back a lock of which nobody was told, and have begun anew since.
+    // The waiter may have released a lock that was never reported, and started a new attempt since.
     for (const record of all) {
       if (record.name === name && record.goneAtMs === Number.POSITIVE_INFINITY) record.goneAtMs = atMs;
     }
   }
 
-  /** What is no plain case: an operator frees a key, or a lock is created. */
+  /** Handles the special cases: an operator frees a key, or a lock is created. */
   function swapped(
-    { caller, memory }: { readonly caller: Caller; readonly memory: string },
+    { caller, incarnation }: { readonly caller: Caller; readonly incarnation: string },
     [key, next, { seen }]: readonly [string, LockRecord, Condition<unknown>],
   ): void {
     const { nowMs: atMs, events: event } = kernel;
@@ -127,24 +131,25 @@ export function createLineLog(kernel: Kernel): LineLog {
     const isOwn = ({ id }: { readonly id: string }): boolean => id.endsWith(`|${caller.connection}`);
     const joined = next.queue?.waiting.find((each) => isOwn(each) && !before.queue?.waiting.includes(each));
     if (owner !== before.lock?.owner) {
-      if (owner === undefined) records.push({ atMs, event, memory, kind: "freed", key, readAtMs: readAt });
+      if (owner === undefined)
+        records.push({ atMs, event, incarnation, kind: "freed", key, readAtMs: readAt });
       else {
         const id = byOwner.get(owner)?.split(" ").at(-1);
         const stands = next.queue?.waiting.some((each) => isOwn(each) && idOf(each.id) === id) === true;
-        records.push({ atMs, event, memory, kind: "created", key, who: whoOf(id), stands });
+        records.push({ atMs, event, incarnation, kind: "created", key, who: whoOf(id), stands });
       }
     } else if (joined !== undefined) {
       const { id, since, until } = joined;
       const waitsMs = until - seen.now.atMostMs - (atMs - readAt);
       const asked = { who: whoOf(idOf(id)), since, waitsMs, answer: "held", remainingMs: 0 } as const;
-      records.push({ atMs, event, memory, kind: "asked", key, ...asked });
+      records.push({ atMs, event, incarnation, kind: "asked", key, ...asked });
     }
   }
 
   return {
     made(caller: Caller, operation: string, args: readonly unknown[]): void {
       if (operation === "acquire") asked(caller, args[0] as AcquireRequest);
-      // Who waits for a place in the line gives back with its ticket. This one has had a lock of which nobody was told.
+      // A queued waiter releases with its ticket. This one held a lock that was never reported.
       else if (operation === "release" && args[2] === undefined) {
         waiters.delete(byOwner.get(args[1] as string) ?? "");
       } else if (operation === "leave") {
@@ -158,7 +163,7 @@ export function createLineLog(kernel: Kernel): LineLog {
       if (name !== undefined && waiter !== undefined) gone(name, waiter.process.atMs());
     },
 
-    executed({ caller, memory }, operation, args, value): void {
+    executed({ caller, incarnation }, operation, args, value): void {
       const { nowMs: atMs, events: event } = kernel;
       switch (operation) {
         case "acquire": {
@@ -171,11 +176,11 @@ export function createLineLog(kernel: Kernel): LineLog {
           const answer = reserved ? "reserved" : kind;
           if (ticket === undefined) {
             if (answer === "held") return;
-            // Of those who do not stand in line only what the line kept them from, or did not, is of interest.
+            // For clients that aren't queued, all that matters is whether a reservation blocked them.
             records.push({
               atMs,
               event,
-              memory,
+              incarnation,
               kind: "asked",
               key,
               who: undefined,
@@ -191,15 +196,26 @@ export function createLineLog(kernel: Kernel): LineLog {
           const who = `${caller.connection} ${id}`;
           if (kind === "held") {
             const stood = waiters.get(`${caller.locker} ${id}`)?.record.stoodAtMs;
-            if (stood?.has(memory) === false) stood.set(memory, atMs);
+            if (stood?.has(incarnation) === false) stood.set(incarnation, atMs);
           }
-          records.push({ atMs, event, memory, kind: "asked", key, who, since, waitsMs, answer, remainingMs });
+          records.push({
+            atMs,
+            event,
+            incarnation,
+            kind: "asked",
+            key,
+            who,
+            since,
+            waitsMs,
+            answer,
+            remainingMs,
+          });
           return;
         }
         case "release":
           if (value === "released") {
             const [key, , ticket] = args as readonly [string, string, Ticket?];
-            records.push({ atMs, event, memory, kind: "freed", key, ...backIn(caller, ticket) });
+            records.push({ atMs, event, incarnation, kind: "freed", key, ...backIn(caller, ticket) });
             if (ticket !== undefined)
               waiters.get(`${caller.locker} ${idOf(ticket.id)}`)?.gaveBackTo.add(caller.connection);
           }
@@ -209,7 +225,7 @@ export function createLineLog(kernel: Kernel): LineLog {
           records.push({
             atMs,
             event,
-            memory,
+            incarnation,
             kind: "left",
             key,
             who: `${caller.connection} ${idOf(ticket)}`,
@@ -220,19 +236,19 @@ export function createLineLog(kernel: Kernel): LineLog {
           readAtMs.set(value as Condition<unknown>["seen"], atMs);
           return;
         case "swap":
-          if (value !== "conflict") swapped({ caller, memory }, args as Parameters<typeof swapped>[1]);
+          if (value !== "conflict") swapped({ caller, incarnation }, args as Parameters<typeof swapped>[1]);
       }
     },
 
-    forced(memory: string, key: string): void {
-      records.push({ atMs: kernel.nowMs, event: kernel.events, memory, kind: "freed", key });
+    forced(incarnation: string, key: string): void {
+      records.push({ atMs: kernel.nowMs, event: kernel.events, incarnation, kind: "freed", key });
     },
 
-    called(memory: string, connection: string, { ticket, inMs }): void {
+    called(incarnation: string, connection: string, { ticket, inMs }): void {
       records.push({
         atMs: kernel.nowMs,
         event: kernel.events,
-        memory,
+        incarnation,
         kind: "called",
         who: `${connection} ${ticket}`,
         inMs,
@@ -259,7 +275,10 @@ export function createLineLog(kernel: Kernel): LineLog {
   };
 }
 
-function backIn(caller: Caller, ticket: Ticket | undefined): Partial<Extract<LineRecord, { kind: "freed" }>> {
+function backIn(
+  caller: Caller,
+  ticket: Ticket | undefined,
+): Partial<Extract<QueueRecord, { kind: "freed" }>> {
   if (ticket === undefined) return {};
   const { id, since, waitsMs } = ticket;
   return { back: { who: `${caller.connection} ${idOf(id)}`, since, waitsMs } };
