@@ -89,7 +89,7 @@ function* stepsOf(client: Client, world: World): Generator<Step> {
   const { name, list } = client;
   if (client.holdsLock) {
     yield [`${name} releases`, new Turn(world, client).release().world];
-    yield [`${name} sends a heartbeat`, new Turn(world, client).look().world];
+    yield [`${name} sends a heartbeat`, new Turn(world, client).heartbeat().world];
     return;
   }
 
@@ -109,8 +109,11 @@ function withNewQ(world: World): World {
 }
 
 function afterPause(world: World): World {
-  const looked = withEachHolder(world, (turn) => turn.look());
-  return { ...looked, servers: looked.servers.map((server) => ({ ...server, isPausing: false })) };
+  const afterHeartbeat = withEachHolder(world, (turn) => turn.heartbeat());
+  return {
+    ...afterHeartbeat,
+    servers: afterHeartbeat.servers.map((server) => ({ ...server, isPausing: false })),
+  };
 }
 
 function afterQuarantine(world: World): World {

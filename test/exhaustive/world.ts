@@ -140,14 +140,14 @@ export class Turn {
   }
 
   /** The heartbeat of a holder. */
-  look(): this {
+  heartbeat(): this {
     this.#askAndRepair("all");
     return this;
   }
 
   /** A holder keeps its lease if a quorum still has its lock or takes it back. Otherwise the lease expires. */
   extend(): this {
-    this.look();
+    this.heartbeat();
     const confirming = this.#voters().filter((each) => this.#isFree(each));
     if (confirming.length < (this.#membership()?.quorum ?? Infinity)) return this.release();
 

@@ -23,7 +23,7 @@ const edit = (file: string, find: string, put: string): Edit => ({ file, find, p
 /** `unit/locker/nightly/membership-rules.test.ts` runs the history of each bug. */
 export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
-    without: "all servers note a step before one of them stores it",
+    without: "all servers record a step as pending before any of them installs it",
     edits: [
       edit(
         CHANGE_SERVERS,
@@ -33,10 +33,10 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
       edit(CHANGE_SERVERS, "wasMember ? pending : undefined", "undefined"),
       edit(CHANGE_SERVERS, 'if (prepared.some((reply) => reply?.result !== "written")) return;', ""),
     ],
-    history: "is finished before the operator goes back, since a program may have heard of it",
+    history: "is finished before the operator reverts it, because a client may have seen it",
   },
   {
-    without: "the quorums of a set meet those of the next one",
+    without: "the quorums of consecutive memberships intersect",
     edits: [
       edit(
         RECONFIGURATION,
@@ -44,17 +44,18 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
         "if (union.length > 0) return step(goal);",
       ),
     ],
-    history: "moves the set under a lease, refuses the old list, and then one server may die",
+    history:
+      "changes the membership under a lease, refuses the stale endpoint list, and then tolerates one dead server",
   },
   {
-    without: "locks from before a step are over at the next one",
+    without: "locks from before a step expire before the next step",
     edits: [
       edit(RECONFIGURATION, "Math.ceil(Math.max(quarantineMs - stableForMs, nextQuarantinedForMs))", "0"),
     ],
     history: "replaces the only server, and a lock from before has no second holder",
   },
   {
-    without: "only the command writes to servers outside of a set",
+    without: "only the command writes to non-members",
     edits: [
       edit(MEMBERSHIP_RULES, "if (!membership.ids.includes(id)) return false;", ""),
       edit(
@@ -66,22 +67,22 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "leaves new servers free for another deployment",
   },
   {
-    without: "a program trusts no set while a server may belong to another deployment",
+    without: "a client trusts no membership while a server may belong to another deployment",
     edits: [edit(VIEW, 'if (isForeign(membership, endpoint, endpoints)) return "foreign";', "")],
     history: "has one holder although the new servers were tried together before",
   },
   {
     without: "a step waits again after a restart",
     edits: [edit(CHANGE_SERVERS, "|| !haveSameItems(this.#stable.incarnations, incarnations)", "")],
-    history: "waits a whole quarantine again for a server of the set that restarts before a step",
+    history: "waits a full quarantine again for a member that restarts before a step",
   },
   {
-    without: "a listed server outside of the set must have answered once",
+    without: "a listed non-member must have answered once",
     edits: [edit(VIEW, '? "presumed-member" : "silent"', '? "presumed-member" : "unused"')],
-    history: "says which new server must answer once before the new program gets a lock",
+    history: "says which new server must answer once before the new client gets a lock",
   },
   {
-    without: "a win waits for servers that were not heard lately",
+    without: "a win waits for servers that have not replied recently",
     edits: [edit(SPLIT_BRAIN_CHECK, "if (!missing.some(isDue)) return false;", "return false;")],
     history: "an idle client gets no lock that a stale client holds on a restarted server, 5 ms away",
   },
@@ -91,7 +92,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "loses the lock as soon as it learns of the other holder; the server was reclaimed: false",
   },
   {
-    without: "a silent server that left the set is harmless only until it answers",
+    without: "a silent former member is cleared only until it answers",
     edits: [edit(VIEW, "? endpoint.hasFailed :", "? true :")],
     history:
       "a removed server that was bootstrapped again revokes a lease by its late reply, and no other lease follows",

@@ -50,7 +50,7 @@ describe("first contact with a new deployment", () => {
     expect(tookMs).toBeLessThan(1_500);
   });
 
-  it('tells the set at once under "off", where no memory is ever new', async () => {
+  it('installs the membership at once under "off", which assumes no data loss', async () => {
     const stage = createStage();
     const { locker, events } = stage.client({ restartGuard: "off" });
     expect(await stage.lasting(locker.acquire("key"))).toBe(0);
@@ -104,7 +104,7 @@ describe("first contact with a new deployment", () => {
     },
   );
 
-  it("works for a locker that starts while another one is at work", async () => {
+  it("works for a locker that starts while another one is bootstrapping", async () => {
     const { stage } = await startedStage();
     const { locker, events } = stage.client();
     expect(await stage.lasting(locker.acquire("key"))).toBe(0);
@@ -144,8 +144,8 @@ describe("bootstrap()", () => {
   });
 });
 
-describe("a backend that restarted without its memory", () => {
-  it("is told that a deployment exists, so that nobody starts it anew", async () => {
+describe("a backend that restarted without its data", () => {
+  it("gets the membership installed, so that no client bootstraps it again", async () => {
     const { stage, locker } = await startedStage();
     stage.memories[0]?.restart("lost");
     await stage.wait(locker.acquire("key"));
@@ -156,7 +156,7 @@ describe("a backend that restarted without its memory", () => {
     });
   });
 
-  it("is told again until it acknowledged", async () => {
+  it("is sent the membership until it acknowledges", async () => {
     const { stage, locker, links } = await startedStage();
     stage.memories[0]?.restart("lost");
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -178,7 +178,7 @@ describe("a backend that restarted without its memory", () => {
     expect(late.events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1"]);
   });
 
-  it("that an operator quarantined is not started by a newcomer before that is over, though all are", async () => {
+  it("is not bootstrapped by a new client during an operator's quarantine, even if all backends are quarantined", async () => {
     const { stage } = await startedStage();
     for (const [i, backend] of stage.memories.entries()) {
       backend.restart("lost");
@@ -189,7 +189,7 @@ describe("a backend that restarted without its memory", () => {
     expect(events("backendBootstrapped")).toEqual([]);
   });
 
-  it("lets four lockers that start during it win with the others, and none of them starts anything", async () => {
+  it("lets four lockers that start during its quarantine win with the other backends, without bootstrapping", async () => {
     const { stage } = await startedStage();
     stage.memories[1]?.restart("lost");
     const clients = [1, 2, 3, 4].map(() => stage.client());
@@ -197,7 +197,7 @@ describe("a backend that restarted without its memory", () => {
     expect(clients.flatMap(({ events }) => events("backendBootstrapped"))).toEqual([]);
   });
 
-  it("has no more than 1,001 pages of keys read on another one, where other programs may have millions", async () => {
+  it("causes at most 1,001 pages of keys to be read from another backend, where other applications may have millions", async () => {
     const stage = createStage();
     const other = stage.memories[1] as MemoryBackend;
     const open = other.open.bind(other);
@@ -212,7 +212,7 @@ describe("a backend that restarted without its memory", () => {
     expect(pages).toBe(1_001);
   });
 
-  it("votes again soon if the others restart 5 s later, each after the other", async () => {
+  it("votes again soon if the others restart in turn, 5 s apart", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const stage = createStage({ seed });
       const figures = { ttlMs: 10_000, maxTtlMs: 30_000 };
@@ -228,7 +228,7 @@ describe("a backend that restarted without its memory", () => {
     }
   });
 
-  it("keeps the lease of a holder whose lock survived a restart with memory", async () => {
+  it("keeps the lease of a holder whose lock survived a restart", async () => {
     const { stage, locker, events } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
     for (const backend of stage.memories) backend.restart("kept");

@@ -19,16 +19,16 @@ import {
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0 } as const;
 
-/** The sets that the servers have stored, each as the numbers of its servers. */
-async function sets(stage: Stage): Promise<readonly (string | undefined)[]> {
-  const looks = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
-  const stored = (await Promise.all(looks)).map((look) => {
-    const text = "identity" in look ? look.identity.membership : undefined;
+/** The membership that each server stores, as a string of server indexes. */
+async function memberships(stage: Stage): Promise<readonly (string | undefined)[]> {
+  const peeks = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
+  const stored = (await Promise.all(peeks)).map((reply) => {
+    const text = "identity" in reply ? reply.identity.membership : undefined;
     return text === undefined ? undefined : parseMembership(text);
   });
-  return stored.map((set) => {
+  return stored.map((membership) => {
     const number = (id: string): number => stored.findIndex((each) => each?.self === id);
-    return set?.ids.map(number).sort().join("");
+    return membership?.ids.map(number).sort().join("");
   });
 }
 
@@ -40,7 +40,7 @@ async function tried(stage: Stage, locker: Locker, key = "job"): Promise<Lease |
   return outcome.acquired ? outcome : undefined;
 }
 
-/** Repeats it, since servers may have to be told first. */
+/** Retries, because the membership may have to be installed first. */
 async function gets(stage: Stage, locker: Locker, key = "job"): Promise<Lease> {
   return stage.wait(locker.acquire(key, { waitMs: 15_000, keepAlive: true }));
 }
@@ -73,7 +73,7 @@ async function oneInUse(n: number): Promise<{ readonly stage: Stage; readonly ol
 }
 
 describe("a deployment with more servers", () => {
-  it("is not started anew with a new server that keeps its data, while the old one restarts empty", async () => {
+  it("is not bootstrapped again with a new durable server while the old one restarts empty", async () => {
     const stage = createStage({ n: 3 });
     makeVolatile(stage);
     const [first, , last] = stage.memories as readonly [MemoryBackend, MemoryBackend, MemoryBackend];
@@ -84,7 +84,7 @@ describe("a deployment with more servers", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
 
-  it("says which new server must answer once before the new program gets a lock", async () => {
+  it("says which new server must answer once before the new client gets a lock", async () => {
     const { stage } = await oneInUse(3);
     const young = stage.client(QUICK);
     young.links[2]?.kill();
@@ -125,7 +125,7 @@ describe("a deployment with more servers", () => {
 });
 
 describe("changeServers()", () => {
-  it("moves the set under a lease, refuses the old list, and then one server may die", async () => {
+  it("changes the membership under a lease, refuses the stale endpoint list, and then tolerates one dead server", async () => {
     const { stage, old } = await oneInUse(3);
     const young = stage.client(QUICK);
     const lease = await gets(stage, young.locker);
@@ -142,7 +142,7 @@ describe("changeServers()", () => {
     );
     expect(done).toMatchObject({ quorum: 2 });
     expect(seen).toContain("current 3");
-    expect(await sets(stage)).toEqual(["012", "012", "012"]);
+    expect(await memberships(stage)).toEqual(["012", "012", "012"]);
     expect(lease.remainingMs).toBeGreaterThan(0);
     const refused = await stage.error(old.locker.acquire("other"));
     expect(refused).toMatchObject({ code: "CONFIG_MISMATCH" });
@@ -182,18 +182,18 @@ describe("changeServers()", () => {
     await changed;
   });
 
-  it("waits a whole quarantine again for a server of the set that restarts before a step", async () => {
+  it("waits a full quarantine again for a member that restarts before a step", async () => {
     const stage = createStage();
     await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
     const changed = stage.client(QUICK).locker.changeServers({ without: ["b1"] });
     await stage.time.advance(1_500);
     stage.memories[0]?.restart("lost");
     await stage.time.advance(QUICK.maxTtlMs);
-    expect(await sets(stage)).toEqual(["012", "012", "012"]);
+    expect(await memberships(stage)).toEqual(["012", "012", "012"]);
     await stage.wait(changed);
   });
 
-  it("is learned by a program that was idle meanwhile, also when its only server of before is dead", async () => {
+  it("is discovered by a client that was idle meanwhile, even if its only previous server is dead", async () => {
     const { stage } = await oneInUse(3);
     const idle = stage.client(QUICK);
     await stage.wait(idle.locker.withLock("warm", () => undefined));
@@ -202,7 +202,7 @@ describe("changeServers()", () => {
     expect(await tried(stage, idle.locker)).toBeDefined();
   });
 
-  it("is not waited for from a listed server that hangs, when the one in use is away for a moment", async () => {
+  it("does not wait for a listed server that hangs while the one in use is briefly unreachable", async () => {
     const { stage } = await oneInUse(2);
     const { locker, links } = await startedClient(stage, QUICK);
     links[1]?.hang();
@@ -217,16 +217,16 @@ describe("changeServers()", () => {
     const all = stage.client(QUICK);
     const tookMs = await stage.lasting(all.locker.changeServers());
     expect(tookMs).toBeLessThan(20_000);
-    expect(await sets(stage)).toEqual(Array.from({ length: 5 }, () => "01234"));
+    expect(await memberships(stage)).toEqual(Array.from({ length: 5 }, () => "01234"));
     for (const link of all.links.slice(3)) link.kill();
     expect(await gets(stage, all.locker, "a")).toBeDefined();
     for (const link of all.links.slice(3)) link.revive();
     await change(stage, all, { without: ["b4", "b5"] });
-    expect((await sets(stage)).slice(0, 3)).toEqual(["012", "012", "012"]);
+    expect((await memberships(stage)).slice(0, 3)).toEqual(["012", "012", "012"]);
     expect(await gets(stage, stage.client({ ...QUICK, of: [0, 1, 2] }).locker, "b")).toBeDefined();
   });
 
-  it("ends only when a server that has left knows it, too", async () => {
+  it("finishes only when a removed server knows of its removal", async () => {
     const stage = createStage();
     const { locker } = stage.client(QUICK);
     await stage.wait(locker.withLock("job", () => undefined));
@@ -246,10 +246,10 @@ describe("changeServers()", () => {
     };
     Object.assign(leaving, { open: withoutNews });
     await change(stage, stage.client(QUICK), { without: ["b3"] });
-    expect(await sets(stage)).toEqual(["01", "01", "01"]);
+    expect(await memberships(stage)).toEqual(["01", "01", "01"]);
   });
 
-  it("takes a server in the place of a dead one, after which each may restart empty", async () => {
+  it("replaces a dead server, after which each server may restart empty", async () => {
     const stage = createStage({ n: 4 });
     const old = stage.client({ ...QUICK, of: [0, 1, 2] });
     const lease = await gets(stage, old.locker);
@@ -268,7 +268,7 @@ describe("changeServers()", () => {
     }
   });
 
-  it("lets programs go on to name a dead server that was taken out, also when others use it later", async () => {
+  it("lets clients keep listing a dead server that was removed, even if others use it later", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
     const [operator, young] = [stage.client(QUICK), stage.client(QUICK)];
@@ -289,7 +289,7 @@ describe("changeServers()", () => {
     const operator = stage.client(QUICK);
     operator.links[1]?.kill();
     await change(stage, operator, { without: ["b2"] });
-    expect((await sets(stage))[3]).toBe("023");
+    expect((await memberships(stage))[3]).toBe("023");
   });
 
   it("replaces the only server, and a lock from before has no second holder", async () => {
@@ -306,7 +306,7 @@ describe("changeServers()", () => {
     expect(await tried(stage, young.locker)).toBeDefined();
   });
 
-  it("leaves one holder, although the servers that forget it are all that an old list names of them", async () => {
+  it("keeps a single holder even if all servers on a stale endpoint list lose their data", async () => {
     const stage = createStage({ n: 4 });
     makeVolatile(stage);
     const long = { ttlMs: 30_000, maxTtlMs: 30_000, clockSkewMs: 0, waitMs: 10_000 };
@@ -354,10 +354,10 @@ describe("changeServers()", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
     await stage.wait(lease.release());
     await stage.wait(young.changeServers());
-    expect(await sets(stage)).toEqual(["012", "012", "012"]);
+    expect(await memberships(stage)).toEqual(["012", "012", "012"]);
   });
 
-  it("has nothing to do for a program that names servers of its own host in another way", async () => {
+  it("does nothing for a client that uses other names for the servers on its own host", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(
       named(stage, { "localhost:1": 0, "localhost:2": 1, "localhost:3": 2 }).withLock("job", () => undefined),
@@ -366,7 +366,7 @@ describe("changeServers()", () => {
     expect((await stage.wait(other.planServerChange())).steps).toEqual([]);
   });
 
-  it("has no place for another machine's own server, which also calls it localhost", async () => {
+  it("does not admit another host's local server, which is also called localhost", async () => {
     const stage = createStage({ n: 4 });
     const onMachine = async (host: string, own: number): Promise<void> => {
       const name = vi.spyOn(os, "hostname").mockReturnValue(host);
@@ -378,7 +378,7 @@ describe("changeServers()", () => {
     };
     await onMachine("first", 0);
     await onMachine("second", 3);
-    expect(await sets(stage)).toEqual(["012", "012", "012", undefined]);
+    expect(await memberships(stage)).toEqual(["012", "012", "012", undefined]);
   });
 
   it("has nothing to do after two servers have swapped their names", async () => {
@@ -389,7 +389,7 @@ describe("changeServers()", () => {
     await stage.wait(swapped.changeServers());
   });
 
-  it("keeps one server that has the name of a stopped one by now", async () => {
+  it("keeps a server that has since taken the name of a stopped one", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(named(stage, { a: 0, b: 1, c: 2 }).withLock("job", () => undefined));
     const left = named(stage, { a: 1 });
@@ -412,32 +412,35 @@ describe("changeServers()", () => {
   });
 });
 
-/** Runs the command of a client until server number `told` stores a set with itself, then ends its process. */
-async function cutOff(stage: Stage, of: readonly number[], told: number): Promise<void> {
+/** Runs a client's command until server `target` stores a membership that includes it, then kills the process. */
+async function interruptChange(stage: Stage, of: readonly number[], target: number): Promise<void> {
   const client = stage.client({ ...QUICK, of });
   for (const link of client.links.slice(0, -1)) link.setDelay({ toMs: [30, 30], backMs: [30, 30] });
   client.locker.changeServers().catch(() => undefined);
-  for (let i = 0; i < 6_000 && (await sets(stage))[told] === undefined; i++) await stage.time.advance(5);
+  for (let i = 0; i < 6_000 && (await memberships(stage))[target] === undefined; i++)
+    await stage.time.advance(5);
   for (const link of client.links) link.kill();
   client.process.crash();
 }
 
-/** True once the first two servers have noted the first one alone as the next set. */
-async function areToGoBack({ memories }: Stage): Promise<boolean> {
-  const looks = memories
+/** True once the first two servers store a pending membership of only the first server. */
+async function isRevertPending({ memories }: Stage): Promise<boolean> {
+  const peeks = memories
     .slice(0, 2)
     .map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
-  const notes = (await Promise.all(looks)).map((look) => "identity" in look && look.identity.pending);
-  return notes.every((pending) => typeof pending === "string" && parseMembership(pending)?.ids.length === 1);
+  const pendings = (await Promise.all(peeks)).map((reply) => "identity" in reply && reply.identity.pending);
+  return pendings.every(
+    (pending) => typeof pending === "string" && parseMembership(pending)?.ids.length === 1,
+  );
 }
 
-describe("a change that was cut off", () => {
-  it("is finished before the operator goes back, since a program may have heard of it", async () => {
+describe("an interrupted change", () => {
+  it("is finished before the operator reverts it, because a client may have seen it", async () => {
     const { stage, old } = await oneInUse(3);
     const two = stage.client({ ...QUICK, of: [0, 1] });
     await change(stage, two);
-    await cutOff(stage, [0, 1, 2], 2);
-    expect(await sets(stage)).toEqual(["01", "01", "012"]);
+    await interruptChange(stage, [0, 1, 2], 2);
+    expect(await memberships(stage)).toEqual(["01", "01", "012"]);
     const back = stage.client({ ...QUICK, of: [0, 1] });
     for (const link of back.links) link.setDelay({ toMs: [40, 40], backMs: [40, 40] });
     let isOver = false;
@@ -445,12 +448,12 @@ describe("a change that was cut off", () => {
       () => (isOver = true),
       () => (isOver = true),
     );
-    while (!isOver && !(await areToGoBack(stage))) await stage.time.advance(5);
+    while (!isOver && !(await isRevertPending(stage))) await stage.time.advance(5);
     const young = stage.client(QUICK);
     young.links[0]?.kill();
     await gets(stage, young.locker);
     for (let i = 0; i < 20; i++) {
-      expect(await tried(stage, old.locker), (await sets(stage)).join()).toBeUndefined();
+      expect(await tried(stage, old.locker), (await memberships(stage)).join()).toBeUndefined();
       await stage.time.advance(50);
     }
     await stage.wait(going);
@@ -458,7 +461,7 @@ describe("a change that was cut off", () => {
 
   it("is finished by a command with another list, and no lock has two holders meanwhile", async () => {
     const { stage } = await oneInUse(4);
-    await cutOff(stage, [0, 1], 1);
+    await interruptChange(stage, [0, 1], 1);
     await stage.time.advance(10_000);
     const [right, typo] = [stage.client({ ...QUICK, of: [0, 2, 3] }), stage.client({ ...QUICK, of: [0, 1] })];
     let isDone = false;
@@ -472,10 +475,10 @@ describe("a change that was cut off", () => {
       if (other !== undefined) await stage.wait(other.release());
     }
     await stage.wait(changing);
-    expect((await sets(stage))[0]).toBe("023");
+    expect((await memberships(stage))[0]).toBe("023");
   });
 
-  it("goes on after the command is killed at any moment, forwards or back", async () => {
+  it("resumes in either direction after the command is killed at any moment", async () => {
     for (let atMs = 200; atMs < 9_000; atMs += 550) {
       const { stage, old } = await oneInUse(3);
       const client = stage.client(QUICK);
@@ -485,7 +488,7 @@ describe("a change that was cut off", () => {
       client.process.crash();
       const back = atMs % 1_100 < 550;
       await change(stage, stage.client(QUICK), back ? { without: ["b2", "b3"] } : {});
-      expect((await sets(stage))[0], `${atMs}`).toBe(back ? "0" : "012");
+      expect((await memberships(stage))[0], `${atMs}`).toBe(back ? "0" : "012");
       if (back) expect(await gets(stage, old.locker)).toBeDefined();
     }
   });
@@ -530,7 +533,7 @@ describe("a bootstrap", () => {
       const starting = [later(one, Math.max(0, offset)), later(three, Math.max(0, -offset))];
       const leases = await stage.wait(Promise.all(starting));
       const held = leases.filter((lease) => lease !== undefined && lease.remainingMs > 0);
-      expect(held, `offset ${offset}: ${(await sets(stage)).join()}`).toHaveLength(1);
+      expect(held, `offset ${offset}: ${(await memberships(stage)).join()}`).toHaveLength(1);
     }
   });
 
@@ -552,7 +555,7 @@ describe("a bootstrap", () => {
       expect(held.length, `seed ${seed}`).toBeLessThan(2);
       for (const locker of lockers)
         await stage.wait(locker.withLock("other", { waitMs: 5_000 }, () => undefined));
-      expect(await sets(stage), `seed ${seed}`).toEqual(["012", "012", "012"]);
+      expect(await memberships(stage), `seed ${seed}`).toEqual(["012", "012", "012"]);
     }
   });
 
@@ -569,13 +572,13 @@ describe("a bootstrap", () => {
     const stage = createStage({ n: 3 });
     makeVolatile(stage);
     const [one, three] = [stage.client({ ...QUICK, of: [0] }), stage.client(QUICK)];
-    // The first program takes the server between the look of the other one and its start.
+    // The first client takes the server between the other client's probe and its bootstrap.
     three.links[0]?.setDelay({ toMs: [50, 50], backMs: [1, 1] });
     const starting = three.locker.acquire("warm", { waitMs: 1_500 }).then((lease) => lease.release());
     await stage.time.advance(1_200);
     await stage.wait(one.locker.withLock("warm", () => undefined));
     await stage.wait(Promise.allSettled([starting]));
-    expect(await sets(stage)).toEqual(["0", "012", "012"]);
+    expect(await memberships(stage)).toEqual(["0", "012", "012"]);
     const lease = await gets(stage, one.locker);
     three.links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
     stage.memories[0]?.restart("lost");
@@ -586,7 +589,7 @@ describe("a bootstrap", () => {
     }
   });
 
-  it("comes again when a test flushes the only server", async () => {
+  it("happens again when a test flushes the only server", async () => {
     const stage = createStage({ n: 1 });
     const { locker } = stage.client(QUICK);
     for (let i = 0; i < 3; i++) {
@@ -597,7 +600,7 @@ describe("a bootstrap", () => {
 });
 
 describe("two of three servers that are empty, while the third is dead", () => {
-  it("are told by a program that holds a lease", async () => {
+  it("get the membership from a client that holds a lease", async () => {
     const stage = createStage({ n: 3 });
     const client = stage.client(QUICK);
     await gets(stage, client.locker);
@@ -606,26 +609,29 @@ describe("two of three servers that are empty, while the third is dead", () => {
     expect(await gets(stage, client.locker, "other")).toBeDefined();
   });
 
-  it.each([1_000, 700_000])("are told by an operator after %i ms, as the error says", async (outageMs) => {
-    const stage = createStage({ n: 3 });
-    const client = stage.client(QUICK);
-    await stage.wait(client.locker.withLock("job", () => undefined));
-    for (const link of client.links) link.kill();
-    for (const i of [1, 2]) stage.memories[i]?.restart("lost");
-    await stage.time.advance(outageMs);
-    for (const i of [1, 2]) client.links[i]?.revive();
-    const young = stage.client(QUICK);
-    young.links[0]?.kill();
-    for (const { locker } of [client, young]) {
-      const error = await stage.error(locker.acquire("job", { waitMs: 20_000 }));
-      expect(error.message).toContain("quorum-lock init");
-    }
-    expect((await stage.error(young.locker.bootstrap())).code).toBe("NO_QUORUM");
-    await stage.wait(young.locker.bootstrap({ skipUnreachable: true }));
-    for (const { locker } of [client, young]) await stage.wait((await gets(stage, locker)).release());
-  });
+  it.each([1_000, 700_000])(
+    "get the membership from an operator after %i ms, as the error advises",
+    async (outageMs) => {
+      const stage = createStage({ n: 3 });
+      const client = stage.client(QUICK);
+      await stage.wait(client.locker.withLock("job", () => undefined));
+      for (const link of client.links) link.kill();
+      for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+      await stage.time.advance(outageMs);
+      for (const i of [1, 2]) client.links[i]?.revive();
+      const young = stage.client(QUICK);
+      young.links[0]?.kill();
+      for (const { locker } of [client, young]) {
+        const error = await stage.error(locker.acquire("job", { waitMs: 20_000 }));
+        expect(error.message).toContain("quorum-lock init");
+      }
+      expect((await stage.error(young.locker.bootstrap())).code).toBe("NO_QUORUM");
+      await stage.wait(young.locker.bootstrap({ skipUnreachable: true }));
+      for (const { locker } of [client, young]) await stage.wait((await gets(stage, locker)).release());
+    },
+  );
 
-  it("are not told by a program that slept between its question and the answer", async () => {
+  it("do not get the membership from a client that was suspended between its request and the reply", async () => {
     for (let asleepAt = 0; asleepAt < 700; asleepAt += 20) {
       const stage = createStage({ n: 3 });
       const client = stage.client(QUICK);
@@ -642,7 +648,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     }
   });
 
-  it("are not told the old set by a server that was never in it", async () => {
+  it("do not get the previous membership from a server that was never a member", async () => {
     const stage = createStage({ n: 4 });
     makeVolatile(stage);
     await stage.wait(stage.client({ ...QUICK, of: [0] }).locker.withLock("warm", () => undefined));

@@ -8,7 +8,7 @@ async function all(listing: KeyListing): Promise<readonly KeyReport[]> {
   return reports;
 }
 
-const told = (reports: readonly KeyReport[]): readonly string[] =>
+const summarize = (reports: readonly KeyReport[]): readonly string[] =>
   reports.map(({ key, state }) => `${key} ${state}`).sort();
 const outcomes = (listing: KeyListing): readonly string[] =>
   listing.coverage.backends.map(({ outcome }) => outcome);
@@ -25,10 +25,10 @@ describe("list", () => {
     const listing = locker.list({ prefix: "a:" });
     expect(listing.coverage.complete).toBe(false);
     expect(outcomes(listing)).toEqual(["unfinished", "unfinished", "unfinished"]);
-    expect(told(await stage.wait(all(listing)))).toEqual(["a:1 held", "a:2 held", "a:4 orphan"]);
+    expect(summarize(await stage.wait(all(listing)))).toEqual(["a:1 held", "a:2 held", "a:4 orphan"]);
     expect(listing.coverage).toMatchObject({ keys: 3, truncated: false, complete: true });
     expect(outcomes(listing)).toEqual(["listed", "listed", "listed"]);
-    expect(told(await stage.wait(all(locker.list())))).toHaveLength(4);
+    expect(summarize(await stage.wait(all(locker.list())))).toHaveLength(4);
   });
 
   it("finds more keys than fit on a page, and stops at the limit and says so", async () => {
@@ -65,7 +65,7 @@ describe("list", () => {
     expect(two.coverage.complete).toBe(false);
   });
 
-  it("asks a backend no more that falls silent in between", async () => {
+  it("stops asking a backend that goes silent during the listing", async () => {
     const { stage, locker, links } = await startedStage();
     for (let i = 0; i < 300; i++) await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000 }));
     const listing = locker.list();
@@ -79,7 +79,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(true);
   });
 
-  it("does not count the list of a backend that cannot list, nor of one that may have forgotten", async () => {
+  it("does not count a backend that cannot list, or one that may have lost data", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("key"));
     links[0]?.refuse(new BackendError("BACKEND_UNSUPPORTED", { backend: "b1", what: "it cannot list" }));
@@ -90,7 +90,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
   });
 
-  it("does not count the list of a backend that forgot while it was listed", async () => {
+  it("does not count a backend that may have lost data during the listing", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(locker.acquire("one", { ttlMs: 60_000 }));
     await stage.wait(locker.acquire("two", { ttlMs: 60_000 }));
@@ -105,7 +105,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
   });
 
-  it("ends where a backend's list does not", async () => {
+  it("terminates even if a backend's listing never does", async () => {
     const { stage, ...client } = await startedStage();
     await stage.wait(client.locker.acquire("key"));
     const [first] = stage.memories;
@@ -119,7 +119,7 @@ describe("list", () => {
     });
     const { locker } = stage.client();
     const listing = locker.list();
-    expect(told(await stage.wait(all(listing)))).toEqual(["key held"]);
+    expect(summarize(await stage.wait(all(listing)))).toEqual(["key held"]);
     expect(outcomes(listing)).toEqual(["failed", "listed", "listed"]);
     expect(listing.coverage.backends[0]).toMatchObject({ error: { message: /does not end/ } });
   });

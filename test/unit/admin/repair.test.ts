@@ -28,7 +28,7 @@ describe("forceRelease", () => {
     expect(next.token).toBeGreaterThan(lease.token);
   });
 
-  it("is learnt by the holder at the next extension, and its writes meet the guard", async () => {
+  it("is detected by the holder at its next extension, and the guard rejects its writes", async () => {
     const { stage, locker, events } = await startedStage();
     const operator = await startedClient(stage);
     const marks = createHighWaterMarks();
@@ -49,7 +49,7 @@ describe("forceRelease", () => {
     expect(await stage.wait(next.extend())).toBeGreaterThan(900);
   });
 
-  it("is learnt by a kept lease within a third of its validity, also when nobody took the lock", async () => {
+  it("is detected by a renewed lease within a third of its validity, even if no one took the lock", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { keepAlive: true }));
     await stage.wait(locker.forceRelease("key"));
@@ -84,7 +84,7 @@ describe("forceRelease", () => {
     expect(error.message).toMatch(/retry once they respond.*b3 confirmed/);
   });
 
-  it("is not confirmed by servers that do not decide", async () => {
+  it("is not confirmed by non-members", async () => {
     const { stage } = await startedStage({ n: 5, of: [0, 1, 2] });
     const { locker, links } = stage.client();
     expect((await stage.wait(locker.forceRelease("key"))).released).toBe(false);
@@ -107,7 +107,7 @@ describe("forceRelease", () => {
 });
 
 describe("raiseToken", () => {
-  it("makes every later token larger, and leaves the lease of now alone", async () => {
+  it("makes every later token larger, and leaves the current lease alone", async () => {
     const { stage, locker, events } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
     const token = lease.token + 1_000_000_000_000n;
@@ -123,7 +123,7 @@ describe("raiseToken", () => {
     expect((await stage.wait(locker.acquire("key"))).token).toBe(token + 1n);
   });
 
-  it("never lowers a counter, and tells it", async () => {
+  it("never lowers a counter, and reports its value", async () => {
     const { stage, locker } = await startedStage();
     const { token } = await stage.wait(locker.acquire("key"));
     const { backends } = await stage.wait(locker.raiseToken("key", 1n));
@@ -151,7 +151,7 @@ describe("raiseToken", () => {
 });
 
 describe("quarantine", () => {
-  it("takes one backend out of the vote for as long as a new memory would be", async () => {
+  it("stops one backend from voting for as long as a data loss would", async () => {
     const { stage, locker, events, links } = await startedStage({ maxTtlMs: 2_000 });
     const { backend, remainingMs } = await stage.wait(locker.quarantine("b2"));
     expect(backend).toBe("b2");
@@ -176,7 +176,7 @@ describe("quarantine", () => {
 });
 
 describe("checkHealth", () => {
-  it("tells of each backend who and how it is, how long it takes and how its clock differs", async () => {
+  it("reports each backend's identity, state, latency and clock offset", async () => {
     const { stage, locker, links, process } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [4, 4], backMs: [2, 2] });
     process.jumpWall(-3_000);
@@ -198,7 +198,7 @@ describe("checkHealth", () => {
     }
   });
 
-  it("tells why one does not answer or does not count, and which are one server, and resolves in any case", async () => {
+  it("reports why a backend is unreachable or doesn't count, detects duplicates, and always resolves", async () => {
     const { stage, locker, links } = await startedStage();
     links[0]?.hang();
     links[1]?.kill();

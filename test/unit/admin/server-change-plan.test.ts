@@ -4,26 +4,26 @@ import { ANY_DEPLOYMENT, createStage } from "../locker/stage.js";
 
 const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0 } as const;
 
-it("tells of a step that was only noted, also if the servers are those of the list", async () => {
+it("reports a pending step, even if the members already match the endpoint list", async () => {
   const stage = createStage({ n: 3 });
   const { locker } = stage.client(QUICK);
   await stage.wait(locker.withLock("job", () => undefined));
   const sessions = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }));
-  const notes = async (): Promise<readonly (string | undefined)[]> =>
+  const pendings = async (): Promise<readonly (string | undefined)[]> =>
     (await Promise.all(sessions.map((session) => session.peek()))).map((seen) =>
       "identity" in seen ? seen.identity.pending : undefined,
     );
   const cutOff = stage.client(QUICK);
   for (const link of cutOff.links) link.setDelay({ toMs: [30, 30], backMs: [30, 30] });
   cutOff.locker.changeServers({ without: ["b3"] }).catch(() => undefined);
-  while ((await notes()).includes(undefined)) await stage.time.advance(5);
+  while ((await pendings()).includes(undefined)) await stage.time.advance(5);
   for (const link of cutOff.links) link.kill();
 
   expect(await stage.wait(locker.planServerChange())).toMatchObject({ steps: [], wasInterrupted: true });
   expect(await stage.wait(stage.client(QUICK).locker.changeServers())).toMatchObject({
     servers: ["b1", "b2", "b3"],
   });
-  expect(await notes()).toEqual([undefined, undefined, undefined]);
+  expect(await pendings()).toEqual([undefined, undefined, undefined]);
   expect(await stage.wait(locker.planServerChange())).toMatchObject({ steps: [], wasInterrupted: false });
 });
 

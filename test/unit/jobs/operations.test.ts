@@ -295,7 +295,7 @@ describe("a paused job", () => {
 });
 
 describe("a failed attempt", () => {
-  it("emits jobFailed instead of a warning if somebody listens", async () => {
+  it("emits jobFailed instead of a warning if there is a listener", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const only = host();
     const events: LockerEvents["jobFailed"][] = [];

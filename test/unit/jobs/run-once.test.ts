@@ -6,7 +6,7 @@ import { createStage, startedClient, startedStage, type Client, type Stage } fro
 const DAY = 86_400_000;
 const HOUR = 3_600_000;
 
-/** A job that takes a while, and notes which token it ran with. */
+/** A job that takes a while and records its token. */
 interface Job {
   readonly ran: string[];
   readonly jobMs?: number;
@@ -364,7 +364,7 @@ describe("a run that no backend has memory to record, while the lock is extended
 it("a daily job is still known after 40 days", async () => {
   const { stage, ...host } = await startedStage();
   const ran: string[] = [];
-  // The first run is unknown, and so left out.
+  // The first run may have happened, so it is skipped.
   for (let day = 0; day < 46; day++) {
     await stage.wait(start(stage, host, { scheduledAt: now(stage), ifUnknown: "skip", ran }));
     await stage.time.advance(24 * HOUR);
@@ -387,7 +387,7 @@ describe("a key of which no backend remembers a run", () => {
     expect(next).toMatchObject({ ran: true });
   });
 
-  it("leaves out all times up to now under skip, since any of them may have been run", async () => {
+  it("skips all times up to now under skip, because any of them may have run", async () => {
     const { stage, ...host } = await startedStage();
     const ran: string[] = [];
     const [earlier, later] = [new Date(now(stage).getTime() - HOUR), now(stage)];

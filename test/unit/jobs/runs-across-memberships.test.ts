@@ -1,4 +1,4 @@
-/** A job runs once, whatever happens to the set of servers meanwhile. */
+/** A job runs once, however the membership changes meanwhile. */
 import { describe, expect, it } from "vitest";
 import type { RunOnceOptions } from "../../../src/index.js";
 import { createStage, type Client, type Stage } from "../locker/stage.ts";

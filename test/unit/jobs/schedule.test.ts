@@ -6,7 +6,7 @@ import type { ScheduledFunction } from "../../../src/index.js";
 import { HOUR, LIMIT, START, text, world, type Host } from "./world.ts";
 
 describe("a scheduled job", () => {
-  it("runs once at each scheduled time, also when summer time begins and ends", async () => {
+  it("runs once at each scheduled time, including when daylight saving time starts and ends", async () => {
     const berlin = { cron: "30 2,14 * * *", timeZone: "Europe/Berlin" };
     const spring = world("2027-03-28T00:50Z");
     for (const host of [spring.host(), spring.host(300), spring.host(-300)]) await host.schedule(berlin);
@@ -44,7 +44,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["06-01T03:00"]);
   });
 
-  it("tells how many runs were missed, and when the last one was", async () => {
+  it("reports how many runs were missed, and when the last one was", async () => {
     const { time, host } = world("2027-06-01T02:30Z");
     const hourly = { cron: "0 * * * *", catchUpMs: 60_000 };
     const first = host();
@@ -53,13 +53,13 @@ describe("a scheduled job", () => {
     first.process.crash();
     await time.advance(3 * HOUR);
     const second = host();
-    const told: string[] = [];
+    const reported: string[] = [];
     await second.schedule(
       hourly,
-      ({ previousRunAt, scheduledAt }) => void told.push(`${text(previousRunAt)} ${text(scheduledAt)}`),
+      ({ previousRunAt, scheduledAt }) => void reported.push(`${text(previousRunAt)} ${text(scheduledAt)}`),
     );
     await time.advance(HOUR);
-    expect(told).toEqual(["06-01T03:00 06-01T07:00"]);
+    expect(reported).toEqual(["06-01T03:00 06-01T07:00"]);
     expect(second.warnings.join()).toContain("missed 3 scheduled times before 2027-06-01T07:00:00Z");
     const [job] = await time.until(second.locker.jobs(), { limitMs: 10_000 });
     expect(job).toMatchObject({ name: "report", state: "succeeded", label: "web-2", missed: 3 });
@@ -110,7 +110,7 @@ describe("a scheduled job", () => {
   it.each([
     [0, { state: "failed", label: "web-1", reason: "late" }],
     [1, { state: "succeeded", label: "web-2" }],
-  ])("tells how it ended after its machine was frozen, with %i retries", async (retries, job) => {
+  ])("reports its outcome after its host was frozen, with %i retries", async (retries, job) => {
     const { time, host } = world("2027-06-01T02:59Z");
     const hosts = [host(), host()];
     for (const each of hosts) {
@@ -134,7 +134,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["06-01T03:00"]);
   });
 
-  it("runs after all backends have lost their memory, unless it may have run before", async () => {
+  it("runs after all backends have lost their data, unless it may already have run", async () => {
     const { time, runs, host, backends } = world("2027-06-01T02:30Z");
     for (const each of [host(), host()]) await each.schedule({ cron: "0 * * * *" });
     await time.advance(HOUR - 10_000);
@@ -152,7 +152,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["06-01T03:00", "06-01T04:00", "06-01T05:00"]);
   });
 
-  it("does not run twice when all backends lose their memory just after it, and a new host comes", async () => {
+  it("does not run twice when all backends lose their data just after the run and a new host starts", async () => {
     for (const behindMs of [5_000, 12_000, 20_000]) {
       const { time, runs, host, backends } = world("2027-06-01T02:58Z");
       for (const each of [host(), host(-behindMs)]) await each.schedule({ cron: "0 3 * * *" });
@@ -219,7 +219,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["01-20T03:00"]);
   });
 
-  it("runs at its first time though another program had its lock when the hosts started", async () => {
+  it("runs at its first time although another application held its lock when the hosts started", async () => {
     const { time, runs, host } = world("2027-01-20T02:55Z");
     const lease = await time.until(host().locker.acquire("report", { keepAlive: true }), { limitMs: 10_000 });
     await host().schedule({ cron: "0 3 * * *" });
@@ -229,7 +229,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["01-20T03:00"]);
   });
 
-  it("tells of each time that a hung job keeps away, also on a single machine", async () => {
+  it("reports each time that a hung job blocks, even on a single host", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const only = host();
     await only.schedule({ cron: "* * * * *" }, () => new Promise(() => undefined));
@@ -324,7 +324,7 @@ describe("a scheduled job", () => {
     await expect(refused).rejects.toThrow(text);
   });
 
-  it("runs for any date by hand, under its lock", async () => {
+  it("can be run manually for any date, under its lock", async () => {
     const { time, runs, host } = world("2027-01-20T02:50Z");
     const [here, other] = [host(), host()];
     let isFree: boolean | undefined;
@@ -344,7 +344,7 @@ describe("a scheduled job", () => {
       await expect(time.until(job.trigger(wrong), LIMIT)).rejects.toMatchObject({ code: "INVALID_OPTION" });
   });
 
-  it("is no longer a job that failed when somebody has repeated it by hand", async () => {
+  it("no longer counts as failed after a manual rerun", async () => {
     const { time, host } = world("2027-01-20T02:59Z");
     const [here, other] = [host(), host()];
     let isFull = true;
@@ -390,7 +390,7 @@ describe("a scheduled job", () => {
     await expect(closed.schedule({ cron: "0 3 * * *" })).rejects.toMatchObject({ code: "CLOSED" });
   });
 
-  it("tells a machine whose times another schedule of the same name takes", async () => {
+  it("warns a host whose times are taken by another schedule of the same name", async () => {
     const { time, host } = world("2027-01-20T02:50:30Z");
     const [often, rarely] = [host(), host()];
     await often.schedule({ cron: "*/5 * * * *" });
@@ -410,7 +410,7 @@ describe("a scheduled job", () => {
     expect([text(job?.scheduledAt), text(job?.nextRunAt)]).toEqual(["01-20T03:00", "01-20T12:00"]);
   });
 
-  it.each(["a rollback", "runOnce"])("is caught up again after %s changed its note", async (cause) => {
+  it.each(["a rollback", "runOnce"])("is caught up again after %s changed its record", async (cause) => {
     const { time, runs, host } = world("2027-01-20T02:58Z");
     const [before, other] = [host(), host()];
     await before.schedule({ cron: "0 3 * * *" });
@@ -427,7 +427,7 @@ describe("a scheduled job", () => {
     expect(runs.at(-1)).toBe(cause === "runOnce" ? "01-21T03:00" : "01-22T03:00");
   });
 
-  it("keeps its next time beside runOnce, and tells of a time that a deployment does not start", async () => {
+  it("keeps its next time alongside runOnce, and reports a time that a rollout does not start", async () => {
     const { time, host } = world("2027-01-20T02:58Z");
     const [before, moved] = [host(), host()];
     await before.schedule({ cron: "0 3 * * *" });
@@ -459,7 +459,7 @@ describe("a scheduled job", () => {
 
   // The number decides whether the host registers the job again first, or tries to run it.
   it.each([0, 1, 2, 3, 4, 5])(
-    "is left out when neither servers nor hosts remember whether it ran: %i",
+    "is skipped when neither servers nor hosts know whether it ran: %i",
     async (others) => {
       const { time, runs, host, backends } = world("2027-01-20T02:58Z");
       for (let i = 0; i < others; i++) host();

@@ -35,7 +35,7 @@ function counted<T extends Backend>(backend: T, onRequest: () => void): T {
   return changed(backend, { open } as Partial<T>);
 }
 
-/** A world that begins at `now`. Every host notes its runs in `runs`. */
+/** A world that starts at `now`. Every host records its runs in `runs`. */
 export function world(now: string, onRequest: () => void = () => undefined) {
   const wallOffsetMs = Date.parse(now) - START;
   const drain = (): Promise<void> => new Promise((done) => setImmediate(done));
@@ -51,12 +51,12 @@ export function world(now: string, onRequest: () => void = () => undefined) {
     const locker = createLocker({ backends, system: process, label });
     const warnings: string[] = [];
     locker.on("warning", ({ text }) => warnings.push(text));
-    const note: ScheduledFunction = ({ scheduledAt }) => void runs.push(text(scheduledAt));
+    const recordRun: ScheduledFunction = ({ scheduledAt }) => void runs.push(text(scheduledAt));
     return {
       process,
       locker,
       warnings,
-      schedule: (options, job = note, name = "report") => locker.schedule(name, options, job),
+      schedule: (options, job = recordRun, name = "report") => locker.schedule(name, options, job),
     };
   };
   return { time, runs, host, backends };

@@ -39,7 +39,7 @@ function usedUntil(lease: Lease, validity: number): number {
   return showsLessUntil(lease.client, show(lease.client, 0) + validity);
 }
 
-/** When the backend may forget the lock at the earliest, in true time. */
+/** The earliest true time at which the lock may expire on the backend. */
 function keptUntil(lease: Lease): number {
   return lease.hopMs + (lease.ttlMs - lease.earlyByMs) / lease.backendRate;
 }
@@ -104,7 +104,7 @@ describe("validity", () => {
     );
   });
 
-  it("grows with the TTL and shrinks with everything that clocks may get wrong", () => {
+  it("grows with the TTL and shrinks with every kind of clock error", () => {
     fc.assert(
       fc.property(world, ({ driftPpm, ttlMs, earlyByMs, grainMs }) => {
         const bounds = { driftPpm, earlyByMs, grainMs };
@@ -121,28 +121,28 @@ describe("validity", () => {
 });
 
 describe("quarantine", () => {
-  const forgotten = fc.record({
+  const scenario = fc.record({
     driftPpm,
     maxTtlMs: ttlMs,
     share: fc.double({ min: 0, max: 1, noNaN: true }),
     clockSkewMs: fc.integer({ min: 0, max: 10_000 }),
     lateByMs: fc.constantFrom(0, 1, 1_500),
-    forgetfulSide: side,
+    restartedSide: side,
     otherSide: side,
     /** The metadata record is written after the loss, in milliseconds. */
     noticedAfterMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 10_000 })),
   });
 
-  it("outlasts, by the forgetful backend's clock, every lock that it may have forgotten, by anybody's, and two skews", () => {
+  it("outlasts every lock that the restarted backend may have lost, by any clock, plus twice the clock skew", () => {
     fc.assert(
-      fc.property(forgotten, (drawn) => {
+      fc.property(scenario, (drawn) => {
         const ms = quarantineMs(drawn);
-        const forgetful = rateOf(drawn.driftPpm, drawn.forgetfulSide);
+        const restartedRate = rateOf(drawn.driftPpm, drawn.restartedSide);
         const other = rateOf(drawn.driftPpm, drawn.otherSide);
-        // At true time 0 the lock was granted by all, and forgotten by one.
-        const votesAgain = drawn.noticedAfterMs + ms / forgetful;
+        // At true time 0, all backends granted the lock and one of them lost it.
+        const votesAgain = drawn.noticedAfterMs + ms / restartedRate;
         const goneEverywhere = (drawn.maxTtlMs * drawn.share) / other;
-        const skews = (2 * drawn.clockSkewMs) / forgetful;
+        const skews = (2 * drawn.clockSkewMs) / restartedRate;
         expect(votesAgain).toBeGreaterThan(goneEverywhere + skews);
       }),
       { numRuns: 5_000 },
@@ -151,7 +151,7 @@ describe("quarantine", () => {
 
   it("is not much longer than the worst case needs", () => {
     fc.assert(
-      fc.property(forgotten, ({ driftPpm, maxTtlMs, clockSkewMs, lateByMs }) => {
+      fc.property(scenario, ({ driftPpm, maxTtlMs, clockSkewMs, lateByMs }) => {
         const fast = rateOf(driftPpm, 1);
         const slow = rateOf(driftPpm, -1);
         const needed = fast * (maxTtlMs / slow) + 2 * clockSkewMs + lateByMs;
@@ -164,7 +164,7 @@ describe("quarantine", () => {
 
   it("is longer than the validity of any lease", () => {
     fc.assert(
-      fc.property(forgotten, ({ driftPpm, maxTtlMs, clockSkewMs, lateByMs }) => {
+      fc.property(scenario, ({ driftPpm, maxTtlMs, clockSkewMs, lateByMs }) => {
         const validity = validityMs(maxTtlMs, { driftPpm, earlyByMs: 0, grainMs: 0 });
         expect(quarantineMs({ driftPpm, maxTtlMs, clockSkewMs, lateByMs })).toBeGreaterThan(validity);
       }),

@@ -46,7 +46,7 @@ describe("an extension", () => {
     expect(extensionVerdict(extension(3, 2, "fault", "not-owner"), BEFORE)).toBe("failed");
   });
 
-  it("is forced out when more than N - q backends deny it, and not before", () => {
+  it("is revoked when more than N - q backends deny it, and not before", () => {
     expect(extensionVerdict(extension(3, 2, "not-owner"), BEFORE)).toBe("pending");
     expect(extensionVerdict(extension(3, 2, "not-owner", "not-owner"), BEFORE)).toBe("revoked");
     expect(extensionVerdict(extension(5, 3, "not-owner", "not-owner", "extended", "extended"), BEFORE)).toBe(
@@ -56,7 +56,7 @@ describe("an extension", () => {
     expect(extensionVerdict(extension(1, 1, "not-owner"), BEFORE)).toBe("revoked");
   });
 
-  it("is forced out even after the end, which tells more", () => {
+  it("reports a revocation even after expiry, because that is more informative", () => {
     expect(extensionVerdict(extension(3, 2, "not-owner", "not-owner"), END)).toBe("revoked");
   });
 });
@@ -71,7 +71,7 @@ describe("the right to heal", () => {
     expect(mayHeal(undefined, undefined, since)).toBe(true);
   });
 
-  it("is given where the memory that confirmed it is gone", () => {
+  it("is given where the incarnation that confirmed the lease is gone", () => {
     expect(mayHeal(confirmed(1), "y", since)).toBe(true);
     expect(mayHeal(confirmed(1), "x", since)).toBe(false);
     expect(mayHeal(confirmed(1), undefined, since)).toBe(false);

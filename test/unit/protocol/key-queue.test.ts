@@ -22,7 +22,7 @@ import {
   type RecordContext,
 } from "../../../src/protocol/lock-record.js";
 
-/** A clock that shows itself no finer than ten milliseconds, so that its two ends are told apart. */
+/** A clock with a resolution of ten milliseconds, so that its lower and upper bounds differ. */
 const NOW: RecordContext = { now: { atLeastMs: 1_000, atMostMs: 1_010 }, retentionMs: 500 };
 const RAISE = { fence: 7n, token: 9n, ttlMs: 0, mayHeal: false, quarantined: false };
 const RESERVED_UNTIL = 1_010 + RESERVATION_MS;
@@ -37,8 +37,8 @@ const reservedFor = (id: string, until = RESERVED_UNTIL): StoredQueue => ({
   reserved: { id, until },
 });
 
-describe("a line", () => {
-  it("is in the order of when each wait began, and of the names where that is the same", () => {
+describe("a wait queue", () => {
+  it("is ordered by when each wait started, with ties broken by name", () => {
     const one = withTicket(undefined, { id: "b", since: 2n, waitsMs: 50 }, NOW.now);
     expect(one).toEqual(lineOf({ id: "b", since: 2n, until: 1_060 }));
     const two = withTicket(one, { id: "c", since: 1n, waitsMs: 50 }, NOW.now);
@@ -46,7 +46,7 @@ describe("a line", () => {
     expect(three?.waiting.map(({ id }) => id)).toEqual(["c", "a", "b"]);
   });
 
-  it("is the same where a ticket stands in it for long enough, and takes its end anew where it does not", () => {
+  it("is unchanged if a ticket is queued for long enough, and otherwise updates the ticket's deadline", () => {
     const line = lineOf(A, B);
     expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 + SHORT_MS }, NOW.now)).toBe(line);
     expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 }, NOW.now)).toBe(line);
@@ -54,7 +54,7 @@ describe("a line", () => {
     expect(longer).toEqual(lineOf({ ...A, until: 9_001 + SHORT_MS }, B));
   });
 
-  it("drops those whose wait is over, and takes no more than it has room for", () => {
+  it("drops expired tickets, and does not exceed its capacity", () => {
     expect(withTicket(lineOf(GONE, B), { id: "a", since: 1n, waitsMs: 7_990 }, NOW.now)).toEqual(
       lineOf(A, B),
     );
@@ -66,7 +66,7 @@ describe("a line", () => {
     expect(withTicket(one, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)?.waiting[0]?.id).toBe("a");
   });
 
-  it("gives a free key to its first whose wait goes on, and calls the first two", () => {
+  it("reserves a free key for the first live waiter, and calls the first two", () => {
     const next = reservedForNext(lineOf(GONE, A, B), NOW.now);
     expect(next).toEqual({ waiting: [B], reserved: { id: "a", until: RESERVED_UNTIL } });
     expect(toWake(next)).toEqual([
@@ -80,7 +80,7 @@ describe("a line", () => {
     expect(toWake(lineOf(A))).toEqual([]);
   });
 
-  it("loses a ticket with its place and with what is kept for it", () => {
+  it("removes a ticket together with its position and its reservation", () => {
     expect(withoutTicket(lineOf(A, B), "a")).toEqual(lineOf(B));
     expect(withoutTicket(reservedFor("a"), "a")).toBeUndefined();
     expect(withoutTicket(reservedFor("a"), "b")).toEqual(reservedFor("a"));
@@ -89,13 +89,13 @@ describe("a line", () => {
 });
 
 describe("a reservation", () => {
-  it("ends by the backend's clock", () => {
+  it("expires by the backend's clock", () => {
     expect(reservedNow(reservedFor("a", 1_001), NOW.now)).toEqual({ id: "a", until: 1_001 });
     expect(reservedNow(reservedFor("a", 1_000), NOW.now)).toBeUndefined();
     expect(reservedNow(lineOf(A), NOW.now)).toBeUndefined();
   });
 
-  it("is never told to last longer than reservations do, however coarse the clock is", () => {
+  it("is never reported as longer than a reservation can be, however coarse the clock", () => {
     expect(reservedMs({ id: "a", until: 1_040 }, NOW.now)).toBe(40);
     expect(reservedMs({ id: "a", until: 99_000 }, NOW.now)).toBe(RESERVATION_MS);
   });
@@ -115,8 +115,8 @@ const asks = (owner: string, id?: string) => ({
   ticket: id === undefined ? undefined : { id, since: 1n, waitsMs: 7_990 },
 });
 
-describe("a key with a line", () => {
-  it("is held while it has a lock, and a ticket then stands in line, with nothing else changed", () => {
+describe("a key with a wait queue", () => {
+  it("is refused while locked, and queues the ticket without changing anything else", () => {
     const step = acquireKey(kept({ lock: LOCK, queue: lineOf(B) }), asks("p", "a"), NOW);
     expect(step).toEqual({
       answer: { kind: "held", remainingMs: 4_000 },
@@ -128,12 +128,12 @@ describe("a key with a line", () => {
     expect(acquireKey(kept({ lock: LOCK }), asks("p"), NOW).next).toBeUndefined();
   });
 
-  it("is granted again to its owner, who stands in no line", () => {
+  it("is granted again to its owner, who is not queued", () => {
     const step = acquireKey(kept({ lock: LOCK }), asks("o", "a"), NOW);
     expect(step).toEqual({ answer: { kind: "granted", fence: 7n }, next: undefined });
   });
 
-  it("that an extension created anew ahead of the acquire has its owner stand in line no more", () => {
+  it("dequeues its owner if an extension recreated the lock before the acquire arrived", () => {
     const step = acquireKey(kept({ lock: LOCK, queue: lineOf(A, B) }), asks("o", "a"), NOW);
     expect(step).toEqual({
       answer: { kind: "granted", fence: 7n },
@@ -142,7 +142,7 @@ describe("a key with a line", () => {
     });
   });
 
-  it("goes from a release to the first in line: held to all others, granted to that ticket, which leaves the line", () => {
+  it("is reserved for the first waiter on release: others are refused, and that ticket is granted and dequeued", () => {
     for (const { next } of [
       releaseKey(kept({ lock: LOCK, queue: lineOf(A, B) }), { owner: "o" }, NOW),
       forceReleaseKey(kept({ lock: LOCK, queue: lineOf(A, B) }), NOW),
@@ -161,13 +161,13 @@ describe("a key with a line", () => {
     }
   });
 
-  it("that nobody is called for goes to whoever asks first, who stands in line no more", () => {
+  it("goes to the first client to ask if it is not reserved, and dequeues that client", () => {
     const ended = kept({ lock: { ...LOCK, expiresAt: 1_000 }, queue: lineOf(A, B) });
     expect(acquireKey(ended, asks("p", "a"), NOW).next?.queue).toEqual(lineOf(B));
     expect(acquireKey(ended, asks("p"), NOW).next?.queue).toEqual(lineOf(A, B));
   });
 
-  it("goes from a release with a ticket to whoever is first with that one in line", () => {
+  it("queues the ticket of a release before it chooses the first waiter", () => {
     const ticket = { id: "a", since: 1n, waitsMs: 7_990 };
     const locked = kept({ lock: LOCK, queue: lineOf(B) });
     const first = releaseKey(locked, { owner: "o", ticket }, NOW);
@@ -182,7 +182,7 @@ describe("a key with a line", () => {
     expect(other).toEqual({ answer: "not-owner", next: undefined });
   });
 
-  it("goes from a release with a ticket to that one where it is first, however many others wait", () => {
+  it("is reserved for the ticket of a release if that ticket is first, however many others wait", () => {
     const others = Array.from({ length: MAX_QUEUE }, (_, i) => ({
       id: `w${i}`,
       since: BigInt(5 + i),
@@ -197,7 +197,7 @@ describe("a key with a line", () => {
     expect(later.next?.queue?.waiting.at(-1)?.id).toBe("a");
   });
 
-  it("keeps nothing of a line that is empty", () => {
+  it("does not store an empty queue", () => {
     const { next } = releaseKey(kept({ lock: LOCK, queue: lineOf(A) }), { owner: "o" }, NOW);
     const granted = acquireKey(next, asks("p", "a"), NOW).next;
     expect(granted).toEqual({
@@ -208,14 +208,14 @@ describe("a key with a line", () => {
     expect(releaseKey(granted, { owner: "p" }, NOW).next).toHaveProperty("queue", undefined);
   });
 
-  it("is free for everybody when its lock ended by itself or the reservation is over, and keeps those who wait", () => {
+  it("is free for anyone once its lock or reservation expires, and keeps its waiters", () => {
     const ended = kept({ lock: { ...LOCK, expiresAt: 1_000 }, queue: lineOf(A, B) });
     expect(acquireKey(ended, asks("p"), NOW).next?.queue).toEqual(lineOf(A, B));
     const over = kept({ queue: { waiting: [B], reserved: { id: "a", until: 1_000 } } });
     expect(acquireKey(over, asks("p"), NOW).next?.queue).toEqual(lineOf(B));
   });
 
-  it("is no lock to a raise, an extension and a release while it is only kept for somebody", () => {
+  it("counts as unlocked for a raise, an extension and a release while it is only reserved", () => {
     const reserved = kept({ queue: reservedFor("a") });
     expect(extendKey(reserved, { ...RAISE, owner: "a" }, NOW).answer).toBe("not-owner");
     const extend = { owner: "p", ttlMs: 100, token: 9n, mayHeal: true, quarantined: false };
@@ -224,7 +224,7 @@ describe("a key with a line", () => {
     expect(forceReleaseKey(reserved, NOW)).toEqual({ answer: false, next: undefined });
   });
 
-  it("keeps its line through a raise, an extension, healing and a raised counter", () => {
+  it("keeps its queue through a raise, an extension, healing and a raised counter", () => {
     const queue = lineOf(A);
     const locked = kept({ lock: LOCK, queue });
     const extend = { owner: "o", ttlMs: 100, token: 9n, mayHeal: true, quarantined: false };
@@ -234,7 +234,7 @@ describe("a key with a line", () => {
     expect(raiseCounter(locked, 30n, NOW).next?.queue).toBe(queue);
   });
 
-  it("goes to the next when the one for whom it is kept leaves; others only leave the line", () => {
+  it("passes to the next waiter when the reserved one leaves; other waiters are just dequeued", () => {
     const queue = { waiting: [B], reserved: { id: "a", until: RESERVED_UNTIL } };
     expect(leaveKey(kept({ queue }), "a", NOW).next?.queue).toEqual(reservedFor("b"));
     expect(leaveKey(kept({ queue }), "b", NOW).next?.queue).toEqual(reservedFor("a"));

@@ -13,7 +13,7 @@ import {
 } from "../../../src/protocol/lock-record.js";
 import { MAX_FENCE } from "../../../src/protocol/token.js";
 
-/** A clock that shows itself no finer than ten milliseconds, so that its two ends are told apart. */
+/** A clock with a resolution of ten milliseconds, so that its lower and upper bounds differ. */
 const NOW: RecordContext = { now: { atLeastMs: 1_000, atMostMs: 1_010 }, retentionMs: 500 };
 const RETAIN_UNTIL = 1_510;
 
@@ -25,19 +25,19 @@ const LIVE: LockRecord = {
 const ENDED: LockRecord = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 1_000 } };
 const FREE: LockRecord = { lock: undefined, counter: 9n, retainUntil: 1_400 };
 
-describe("what counts of a record", () => {
-  it("is nothing where nothing is kept", () => {
+describe("the live part of a record", () => {
+  it("is empty if nothing is stored", () => {
     expect(withoutExpired(undefined, NOW.now)).toBe(EMPTY_RECORD);
     expect(EMPTY_RECORD).toEqual({ lock: undefined, counter: 0n, retainUntil: 0 });
   });
 
-  it("is a lock until its end, and its counter alone from then on", () => {
+  it("is the lock until it expires, and only the counter afterwards", () => {
     expect(withoutExpired(LIVE, NOW.now)).toBe(LIVE);
     expect(withoutExpired(ENDED, NOW.now)).toEqual(FREE);
     expect(withoutExpired(FREE, NOW.now)).toBe(FREE);
   });
 
-  it("is nothing from the end of its retention on, unless a lock still lives", () => {
+  it("is empty once retention has expired, unless a lock is still live", () => {
     expect(withoutExpired({ ...FREE, retainUntil: 1_000 }, NOW.now)).toBe(EMPTY_RECORD);
     expect(withoutExpired({ ...ENDED, retainUntil: 1_000 }, NOW.now)).toBe(EMPTY_RECORD);
     expect(withoutExpired({ ...FREE, retainUntil: 1_001 }, NOW.now).counter).toBe(9n);
@@ -55,7 +55,7 @@ describe("what counts of a record", () => {
 describe("an acquire", () => {
   const request = { owner: "b", ttlMs: 100, proposal: 4n };
 
-  it("is granted where no lock lives: from the later end of the clock, with the counter gone on", () => {
+  it("is granted if no lock is live, counts from the clock's upper bound, and advances the counter", () => {
     expect(acquireKey(ENDED, request, NOW)).toEqual({
       answer: { kind: "granted", fence: 10n },
       next: { lock: { owner: "b", fence: 10n, expiresAt: 1_110 }, counter: 10n, retainUntil: RETAIN_UNTIL },
@@ -108,27 +108,27 @@ describe("a raise", () => {
 describe("an extend", () => {
   const request = { owner: "a", ttlMs: 100, token: 12n, mayHeal: false, quarantined: false };
 
-  it("moves the end on, from the later end of the clock, and raises the counter", () => {
+  it("moves the expiry forward from the clock's upper bound, and raises the counter", () => {
     expect(extendKey(LIVE, request, NOW)).toEqual({
       answer: "extended",
       next: { lock: { owner: "a", fence: 7n, expiresAt: 1_110 }, counter: 12n, retainUntil: RETAIN_UNTIL },
     });
   });
 
-  it("never moves the end back, nor the counter", () => {
+  it("never lowers the expiry or the counter", () => {
     const long: LockRecord = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 5_000 } };
     const { next } = extendKey(long, { ...request, token: 1n }, NOW);
     expect([next?.lock?.expiresAt, next?.counter]).toEqual([5_000, 9n]);
   });
 
-  it("extends what a quarantined backend has, and makes nothing anew there", () => {
+  it("extends an existing lock on a quarantined backend, but does not recreate one", () => {
     expect(extendKey(LIVE, { ...request, quarantined: true }, NOW).answer).toBe("extended");
     const silent = { answer: "quarantined", next: undefined };
     expect(extendKey(FREE, { ...request, mayHeal: true, quarantined: true }, NOW)).toEqual(silent);
     expect(extendKey(LIVE, { ...request, owner: "b", quarantined: true }, NOW)).toEqual(silent);
   });
 
-  it("makes the lock anew where it may and none is there, with a fence that no later grant falls behind", () => {
+  it("recreates a missing lock if allowed, with a fence that no later grant falls below", () => {
     expect(extendKey(ENDED, { ...request, mayHeal: true }, NOW)).toEqual({
       answer: "recreated",
       next: { lock: { owner: "a", fence: 12n, expiresAt: 1_110 }, counter: 12n, retainUntil: RETAIN_UNTIL },
@@ -152,7 +152,7 @@ describe("what ends a lock", () => {
     expect(releaseKey(LIVE, { owner: "b" }, NOW)).toEqual({ answer: "not-owner", next: undefined });
   });
 
-  it("is a forced release, whoever has it; the counter stays", () => {
+  it("is a forced release, regardless of the owner; the counter stays", () => {
     const next = { lock: undefined, counter: 9n, retainUntil: RETAIN_UNTIL };
     expect(forceReleaseKey(LIVE, NOW)).toEqual({ answer: true, next });
     expect(forceReleaseKey(ENDED, NOW)).toEqual({ answer: false, next: undefined });

@@ -57,17 +57,19 @@ describe("the membership that a client follows", () => {
   });
 
   it("needs all servers until the bootstrap is complete", () => {
-    const begun = initialMembership("n", ABC);
-    const some = after("abc", ["a", begun], ["b", begun]);
+    const bootstrapping = initialMembership("n", ABC);
+    const some = after("abc", ["a", bootstrapping], ["b", bootstrapping]);
     expect(quorumOf(some.membership as Membership)).toBe(3);
-    expect(quorumOf(after(some, ["c", begun]).membership as Membership)).toBe(2);
+    expect(quorumOf(after(some, ["c", bootstrapping]).membership as Membership)).toBe(2);
   });
 
   it("is not one whose bootstrap can never complete, because one of its servers belongs to another", () => {
-    const begun = initialMembership("m", { ids: ["a", "d", "e"], quorum: 2 });
-    const view = after("ade", ["d", begun], ["e", begun], ["a", ABC]);
+    const bootstrapping = initialMembership("m", { ids: ["a", "d", "e"], quorum: 2 });
+    const view = after("ade", ["d", bootstrapping], ["e", bootstrapping], ["a", ABC]);
     expect([view.membership?.deploymentId, mayLock(view)]).toEqual(["n", true]);
-    expect(after("ade", ["d", begun], ["e", begun], ["a", "empty"]).membership?.deploymentId).toBe("m");
+    expect(
+      after("ade", ["d", bootstrapping], ["e", bootstrapping], ["a", "empty"]).membership?.deploymentId,
+    ).toBe("m");
   });
 
   it("is the larger one if a member was bootstrapped alone", () => {
@@ -123,7 +125,7 @@ describe("the last endpoint of a list", () => {
 describe("a pinned client", () => {
   const pinned = after("ab", ["a", alone("a")], ["b", "empty"]);
 
-  it("goes on when somebody tries a non-member alone", () => {
+  it("continues when another client uses a non-member on its own", () => {
     const view = after(pinned, ["b", alone("b")]);
     expect([view.membership?.deploymentId, mayLock(view)]).toEqual(["only a", true]);
   });

@@ -1,4 +1,4 @@
-/** The rules by which programs and servers agree on who decides. Those of a change are in `reconfiguration.test.ts`. */
+/** The rules by which clients and servers agree on the membership. Reconfiguration is in `reconfiguration.test.ts`. */
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/protocol/assert.js";
 import {
@@ -12,7 +12,7 @@ import {
   type Witness,
 } from "../../../src/protocol/membership.js";
 
-const SET: Membership = {
+const MEMBERSHIP: Membership = {
   deploymentId: "n",
   version: 5,
   changeId: "x",
@@ -22,42 +22,49 @@ const SET: Membership = {
 };
 
 describe("the vote of a server", () => {
-  it("counts if it stores the very set by which the program counts, and is in it", () => {
-    expect(isVoter(SET, { ...SET, self: "a" })).toBe(true);
-    expect(isVoter(SET, { ...SET, self: "d" })).toBe(false);
-    expect(isVoter(SET, undefined)).toBe(false);
+  it("counts if the server is a member and stores exactly the membership that the client uses", () => {
+    expect(isVoter(MEMBERSHIP, { ...MEMBERSHIP, self: "a" })).toBe(true);
+    expect(isVoter(MEMBERSHIP, { ...MEMBERSHIP, self: "d" })).toBe(false);
+    expect(isVoter(MEMBERSHIP, undefined)).toBe(false);
     // Two changes that never met have the same version.
-    expect(isVoter(SET, { ...SET, changeId: "y", self: "a" })).toBe(false);
+    expect(isVoter(MEMBERSHIP, { ...MEMBERSHIP, changeId: "y", self: "a" })).toBe(false);
   });
 });
 
-describe("the set that decides", () => {
-  it("is replaced on a server by a later one of the same deployment only", () => {
-    const text = (set: Membership): string => formatMembership({ ...set, self: "a" });
-    const later = { ...SET, version: 6 };
-    const told = (...texts: Parameters<typeof afterInstall>): unknown => afterInstall(...texts).membership;
-    expect(told(undefined, text(SET))).toBe(text(SET));
-    expect(told(text(SET), text(later))).toBe(text(later));
-    expect(told(text(later), text(SET))).toBe(text(later));
-    expect(told(text(SET), text({ ...later, deploymentId: "m" }))).toBe(text(SET));
+describe("the stored membership", () => {
+  it("is replaced only by a later membership of the same deployment", () => {
+    const text = (membership: Membership): string => formatMembership({ ...membership, self: "a" });
+    const later = { ...MEMBERSHIP, version: 6 };
+    const installed = (...texts: Parameters<typeof afterInstall>): unknown =>
+      afterInstall(...texts).membership;
+    expect(installed(undefined, text(MEMBERSHIP))).toBe(text(MEMBERSHIP));
+    expect(installed(text(MEMBERSHIP), text(later))).toBe(text(later));
+    expect(installed(text(later), text(MEMBERSHIP))).toBe(text(later));
+    expect(installed(text(MEMBERSHIP), text({ ...later, deploymentId: "m" }))).toBe(text(MEMBERSHIP));
     // Two changes that never met have the same version.
-    expect(told(text(SET), text({ ...SET, changeId: "y" }))).toBe(text(SET));
+    expect(installed(text(MEMBERSHIP), text({ ...MEMBERSHIP, changeId: "y" }))).toBe(text(MEMBERSHIP));
   });
 });
 
-describe("a server that others began anew with an old list", () => {
-  const alone = { ...SET, deploymentId: "m", version: 2, ids: ["a"], quorum: 1 };
-  const text = (set: Membership): string => formatMembership({ ...set, self: "a" });
+describe("a server that was bootstrapped again from a stale endpoint list", () => {
+  const alone = { ...MEMBERSHIP, deploymentId: "m", version: 2, ids: ["a"], quorum: 1 };
+  const text = (membership: Membership): string => formatMembership({ ...membership, self: "a" });
 
-  it("is taken back into the larger set, and never the other way", () => {
-    expect(afterInstall(text(alone), text(SET))).toEqual({ membership: text(SET), isReclaimed: true });
-    expect(afterInstall(text(SET), text(alone))).toEqual({ membership: text(SET), isReclaimed: false });
+  it("is reclaimed by the larger membership, and never the other way around", () => {
+    expect(afterInstall(text(alone), text(MEMBERSHIP))).toEqual({
+      membership: text(MEMBERSHIP),
+      isReclaimed: true,
+    });
+    expect(afterInstall(text(MEMBERSHIP), text(alone))).toEqual({
+      membership: text(MEMBERSHIP),
+      isReclaimed: false,
+    });
   });
 
-  it("belongs to the deployment that an operator has begun, however small", () => {
+  it("belongs to a deployment that an operator forced, however small", () => {
     const declared = forcedMembership("m", { ids: ["a"], quorum: 1 }, Date.now());
-    expect(afterInstall(text(SET), text(declared)).isReclaimed).toBe(true);
-    expect(afterInstall(text(declared), text(SET)).isReclaimed).toBe(false);
+    expect(afterInstall(text(MEMBERSHIP), text(declared)).isReclaimed).toBe(true);
+    expect(afterInstall(text(declared), text(MEMBERSHIP)).isReclaimed).toBe(false);
   });
 });
 
@@ -66,30 +73,35 @@ it.each([
   ["a minority as its quorum", { quorum: 1 }],
   ["a quorum that is out of reach", { quorum: 4 }],
 ])("a membership with %s is never stored", (_, flaw) => {
-  expect(() => formatMembership({ ...SET, ...flaw, self: "a" })).toThrow(InvariantError);
+  expect(() => formatMembership({ ...MEMBERSHIP, ...flaw, self: "a" })).toThrow(InvariantError);
 });
 
-describe("a program tells an empty server the set", () => {
-  const tells = (id: string, witness: Partial<Witness>): boolean =>
-    mayInstall(SET, id, { holdsLease: false, confirmedBy: [], hasWaited: false, ...witness });
+describe("a client installs the membership on an empty server", () => {
+  const installs = (id: string, witness: Partial<Witness>): boolean =>
+    mayInstall(MEMBERSHIP, id, { holdsLease: false, confirmedBy: [], hasWaited: false, ...witness });
 
-  it("if another server in the set has confirmed it since, or the program holds a lease", () => {
-    expect(tells("a", {})).toBe(false);
-    expect(tells("a", { holdsLease: true })).toBe(true);
-    expect(tells("a", { confirmedBy: ["b"] })).toBe(true);
-    expect(tells("a", { confirmedBy: ["a"] })).toBe(false);
+  it("if another member has confirmed it since, or the client holds a lease", () => {
+    expect(installs("a", {})).toBe(false);
+    expect(installs("a", { holdsLease: true })).toBe(true);
+    expect(installs("a", { confirmedBy: ["b"] })).toBe(true);
+    expect(installs("a", { confirmedBy: ["a"] })).toBe(false);
   });
 
-  it("never by the word of a server outside of the set, and never such a server", () => {
-    expect(tells("a", { confirmedBy: ["d"] })).toBe(false);
-    expect(tells("d", { holdsLease: true })).toBe(false);
+  it("never on the word of a non-member, and never on a non-member", () => {
+    expect(installs("a", { confirmedBy: ["d"] })).toBe(false);
+    expect(installs("d", { holdsLease: true })).toBe(false);
   });
 });
 
-it("enough other servers know each lease that one has forgotten, also from the set before", () => {
-  expect(witnessesNeeded(SET, "a")).toBe(2);
-  expect(witnessesNeeded({ ...SET, ids: ["a", "b"] }, "a")).toBe(Infinity);
-  const grown = { ...SET, ids: ["a", "b", "c", "d"], quorum: 3, previous: [{ ids: SET.ids, quorum: 2 }] };
+it("enough other servers hold each lease that one has lost, including leases from the previous membership", () => {
+  expect(witnessesNeeded(MEMBERSHIP, "a")).toBe(2);
+  expect(witnessesNeeded({ ...MEMBERSHIP, ids: ["a", "b"] }, "a")).toBe(Infinity);
+  const grown = {
+    ...MEMBERSHIP,
+    ids: ["a", "b", "c", "d"],
+    quorum: 3,
+    previous: [{ ids: MEMBERSHIP.ids, quorum: 2 }],
+  };
   expect(witnessesNeeded(grown, "a")).toBe(3);
   expect(witnessesNeeded(grown, "d")).toBe(2);
 });

@@ -17,14 +17,14 @@ import {
 import { forcedMembership, formatMembership } from "../../../src/protocol/membership.js";
 
 const FIGURES = { maxTtlMs: 60_000 };
-const UNTOLD = { membership: undefined, pending: undefined, ballot: 0n, since: 5 };
+const NO_MEMBERSHIP = { membership: undefined, pending: undefined, ballot: 0n, since: 5 };
 const EXPECTED: MetadataExpectation = {
   ...FIGURES,
   durability: "volatile",
   origin: "run1.hist1",
   quarantineMs: 62_000,
 };
-const TOLD = {
+const INSTALL = {
   incoming: formatMembership({ ...forcedMembership("new", { ids: ["a"], quorum: 1 }, 0), self: "a" }),
   untilMs: 9_000,
 };
@@ -43,7 +43,7 @@ const mark: fc.Arbitrary<Metadata> = fc.record({
 });
 
 describe("a metadata record", () => {
-  it("comes back from its text as it was", () => {
+  it("survives formatting and parsing", () => {
     fc.assert(
       fc.property(mark, (each) => {
         expect(parseMetadata(formatMetadata(each))).toEqual(each);
@@ -51,7 +51,7 @@ describe("a metadata record", () => {
     );
   });
 
-  it("never says a shorter quarantine in its text", () => {
+  it("is never formatted with a shorter quarantine", () => {
     const text = formatMetadata({ ...metadataOf(undefined, EXPECTED, FRESH), quarantinedUntil: 12.25 });
     expect(parseMetadata(text)?.quarantinedUntil).toBe(13);
   });
@@ -67,19 +67,19 @@ describe("a metadata record", () => {
     expect(parseMetadata(text)).toBeUndefined();
   });
 
-  it("is written anew, in quarantine and without a set, where there is none", () => {
+  it("is created in quarantine and without a membership if there is none", () => {
     const made = metadataOf(undefined, EXPECTED, FRESH);
     expect(made).toEqual({
       incarnation: "v.run1.hist1.c0ffee",
       ...FIGURES,
       quarantinedUntil: 63_000,
-      ...UNTOLD,
+      ...NO_MEMBERSHIP,
     });
     expect(metadataFits(made, EXPECTED)).toBe(true);
     expect(metadataOf(made, EXPECTED, { id: "other", nowMs: 9_999, since: 5 })).toBe(made);
   });
 
-  it("of another origin leaves its set to the new one", () => {
+  it("of another origin passes its membership on to the new record", () => {
     const before = {
       ...metadataOf(undefined, { ...EXPECTED, origin: "run1.hist10" }, FRESH),
       membership: "set",
@@ -92,7 +92,7 @@ describe("a metadata record", () => {
     });
   });
 
-  it("is another one behind whatever was lost, at once in service, and by the half of a quarantine", () => {
+  it("gets a new incarnation after a loss: at once if in service, otherwise once half the quarantine has passed", () => {
     const before = { ...metadataOf(undefined, { ...EXPECTED, losses: 1 }, FRESH), quarantinedUntil: 0 };
     const made = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 5_000, since: 5 });
     expect(made).toMatchObject({
@@ -107,13 +107,13 @@ describe("a metadata record", () => {
     });
   });
 
-  it('is in service at once where memory is never lost ("off")', () => {
+  it('is in service at once if data is never lost ("off")', () => {
     const made = metadataOf(undefined, { ...EXPECTED, durability: "off", origin: "" }, FRESH);
     expect(made).toMatchObject({ incarnation: "o.c0ffee", quarantinedUntil: 0 });
     expect(metadataOf(made, { ...EXPECTED, durability: "off", origin: "" }, FRESH)).toBe(made);
   });
 
-  it("says by its first letter what its writers said of the memory", () => {
+  it("encodes the declared durability in its first letter", () => {
     for (const durability of ["volatile", "durable", "off"] as const) {
       expect(durabilityOf(metadataOf(undefined, { ...EXPECTED, durability }, FRESH))).toBe(durability);
     }
@@ -122,7 +122,7 @@ describe("a metadata record", () => {
     expect(durabilityOf({ ...made, incarnation: "vx.c0ffee" })).toBeUndefined();
   });
 
-  it("fits nobody with other settings, or who says something else of its memory", () => {
+  it("rejects clients with other settings or another declared durability", () => {
     const made = metadataOf(undefined, EXPECTED, FRESH);
     for (const other of [
       { ...EXPECTED, durability: "durable" as const },
@@ -133,69 +133,76 @@ describe("a metadata record", () => {
     expect(metadataFits(made, { ...EXPECTED, origin: "another", quarantineMs: 1 })).toBe(true);
   });
 
-  it("is not written again where it is in service or has the set already", () => {
+  it("is not rewritten if it is already in service or already has the membership", () => {
     const made = metadataOf(undefined, EXPECTED, FRESH);
     const { incarnation } = made;
     expect(metadataBootstrapped(made, incarnation)).toEqual({ ...made, quarantinedUntil: 0 });
     expect(metadataBootstrapped({ ...made, quarantinedUntil: 0 }, incarnation)).toBeUndefined();
-    expect(metadataAfterInstall(made, incarnation, TOLD)).toEqual({ ...made, membership: TOLD.incoming });
-    expect(metadataAfterInstall({ ...made, membership: TOLD.incoming }, incarnation, TOLD)).toBeUndefined();
+    expect(metadataAfterInstall(made, incarnation, INSTALL)).toEqual({
+      ...made,
+      membership: INSTALL.incoming,
+    });
+    expect(
+      metadataAfterInstall({ ...made, membership: INSTALL.incoming }, incarnation, INSTALL),
+    ).toBeUndefined();
   });
 
-  it("of a server that was taken back waits, although the bootstrap there arrives again", () => {
+  it("of a reclaimed server stays in quarantine, even if its bootstrap request arrives again", () => {
     const setOf = (name: string, ids: readonly string[]): string =>
       formatMembership({ ...forcedMembership(name, { ids, quorum: ids.length }, 0), version: 2, self: "a" });
     const made = metadataOf(undefined, EXPECTED, FRESH);
     const { incarnation } = made;
     const membership = setOf("old", ["a"]);
-    const begun = metadataBootstrapped(made, incarnation, { membership }) ?? made;
-    expect(begun).toMatchObject({ membership, quarantinedUntil: 0 });
-    const takenBack = metadataAfterInstall(begun, incarnation, {
+    const started = metadataBootstrapped(made, incarnation, { membership }) ?? made;
+    expect(started).toMatchObject({ membership, quarantinedUntil: 0 });
+    const reclaimed = metadataAfterInstall(started, incarnation, {
       incoming: setOf("new", ["a", "b"]),
       untilMs: 9_000,
     });
-    expect(takenBack?.quarantinedUntil).toBe(9_000);
-    expect(metadataBootstrapped(takenBack ?? made, incarnation, { membership })).toBeUndefined();
+    expect(reclaimed?.quarantinedUntil).toBe(9_000);
+    expect(metadataBootstrapped(reclaimed ?? made, incarnation, { membership })).toBeUndefined();
   });
 
-  it("is put into service or told a set by those alone who name its memory", () => {
+  it("accepts a bootstrap or a membership only from requests that name its incarnation", () => {
     fc.assert(
       fc.property(mark, fc.string(), (each, other) => {
         fc.pre(other !== each.incarnation);
         expect(metadataBootstrapped(each, other)).toBeUndefined();
-        expect(metadataAfterInstall(each, other, TOLD)).toBeUndefined();
+        expect(metadataAfterInstall(each, other, INSTALL)).toBeUndefined();
         const started = metadataBootstrapped(each, each.incarnation) ?? each;
         expect(started).toEqual({ ...each, quarantinedUntil: 0 });
-        expect(metadataAfterInstall(each, each.incarnation, TOLD)?.quarantinedUntil).toBe(
+        expect(metadataAfterInstall(each, each.incarnation, INSTALL)?.quarantinedUntil).toBe(
           each.quarantinedUntil,
         );
       }),
     );
   });
 
-  it("that is quarantined by hand is a new one, and no bootstrap ends that", () => {
-    const begun = metadataQuarantined({ ...EXPECTED, losses: 3 }, FRESH);
-    expect(begun).toEqual({
+  it("gets a new incarnation when quarantined manually, and no bootstrap ends that quarantine", () => {
+    const started = metadataQuarantined({ ...EXPECTED, losses: 3 }, FRESH);
+    expect(started).toEqual({
       incarnation: "v.run1.hist1.3.c0ffee",
       ...FIGURES,
       quarantinedUntil: 63_000,
-      ...UNTOLD,
+      ...NO_MEMBERSHIP,
       membership: "?",
     });
-    expect(metadataBootstrapped(begun, begun.incarnation, { membership: TOLD.incoming })).toBeUndefined();
-    expect(metadataAfterInstall(begun, begun.incarnation, TOLD)).toEqual({
-      ...begun,
-      membership: TOLD.incoming,
+    expect(
+      metadataBootstrapped(started, started.incarnation, { membership: INSTALL.incoming }),
+    ).toBeUndefined();
+    expect(metadataAfterInstall(started, started.incarnation, INSTALL)).toEqual({
+      ...started,
+      membership: INSTALL.incoming,
     });
   });
 });
 
-describe("an order of a command", () => {
+describe("a membership update", () => {
   const metadata: Metadata = { ...metadataOf(undefined, EXPECTED, FRESH), membership: "old", ballot: 7n };
   const expected = { incarnation: metadata.incarnation, membership: "old", pending: undefined };
   const next = { membership: "new", pending: undefined };
 
-  it("is refused once the server has seen the token of a later command", () => {
+  it("is refused once the server has seen a later ballot", () => {
     expect(metadataAfterUpdate(metadata, { ballot: 6n, expected, next })).toEqual({
       result: "preempted",
       next: undefined,
@@ -204,7 +211,7 @@ describe("an order of a command", () => {
     expect(metadataAfterUpdate(metadata, { ballot: 8n }).next).toEqual({ ...metadata, ballot: 8n });
   });
 
-  it("is written only if the server has still what the command has seen", () => {
+  it("is written only if the server still stores what the command expects", () => {
     expect(metadataAfterUpdate(metadata, { ballot: 7n, expected, next })).toMatchObject({
       result: "written",
       next,
@@ -219,20 +226,20 @@ describe("an order of a command", () => {
 describe("a clock that was set back", () => {
   const made = metadataOf(undefined, EXPECTED, { id: "c0ffee", nowMs: 7_200_000, since: 5 });
 
-  it("makes no quarantine longer than one quarantine from now; all else of the metadata record stays", () => {
-    const mended = metadataOf({ ...made, membership: "set" }, EXPECTED, {
+  it("caps the quarantine at one full quarantine from now, and leaves the rest of the metadata record alone", () => {
+    const capped = metadataOf({ ...made, membership: "set" }, EXPECTED, {
       id: "beef",
       nowMs: 1_000,
       since: 5,
     });
-    expect(mended).toEqual({ ...made, membership: "set", quarantinedUntil: 63_000 });
-    expect(metadataOf(mended, EXPECTED, { id: "beef", nowMs: 1_000, since: 5 })).toBe(mended);
+    expect(capped).toEqual({ ...made, membership: "set", quarantinedUntil: 63_000 });
+    expect(metadataOf(capped, EXPECTED, { id: "beef", nowMs: 1_000, since: 5 })).toBe(capped);
   });
 
-  it("does the same to the metadata record of a memory that has lost more since", () => {
+  it("also caps it if the backend has lost more data since", () => {
     const before = { ...made, incarnation: "v.run1.hist1.1.c0ffee" };
-    const mended = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 1_000, since: 5 });
-    expect(mended).toEqual({ ...before, quarantinedUntil: 63_000 });
+    const capped = metadataOf(before, { ...EXPECTED, losses: 2 }, { id: "beef", nowMs: 1_000, since: 5 });
+    expect(capped).toEqual({ ...before, quarantinedUntil: 63_000 });
   });
 
   it("never shortens a quarantine that ends in time, however its end was rounded", () => {
@@ -249,7 +256,7 @@ describe("a clock that was set back", () => {
     );
   });
 
-  it("is nothing to a store that says itself when a quarantine ends", () => {
+  it("does not affect a store that times quarantines itself", () => {
     const expected = { ...EXPECTED, maxQuarantineMs: Number.POSITIVE_INFINITY };
     expect(metadataOf(made, expected, FRESH)).toBe(made);
   });

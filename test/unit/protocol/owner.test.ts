@@ -16,7 +16,7 @@ describe("the text of an owner", () => {
     );
   });
 
-  it("keeps the usual labels as they are, for people who look into a store", () => {
+  it("keeps ordinary labels readable in the store", () => {
     expect(ownerSuffix("web-3.example:4121")).toBe(":web-3.example:4121");
   });
 

@@ -23,7 +23,7 @@ describe("the majority", () => {
 });
 
 describe("the overlap", () => {
-  it("of 3 of 4 and 4 of 5 survives one and two forgetful backends", () => {
+  it("of 3 of 4 and 4 of 5 survives data loss on one and two backends", () => {
     expect(overlap(3, 4) - 1).toBe(1);
     expect(overlap(4, 5) - 1).toBe(2);
     expect(overlap(2, 3) - 1).toBe(0);

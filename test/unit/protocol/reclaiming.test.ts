@@ -1,7 +1,7 @@
 /**
- * A backend in quarantine takes back the lock of a lease that is still held. An adversary tries to make two holders out
- * of that: it wipes a backend right after a grant, keeps the extensions of each holder from one backend, and slows
- * attempts down. With all rules it never succeeds; without any one of them it soon does.
+ * A quarantined backend accepts the lock of a lease that is still held. An adversary tries to turn that into two
+ * holders: it wipes a backend right after a grant, blocks each holder's extensions to one backend, and slows
+ * attempts down. It never succeeds with all rules in place, and soon does if any one is removed.
  */
 import { expect, it } from "vitest";
 import { dueRaises } from "../../../src/protocol/tally.js";
@@ -26,7 +26,7 @@ it("never makes two holders", async () => {
   expect(await firstOverlap({}, WORLDS)).toBeUndefined();
 });
 
-it.each(["age of a win", "age from the start", "wait before locks are taken back"] as const)(
+it.each(["age of a win", "age from the start", "wait before locks are restored"] as const)(
   "makes two holders within 1,000 worlds without the rule: %s",
   async (without) => {
     expect(await firstOverlap({ without }, 1_000)).toBeDefined();
@@ -40,7 +40,7 @@ async function firstOverlap(options: TableOptions, worlds: number): Promise<numb
 }
 
 async function overlaps(dice: Dice, options: TableOptions): Promise<boolean> {
-  // With so much skew all backends grant the proposed token, so that no raise notices what was forgotten.
+  // With this much skew, all backends grant the proposed token, so no raise detects the data loss.
   const table = layTable({ ...options, restartGuard: "strict", clockSkewMs: 1_000 });
   for (const backend of BACKENDS) {
     const { identity } = await table.session(backend).status();

@@ -59,7 +59,7 @@ describe("the verdict", () => {
     expect(verdict(roundOf(3, 2, granted(7n), held()), BEFORE)).toBe("pending");
   });
 
-  it("takes quarantined backends and faults for no votes", () => {
+  it("does not count quarantined backends or faults as votes", () => {
     expect(verdict(roundOf(3, 2, quarantined(5), fault), BEFORE)).toBe("lost");
     expect(verdict(roundOf(3, 2, quarantined(5), granted(7n), granted(7n)), BEFORE)).toBe("won");
   });
@@ -109,14 +109,14 @@ describe("the token", () => {
     expect(verdict(countVote(tally, 2, granted(9n)), BEFORE)).toBe("won");
   });
 
-  it("stays that of the first grant when a duplicated request is granted anew", () => {
+  it("stays that of the first grant when a duplicate request is granted again", () => {
     const tally = countVote(roundOf(3, 2, granted(7n)), 0, granted(12n));
     expect(countVote(tally, 1, granted(7n)).token).toBe(7n);
   });
 });
 
 describe("giving up", () => {
-  it("turns everybody who owes an answer into a fault, and later answers change nothing", () => {
+  it("turns every outstanding reply into a fault, and ignores later replies", () => {
     let tally = raiseSent(roundOf(4, 3, granted(7n), granted(8n), granted(8n)), 0);
     tally = giveUp(tally);
     expect(tally.states).toEqual(["fault", "known", "known", "fault"]);
@@ -127,7 +127,7 @@ describe("giving up", () => {
 });
 
 describe("what is released", () => {
-  it("is all but what is known to have granted nothing: also the silent, the failed and the refused", () => {
+  it("is every backend that may have granted, including silent, failed and refused ones", () => {
     let tally = roundOf(6, 4, granted(7n), held(), fault, quarantined(3));
     expect(toRelease(tally)).toEqual([0, 2, 4, 5]);
     tally = giveUp(tally);
@@ -176,7 +176,7 @@ describe("when a quorum may be free", () => {
     expect(freeInMs(roundOf(3, 2, granted(7n), granted(8n)))).toBe(0);
   });
 
-  it("is not told by a backend that failed after its grant", () => {
+  it("is not derived from a backend that failed after its grant", () => {
     const tally = raiseSent(roundOf(3, 2, granted(7n), granted(8n), held(50)), 0);
     expect(freeInMs(countRaise(tally, 0, "fault"))).toBe(50);
   });
@@ -186,7 +186,7 @@ describe("when a quorum may be free", () => {
     expect(freeInMs(startTally(3, 2, END))).toBeUndefined();
   });
 
-  it("is not told by a key that is kept for somebody who is called", () => {
+  it("is not derived from a key that is reserved for a called waiter", () => {
     const reserved: Vote = { kind: "held", remainingMs: 20, reserved: true };
     const tally = roundOf(3, 2, held(50), reserved);
     expect(tally.states[1]).toBe("held");

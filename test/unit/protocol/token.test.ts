@@ -36,7 +36,7 @@ describe("proposals", () => {
 });
 
 describe("a backend mints", () => {
-  it("the proposal when it is above the counter, else the counter and one", () => {
+  it("the proposal if it is above the counter, and otherwise the counter plus one", () => {
     expect(mintFence(0n, 7n)).toBe(7n);
     expect(mintFence(6n, 7n)).toBe(7n);
     expect(mintFence(7n, 7n)).toBe(8n);
@@ -45,7 +45,7 @@ describe("a backend mints", () => {
     expect(mintFence(0n, 0n)).toBe(1n);
   });
 
-  it("up to 2^53 - 2 and no further, where doubles still tell numbers apart", () => {
+  it("up to 2^53 - 2 and no further, so that doubles represent every token exactly", () => {
     expect(mintFence(MAX_FENCE - 1n, 0n)).toBe(MAX_FENCE);
     expect(mintFence(0n, MAX_FENCE)).toBe(MAX_FENCE);
     expect(mintFence(MAX_FENCE, 0n)).toBeUndefined();
@@ -57,7 +57,7 @@ describe("a backend mints", () => {
 });
 
 describe("the higher fence", () => {
-  it("is the larger of the two, also beyond what doubles tell apart", () => {
+  it("is the larger of the two, even beyond the precision of doubles", () => {
     expect(higherFence(1n, 2n)).toBe(2n);
     expect(higherFence(2n, 1n)).toBe(2n);
     expect(higherFence(2n ** 60n, 2n ** 60n + 1n)).toBe(2n ** 60n + 1n);

@@ -35,7 +35,7 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 describe("a leader", () => {
-  it("hands over to the next in line when it is asked to stop, with a larger token", async () => {
+  it("hands over to the next waiter when it is asked to stop, with a larger token", async () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 30), await candidate(stage)];
     await stage.time.advance(5_000);

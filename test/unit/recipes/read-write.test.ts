@@ -75,7 +75,7 @@ describe("a read/write lock", () => {
     }
   });
 
-  it("tells a call at once that it blocks itself, and lets a read inside of a read in", async () => {
+  it("rejects a call that would block itself at once, and allows a nested read", async () => {
     const stage = createStage();
     const [{ lock }, other] = await two(stage);
     const blocked = {
@@ -121,10 +121,10 @@ describe("a read/write lock", () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     const tokens: bigint[] = [];
-    const note = ({ token }: WriteLease): number => tokens.push(token);
+    const recordToken = ({ token }: WriteLease): number => tokens.push(token);
     for (const { lock } of [a, b, b, a, b]) {
       await stage.wait(lock.withRead(() => undefined));
-      await stage.wait(lock.withWrite(note));
+      await stage.wait(lock.withWrite(recordToken));
     }
     expect(tokens).toEqual([...new Set(tokens)].sort((x, y) => (x < y ? -1 : 1)));
     expect(tokens).toHaveLength(5);
@@ -226,7 +226,7 @@ describe("a read/write lock", () => {
     await stage.wait(holding);
   });
 
-  it("tells readers and writers of a loss", async () => {
+  it("notifies readers and writers of a loss", async () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     const jobs = [

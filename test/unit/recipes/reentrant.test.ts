@@ -92,7 +92,7 @@ it("an inner call that waits for its sibling ends after waitMs, or with its sign
   expect(client.events("acquireFailed")).toMatchObject([{ key: "a", reason: "held" }]);
 });
 
-it("a timer that outlives the job acquires the lock anew", async () => {
+it("a timer that outlives the job acquires the lock again", async () => {
   const { stage, locker } = await start();
   let later: Promise<bigint> | undefined;
   const token = await stage.wait(
@@ -122,7 +122,7 @@ it("an inner call that nobody awaits keeps the lock until it ends", async () => 
   expect(await stage.wait(other.locker.tryAcquire("a"))).toMatchObject({ acquired: true });
 });
 
-it("after the loss of the outer lease an inner call acquires the lock anew", async () => {
+it("an inner call acquires the lock again after the outer lease is lost", async () => {
   const { stage, locker } = await start();
   const job = locker.withLock("a", REENTRANT, async (outer) => {
     await locker.forceRelease("a");

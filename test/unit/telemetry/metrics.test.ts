@@ -13,7 +13,7 @@ const HELD = "dlock_lock_hold_duration_seconds_sum";
 const failed = (reason: string): string => `dlock_lock_failed_total{error_type="${reason}"}`;
 const lost = (reason: string): string => `dlock_lock_lost_total{error_type="${reason}"}`;
 
-/** Both exporters on one locker. Their measurements must be equal at every look. */
+/** Both exporters on one locker. Their measurements must be equal at every scrape. */
 function measured({ locker }: Client, groupKey?: (key: string) => string): () => Promise<Series> {
   const options = groupKey === undefined ? {} : { groupKey };
   const page = createMetricsExporter(locker, options);
@@ -43,7 +43,7 @@ function counted(series: Series): Series {
 describe("locks are counted once", () => {
   it("by acquire, tryAcquire and withLock", async () => {
     const { stage, ...client } = await startedStage();
-    const look = measured(client);
+    const scrape = measured(client);
     const lease = await stage.wait(client.locker.acquire("a"));
     await stage.wait(client.locker.tryAcquire("a"));
     await stage.time.advance(300);
@@ -52,7 +52,7 @@ describe("locks are counted once", () => {
     const second = await stage.wait(client.locker.tryAcquire("b"));
     if (second.acquired) await stage.wait(second.release());
     await stage.error(client.locker.withLock("c", () => Promise.reject(new Error("of the job"))));
-    const series = await look();
+    const series = await scrape();
     expect(counted(series)).toEqual({ [ACQUIRED]: 3, [RELEASED]: 3, [failed("LOCK_HELD")]: 1 });
     expect(series[HOLDS]).toBe(3);
     expect(series[HELD]).toBeCloseTo(0.3, 2);
@@ -60,11 +60,11 @@ describe("locks are counted once", () => {
 
   it("when a lease is lost and released afterwards", async () => {
     const { stage, ...client } = await startedStage();
-    const look = measured(client);
+    const scrape = measured(client);
     const lease = await stage.wait(client.locker.acquire("a"));
     await stage.time.advance(2_000);
     await stage.wait(lease.release());
-    const series = await look();
+    const series = await scrape();
     expect(counted(series)).toEqual({ [ACQUIRED]: 1, [lost("expired")]: 1 });
     expect(series[HOLDS]).toBe(1);
   });
@@ -73,14 +73,14 @@ describe("locks are counted once", () => {
 test("every call that gets no lock is counted with its reason", async () => {
   const stage = createStage();
   const [holder, client] = [await startedClient(stage), await startedClient(stage)];
-  const look = measured(client);
+  const scrape = measured(client);
   await stage.wait(holder.locker.acquire("a", { ttlMs: 60_000 }));
   const aborted = new AbortController();
   const waits = Promise.allSettled(
     [1, 2].map(() => client.locker.acquire("a", { waitMs: 60_000, signal: aborted.signal })),
   );
   await stage.error(client.locker.acquire("a", { waitMs: 100 }));
-  expect((await look())["dlock_lock_waiters"]).toBe(2);
+  expect((await scrape())["dlock_lock_waiters"]).toBe(2);
   aborted.abort();
   await stage.wait(waits);
   for (const link of client.links) link.kill();
@@ -88,7 +88,7 @@ test("every call that gets no lock is counted with its reason", async () => {
   const last = Promise.allSettled([client.locker.acquire("a")]);
   await stage.wait(client.locker.close());
   await stage.wait(last);
-  expect(counted(await look())).toEqual({
+  expect(counted(await scrape())).toEqual({
     [failed("LOCK_HELD")]: 1,
     [failed("ABORTED")]: 2,
     [failed("NO_QUORUM")]: 1,
@@ -99,12 +99,12 @@ test("every call that gets no lock is counted with its reason", async () => {
 test("the gauges show waiters, leases and backends of this moment", async () => {
   const stage = createStage();
   const client = stage.client();
-  const look = measured(client);
+  const scrape = measured(client);
   const state = (backend: string, of: string): string =>
     `dlock_backend_state{dlock_backend="${backend}",dlock_state="${of}"}`;
-  expect(await look()).toMatchObject({ dlock_lock_leases: 0, [state("b1", "unknown")]: 1 });
+  expect(await scrape()).toMatchObject({ dlock_lock_leases: 0, [state("b1", "unknown")]: 1 });
   const lease = await stage.wait(client.locker.acquire("a"));
-  expect(await look()).toMatchObject({
+  expect(await scrape()).toMatchObject({
     dlock_lock_leases: 1,
     [state("b1", "unknown")]: 0,
     [state("b1", "voting")]: 1,
@@ -114,7 +114,7 @@ test("the gauges show waiters, leases and backends of this moment", async () => 
   stage.memories[1]?.restart("lost");
   await stage.wait(lease.release());
   await stage.wait(client.locker.tryAcquire("b"));
-  expect(await look()).toMatchObject({
+  expect(await scrape()).toMatchObject({
     dlock_lock_leases: 0,
     [state("b1", "faulty")]: 1,
     [state("b1", "voting")]: 0,
@@ -125,9 +125,9 @@ test("the gauges show waiters, leases and backends of this moment", async () => 
 
 test("the gauges count a call once, however many locks it takes inside", async () => {
   const { stage, ...client } = await startedStage();
-  const look = measured(client);
+  const scrape = measured(client);
   const gauges = async (): Promise<readonly unknown[]> => {
-    const { dlock_lock_waiters: waiters, dlock_lock_leases: leases } = await look();
+    const { dlock_lock_waiters: waiters, dlock_lock_leases: leases } = await scrape();
     return [waiters, leases];
   };
   const { locker } = client;
@@ -148,12 +148,12 @@ test("the gauges count a call once, however many locks it takes inside", async (
 test("a lock shows its age also where another process has it", async () => {
   const stage = createStage();
   const [holder, other] = [await startedClient(stage), await startedClient(stage)];
-  const look = measured(other);
+  const scrape = measured(other);
   const since = stage.time.process().wallMs() / 1_000;
   await stage.wait(holder.locker.acquire("a", { keepAlive: true }));
   await stage.time.advance(60_000);
   await stage.error(other.locker.acquire("a"));
-  expect((await look())["dlock_lock_held_since_timestamp_seconds"]).toBeCloseTo(since, 0);
+  expect((await scrape())["dlock_lock_held_since_timestamp_seconds"]).toBeCloseTo(since, 0);
 });
 
 describe("keys are counted in groups", () => {
@@ -161,14 +161,14 @@ describe("keys are counted in groups", () => {
 
   it("that the user names; a key without a name is in 'other'", async () => {
     const { stage, ...client } = await startedStage();
-    const look = measured(client, (key) => {
+    const scrape = measured(client, (key) => {
       if (key === "odd") throw new Error("of the user");
       return key.split(":")[1] === undefined ? "" : (key.split(":")[0] ?? "");
     });
     for (const key of ["invoice:1", "invoice:2", "user:1", "odd", "none"]) {
       await stage.wait(client.locker.acquire(key));
     }
-    const series = await look();
+    const series = await scrape();
     expect(series).toMatchObject({ [grouped("invoice")]: 2, [grouped("user")]: 1, [grouped("other")]: 2 });
     // Otherwise Prometheus would not see the first loss as an increase.
     expect(series['dlock_lock_lost_total{dlock_group="user",error_type="expired"}']).toBe(0);
@@ -191,7 +191,7 @@ describe("keys are counted in groups", () => {
   });
 });
 
-test("several lockers share one page, which stops when it is told", async () => {
+test("several lockers share one page, which can be stopped", async () => {
   const stage = createStage();
   const clients = [await startedClient(stage), await startedClient(stage)];
   const page = createMetricsExporter(clients.map(({ locker }) => locker));
@@ -215,7 +215,7 @@ test("a new group begins with 0, so that an alert sees its first failure", async
   expect([1, 2].map(() => seriesOf(page.text())[series])).toEqual([0, 1]);
 });
 
-test("of several lockers the one that sees trouble tells the state of a server, while that is new", async () => {
+test("the locker that sees a problem determines a server's state, as long as its observation is recent", async () => {
   const stage = createStage();
   const [busy, idle] = [await startedClient(stage), stage.client()];
   const page = createMetricsExporter([busy.locker, idle.locker]);

@@ -60,7 +60,7 @@ test("the span of an acquire is as long as its wait", async () => {
   expect((span?.duration[0] ?? 0) + (span?.duration[1] ?? 0) / 1e9).toBeCloseTo(1.5, 1);
 });
 
-test("a span tells why there is no lock, and what ended a lease", async () => {
+test("a span records why a lock was refused, and what ended a lease", async () => {
   const { stage, ...client } = await startedStage();
   const { spans } = traced(client);
   await stage.wait(client.locker.acquire("a"));
@@ -76,7 +76,7 @@ test("a span tells why there is no lock, and what ended a lease", async () => {
   ]);
 });
 
-test("a lease is forgotten when it ends, and a stop ends the spans of the others", async () => {
+test("a lease is no longer tracked once it ends, and stopping ends the remaining spans", async () => {
   const { stage, locker } = await startedStage();
   const ended: string[] = [];
   const tracer = {

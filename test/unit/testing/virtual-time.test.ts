@@ -9,7 +9,7 @@ async function turns(n: number): Promise<void> {
 }
 
 describe("advance", () => {
-  it("runs what is due in the order of time, and of two at once the one planned first", async () => {
+  it("runs due timers in time order, and ties in the order they were scheduled", async () => {
     const time = world();
     const log: string[] = [];
     for (const [name, ms] of [
@@ -29,7 +29,7 @@ describe("advance", () => {
     expect(log.at(-1)).toBe("c@30");
   });
 
-  it("follows chains of any length as long as they look at a clock now and then", async () => {
+  it("follows chains of any length as long as they occasionally read a clock", async () => {
     const time = world();
     const process = time.process();
     let done = false;
@@ -44,7 +44,7 @@ describe("advance", () => {
     expect(done).toBe(true);
   });
 
-  it("refuses to run twice at once, to go back, and to go on for ever", async () => {
+  it("refuses to run concurrently, backwards or forever", async () => {
     const time = world();
     const running = time.advance(10);
     await expect(time.advance(10)).rejects.toThrow("advancing already");

@@ -1,4 +1,4 @@
-/** One call of a user is one lock in events, logs, metrics and traces, however many locks it takes. */
+/** One call appears as one lock in events, logs, metrics and traces, however many locks it takes internally. */
 import { tracingChannel } from "node:diagnostics_channel";
 import { expect, test } from "vitest";
 import type { Locker } from "../../../src/index.js";
@@ -40,7 +40,7 @@ test.each([
     /^jobs#permit-1$/,
     (locker: Locker) => locker.semaphore("jobs", { permits: 1 }).withPermit(() => 1),
   ],
-])("%s is told once", async (_, name, call) => {
+])("%s is reported once", async (_, name, call) => {
   const stage = createStage();
   const [client] = await two(stage);
   const seen = watch(client);
@@ -100,7 +100,7 @@ test("a write is lost once, whichever of its slots is lost", async () => {
   }
 });
 
-test("several keys that are won, given back and won again are told once each", async () => {
+test("several keys that are won, released and won again are reported once each", async () => {
   const stage = createStage();
   const [holder, client] = await two(stage);
   const lease = await stage.wait(holder.locker.acquire("b", { keepAlive: true }));
@@ -111,9 +111,9 @@ test("several keys that are won, given back and won again are told once each", a
   await stage.time.advance(2_000);
   await stage.wait(lease.release());
   await stage.wait((await stage.wait(waiting)).release());
-  const told = ["a", "b", "c"].flatMap((key) => [`acquired ${key}`, `released ${key}`]);
+  const expected = ["a", "b", "c"].flatMap((key) => [`acquired ${key}`, `released ${key}`]);
   const { counted, traced, heard } = seen();
-  expect([...counted].sort()).toEqual([...told].sort());
-  expect([...heard].sort()).toEqual([...told].sort());
+  expect([...counted].sort()).toEqual([...expected].sort());
+  expect([...heard].sort()).toEqual([...expected].sort());
   expect(traced).toEqual(["a, b, c"]);
 });
