@@ -145,7 +145,7 @@ export class Turn {
     return this;
   }
 
-  /** A holder keeps its lease if a quorum still has its lock or takes it back. Otherwise the lease expires. */
+  /** A holder keeps its lease if a quorum still has its lock or restores it. Otherwise the lease expires. */
   extend(): this {
     this.heartbeat();
     const confirming = this.#voters().filter((each) => this.#isFree(each));

@@ -4,19 +4,19 @@
  * events a minute.
  */
 
-/** Something that is going to happen. */
+/** A scheduled event. */
 export interface Happening {
   /** True time, in milliseconds from 0. */
   readonly atMs: number;
   readonly order: number;
-  /** Undefined once it was called off. */
+  /** Undefined once the event is cancelled. */
   run: (() => void) | undefined;
 }
 
-/** A priority queue of happenings. */
+/** A priority queue of events. */
 export interface Agenda {
   plan(atMs: number, run: () => void): Happening;
-  /** Takes out the next one that was not called off and happens at `endMs` at the latest. */
+  /** Removes and returns the next event that isn't cancelled and is due by `endMs`. */
   takeUntil(endMs: number): Happening | undefined;
 }
 

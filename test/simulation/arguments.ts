@@ -4,7 +4,7 @@ import { INSIDE_NAMES, OUTSIDE_NAMES, PROFILES, type ProfileName } from "./profi
 
 export type Arguments = ReturnType<typeof parseArguments>;
 
-/** A wrong option, in one line. */
+/** An invalid option, with a one-line message. */
 export class UsageError extends Error {
   override readonly name: string = "UsageError";
 }

@@ -19,17 +19,17 @@ async function trace(seed: number, name: ProfileName, drain?: Drain): Promise<re
 
 describe("a seed", () => {
   // "turn" waits for a turn of the event loop at each event; "tick" is the cheap way that all other tests use.
-  it.each(NAMES)("decides everything in a world of profile %s, however promises settle", async (name) => {
+  it.each(NAMES)("determines a whole world of profile %s, however promises are drained", async (name) => {
     const first = await trace(3, name, "tick");
     expect(first.length).toBeGreaterThan(50);
     expect(await trace(3, name, "turn")).toEqual(first);
   });
 
-  it("decides what another one decides otherwise", async () => {
+  it("gives a different world than another seed", async () => {
     expect(await trace(4, "strict")).not.toEqual(await trace(3, "strict"));
   });
 
-  it("decides the same without a trace", async () => {
+  it("gives the same world without tracing", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       const plan = drawPlan(seed, "auto");
       const { figures } = await judge(plan, { trace: () => undefined });

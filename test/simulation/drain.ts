@@ -4,23 +4,23 @@
  * handle promise chains of any length, and a test compares their traces.
  */
 
-/** A stretch of virtual time: has the next event happen; false when there is none left in it. */
+/** An interval of virtual time. Each call runs the next event, and returns false when none is left. */
 export type Stretch = () => boolean;
 
-/** A world in progress: it yields the stretches of its time, and returns what came of it. */
+/** A world in progress, which yields intervals of time and returns its outcome. */
 export type Running<T> = Generator<Stretch, T, void>;
 
 /** Drains the microtask queue and reports unhandled rejections; undefined if this Node version has no such call. */
 type Tick = (() => void) | undefined;
 
 /**
- * What Node itself does between two timers. It was never a documented part of Node's interface, but is there from Node
- * 0.x to 26 and costs a tenth of a microsecond, where a turn of the event loop costs more than a simulated event.
+ * What Node itself runs between two timers. It is undocumented, but exists from Node 0.x to 26 and takes 0.1 µs,
+ * whereas a turn of the event loop costs more than a simulated event.
  */
 const found: unknown = Reflect.get(process, "_tickCallback");
 const tick: Tick = typeof found === "function" ? () => Reflect.apply(found, process, []) : undefined;
 
-/** How to drain. "turn": a turn of the event loop for each event; slow, and of documented parts only. */
+/** How to drain. "turn" uses one turn of the event loop per event, which is slow but needs only documented APIs. */
 export type Drain = "tick" | "turn";
 
 /** The cheapest way that this Node offers. */
@@ -33,7 +33,7 @@ export function drive<T>(running: Running<T>, drain: Drain = CHEAPEST): Promise<
 
 function byTicks<T>(running: Running<T>, run: () => void): Promise<T> {
   return new Promise((resolve, reject) => {
-    // Not from a microtask: the queue runs dry only when it is not running already.
+    // Don't start from a microtask: the queue can't be drained while it is already running.
     setImmediate(() => {
       try {
         for (;;) {

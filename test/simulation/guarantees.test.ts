@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { CHECKERS } from "./checkers/all.js";
 
-it("every checker watches over a sentence of the guarantees, and there is no other", () => {
+it("the guarantees page names every checker, and no others", () => {
   const page = readFileSync(new URL("../../docs/internals/guarantees.md", import.meta.url), "utf8");
   const [, section = ""] = page.split("## What tests each claim");
   const rows = section.split("\n").filter((line) => line.startsWith("|"));

@@ -4,13 +4,13 @@ import type { Instant } from "../../src/protocol/time.js";
 import type { Job } from "./schedule.js";
 import type { Sharing } from "./sharing.js";
 
-/** The assumptions of the protocol under which a world runs; they decide which rules of a promise apply. */
+/** The protocol's assumptions that hold in a world. They determine which guarantees apply. */
 export interface Assumptions {
   /** No backend lost its data, so tokens are ordered whatever the clocks do. */
   readonly noDataLoss: boolean;
-  /** Wall clocks of backends agree within clockSkewMs; they hold the proposals of clients in bounds. */
+  /** The wall clocks of backends agree within clockSkewMs, which bounds the proposals of clients. */
   readonly wallClocksAgree: boolean;
-  /** Locks end by clocks within the drift, and not at arbitrary moments. */
+  /** Locks expire by clocks within the drift bound, not at arbitrary moments. */
   readonly expiryByClock: boolean;
   /** Another backend survived every data loss, so no deployment was bootstrapped again while locks were held. */
   readonly somethingRemembers: boolean;
@@ -43,7 +43,7 @@ export interface LeaseRecord {
   readonly ends: EndRecord[];
   /** Reads the holder's lease clock at a point of true time. */
   readonly probe: (trueMs: number) => Instant;
-  /** When its process gave it up, lost it, or died. */
+  /** When its process released it, lost it, or died. */
   overAtMs: number;
 }
 
@@ -62,11 +62,11 @@ export interface LossRecord {
   readonly remainingMs: number;
 }
 
-/** A lease said that it was held, though its validity had ended. */
+/** A lease reported that it was held after its validity had ended. */
 export interface OverstatedRecord {
   readonly atMs: number;
   readonly lease: LeaseRecord;
-  /** What it said was left. */
+  /** The remaining time that it reported. */
   readonly remainingMs: number;
 }
 
@@ -82,7 +82,7 @@ export interface LastAcquireRecord {
 /** An operator deleted a lock everywhere. */
 export interface ForcedRecord {
   readonly key: string;
-  /** When it was ordered. */
+  /** When the operator issued the command. */
   readonly atMs: number;
   /** When the last backend had done it; undefined while one has not. */
   doneAtMs: number | undefined;
@@ -107,12 +107,12 @@ export interface RunRecord {
 /** One job that got several keys at once. */
 export interface CallRecord {
   readonly id: number;
-  /** The job inside of which the call was made. */
+  /** The job in which the call is nested. */
   readonly outer: CallRecord | undefined;
   readonly client: string;
   readonly leases: readonly LeaseRecord[];
   readonly beganAtMs: number;
-  /** Infinity while it runs, and where its process died. */
+  /** Infinity while the job runs, or if its process died. */
   endedAtMs: number;
   /** The keys that were lost when it began, in a process that was never disturbed. */
   readonly lost: readonly string[];
@@ -158,7 +158,7 @@ export type QueueRecord = {
   | {
       readonly kind: "freed";
       readonly key: string;
-      /** The reservation counts from there, if a client read the record before it wrote it. */
+      /** If a client read the record before writing it, the reservation counts from that read. */
       readonly readAtMs?: number;
       /** The ticket sent with the release, which is queued before the next waiter is called. */
       readonly back?: { readonly who: string; readonly since: bigint; readonly waitsMs: number };
@@ -179,9 +179,9 @@ export interface WaiterRecord {
   readonly askedAtMs: number;
   /** When it joined the queue, by backend incarnation. */
   readonly stoodAtMs: Map<string, number>;
-  /** Of its attempts. */
+  /** The owners of its attempts. */
   readonly owners: string[];
-  /** When it gave up its places, having won or not. */
+  /** When it left the queues, whether or not it won. */
   goneAtMs: number;
 }
 
@@ -196,11 +196,11 @@ export interface WakeRecord {
 /** The bounds within which the wait queues of a world can be checked. */
 export interface QueueBounds {
   readonly driftPpm: number;
-  /** The coarsest clock of a backend shows steps of this. */
+  /** The resolution of the coarsest backend clock. */
   readonly grainMs: number;
   /** The longest that an attempt may take. */
   readonly attemptMs: number;
-  /** How many backends call those who wait. */
+  /** The number of backends that call waiters. */
   readonly backends: number;
   /** How long a key may stay free while a client waits for it; undefined if this isn't checked. */
   readonly maxIdleMs: number | undefined;
@@ -259,7 +259,7 @@ export interface Violation {
   readonly what: string;
 }
 
-/** The end that a lease had at a point of true time; undefined before it was won. */
+/** The expiry of a lease as of a point of true time; undefined before it was won. */
 export function endAt(lease: Pick<LeaseRecord, "ends">, trueMs: number): Instant | undefined {
   return lease.ends.findLast(({ setAtMs }) => setAtMs <= trueMs)?.validUntil;
 }
@@ -282,7 +282,7 @@ export function isHeldAt(history: Pick<History, "forced">, lease: LeaseRecord, t
   );
 }
 
-/** A lease in words. */
+/** Describes a lease. */
 export function leaseText({ id, client, token, wonAtMs }: LeaseRecord): string {
   return `lease ${id} of ${client} with token ${token}, won at ${wonAtMs.toFixed(3)} ms`;
 }

@@ -1,4 +1,4 @@
-/** Runs a world and says what is wrong with it. */
+/** Runs a world and reports its violations. */
 import { CHECKERS } from "./checkers/all.js";
 import { drive, type Drain } from "./drain.js";
 import type { Violation } from "./history.js";
@@ -10,9 +10,9 @@ import { runWorld, type Figures } from "./world.js";
 /** A world that was run. */
 export interface Judged {
   readonly figures: Figures;
-  /** Broken promises. */
+  /** Violated guarantees. */
   readonly broken: readonly Violation[];
-  /** What is not promised in this profile, and did not hold. */
+  /** Violations of guarantees that this profile doesn't make. */
   readonly excused: readonly Violation[];
 }
 

@@ -20,17 +20,17 @@ export interface Kernel {
   /** How many events have happened. */
   readonly events: number;
   plan(atMs: number, run: () => void): Happening;
-  /** A generator of its own, so that what one part of the world draws never shifts what another draws. */
+  /** Returns a separate generator, so that draws in one part of the world never shift those in another. */
   dice(): Dice;
-  /** Undefined when nobody asked for a trace, so that its text is not even made. */
+  /** Undefined unless tracing, so that callers can skip formatting the text. */
   readonly trace: ((line: TraceLine) => void) | undefined;
-  /** Ends the world: what happened is a fault of the code, and none that it may have. */
+  /** Aborts the world because of a bug in the code under test. */
   fail(error: unknown): void;
   /** The stretch of time up to `endMs`, or until `stop` says so. */
   until(endMs: number, stop?: () => boolean): Stretch;
 }
 
-/** Draws. */
+/** A source of random values. */
 export interface Dice {
   readonly random: Random;
   between(min: number, max: number): number;

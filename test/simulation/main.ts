@@ -1,4 +1,7 @@
-/** The simulation from the command line. Resolves to the exit code: 1 for a broken promise or a survivor, 2 for a wrong option. */
+/**
+ * The simulation's command line. Resolves to the exit code: 1 for a violation or a surviving mutant, 2 for an
+ * invalid option.
+ */
 import { createHash } from "node:crypto";
 import { HELP, isSingle, parseArguments, UsageError, type Arguments } from "./arguments.js";
 import { faultText } from "./faults.js";
@@ -17,10 +20,10 @@ const PROGRESS_MS = 2_000;
 const HOUR_MS = 3_600_000;
 /** What a timeline shows; the rest is in the trace. */
 const SHOWN: ReadonlySet<TraceLine["kind"]> = new Set(["fault", "lease", "write", "phase"]);
-/** Of a failure, so many lines ahead of its end. */
+/** How many of a failure's last lines are shown. */
 const MAX_LINES = 120;
 
-/** Where `--record` keeps the finds, from the root of the project. */
+/** Where `--record` stores the findings, relative to the project root. */
 const FINDINGS = "test/simulation/mutant-findings.json";
 
 const print = (text: string): void => {
@@ -102,7 +105,7 @@ function percent(share: number): string {
   return `${(100 * share).toFixed(share < 0.1 ? 2 : 1)} %`;
 }
 
-/** What an engineer needs: what, with how little, how it went, and how to see it again. */
+/** Prints the violation, the minimal faults, the timeline, and the command that reproduces it. */
 async function explain({ plan, broken }: Failure): Promise<void> {
   const [first] = broken;
   if (first === undefined) return;

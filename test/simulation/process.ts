@@ -18,11 +18,11 @@ import type { Kernel } from "./kernel.js";
 /** The label of all lockers, so that a world is the same on every machine. */
 export const LABEL = "sim";
 
-/** What a process's clocks get wrong. */
+/** The errors of a process's clocks. */
 export interface Clocks {
   readonly ratePpm: number;
   readonly wallOffsetMs: number;
-  /** The wall clock moves on in steps of so much only. */
+  /** The resolution of the wall clock. */
   readonly wallStepMs?: number;
 }
 
@@ -36,11 +36,11 @@ export interface SimProcess {
   readonly name: string;
   readonly system: System;
   hasCrashed(): boolean;
-  /** True time at which its code is now: ahead of the world's after a pause in the middle of code. */
+  /** The true time that its code has reached. After a pause in synchronous code, this is ahead of the world's time. */
   atMs(): number;
-  /** When it can hear of something next. */
+  /** When it can next receive a message. */
   runsAgainAtMs(): number;
-  /** What `look()` shows at a point of true time. */
+  /** What its lease clock reads at a point of true time. */
   probe(trueMs: number): Instant;
   /** The last point of true time at which it did not run as fast as it should; 0 if there was none. */
   disturbedUntilMs(): number;
@@ -50,9 +50,9 @@ export interface SimProcess {
   attempt(isOwner: (owner: string) => boolean): { readonly owner: string; readonly atMs: number } | undefined;
   /** The event loop is busy. */
   stall(ms: number): void;
-  /** The machine sleeps: the monotonic clock stands still, the boot clock does not. */
+  /** Suspends the host: the monotonic clock stops, and the boot clock keeps running. */
   suspend(ms: number): void;
-  /** The machine is stopped from outside: none of its clocks runs. Outside of the assumptions. */
+  /** Freezes the host from outside, so that none of its clocks runs. This breaks the assumptions. */
   freeze(ms: number): void;
   /** Pauses the code right after that many more clock reads. */
   pauseAfter(reads: number, ms: number): void;
@@ -88,7 +88,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
   let aheadUntilMs = 0;
   let suspendedUntilMs = 0;
   let stalledUntilMs = 0;
-  /** All the time that it sleeps or slept, that of a suspend in force included to its end. */
+  /** The total time suspended, including the rest of the current suspend. */
   let sleptMs = 0;
   let seenSleepMs = 0;
   let lastProposal = 0n;
@@ -156,7 +156,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
     const fromMs = Math.max(kernel.nowMs, suspendedUntilMs, aheadUntilMs);
     suspendedUntilMs = fromMs + ms;
     sleptMs += ms;
-    // What it was busy with is not done while it sleeps.
+    // Its pending work makes no progress while it is suspended.
     if (stalledUntilMs > kernel.nowMs) stalledUntilMs += ms;
     return fromMs;
   }
@@ -192,7 +192,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
       return owner;
     },
     startTimer(_purpose: TimerPurpose, delayMs: number, run: () => void): Timer {
-      // Not Math.max: what is no number counts as the shortest delay, as in Node.
+      // Not Math.max: NaN must count as the shortest delay, as in Node.
       const delay = delayMs > MIN_TIMER_MS ? delayMs : MIN_TIMER_MS;
       const timer: SimTimer = { awakeDueMs: awakeMs() + delay / ratio, run, next: undefined };
       timers++;
@@ -210,7 +210,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
   return {
     name,
     system,
-    // No getter: one in a literal gives every object a shape of its own, and those shapes keep dead worlds in memory.
+    // A getter in a literal would give every object its own shape, and those shapes keep finished worlds in memory.
     hasCrashed: () => crashed,
     atMs,
     runsAgainAtMs,

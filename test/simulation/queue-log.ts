@@ -18,7 +18,7 @@ export interface Caller {
   readonly connection: string;
 }
 
-/** Of one world. */
+/** The wait queue log of one world. */
 export interface QueueLog {
   /** A locker sends a request, which may or may not arrive. */
   made(caller: Caller, operation: string, args: readonly unknown[]): void;
@@ -41,7 +41,7 @@ export interface QueueLog {
   ): void;
   /** The locker received the call. */
   heard(caller: Caller, call: { readonly ticket: string; readonly inMs: number }): void;
-  /** No more time passes in which anything must happen. */
+  /** Marks the end of the period that is checked. */
   end(): void;
   records(): readonly QueueRecord[];
   waiters(): readonly WaiterRecord[];
@@ -51,9 +51,12 @@ export interface QueueLog {
 interface Waiter {
   readonly record: WaiterRecord;
   readonly process: SimProcess;
-  /** The connections over which this attempt gave back what it got: each is called at once, which alone is no news. */
+  /**
+   * The connections over which this attempt released its grants. Each calls back at once, which by itself means
+   * nothing.
+   */
   readonly gaveBackTo: Set<string>;
-  /** When it first heard in this attempt, or in the pause behind it, that it may try; by the connection. */
+  /** For each connection, when the waiter was first called during this attempt or the pause after it. */
   readonly calledAtMs: Map<string, number>;
 }
 
@@ -169,7 +172,7 @@ export function createQueueLog(kernel: Kernel): QueueLog {
         case "acquire": {
           const { key, ticket } = args[0] as AcquireRequest;
           const given = value as AcquireAnswer | undefined;
-          // The client goes on in steps.
+          // The client falls back to reading and swapping.
           if (given === undefined || given.kind === "counter-full") return;
           const { kind } = given;
           const [remainingMs, reserved] = kind === "held" ? [given.remainingMs, given.reserved] : NOT_HELD;

@@ -16,7 +16,7 @@ export interface Records {
   readonly forced: readonly ForcedRecord[];
 }
 
-/** Of one world. */
+/** The recorder of one world. */
 export interface Recorder {
   /** A request leaves a client. */
   sent(process: SimProcess, operation: string, args: readonly unknown[]): void;
@@ -28,11 +28,11 @@ export interface Recorder {
   /** The renewal worker has extended the lease of this owner. */
   readonly extendedElsewhere: (owner: string, validUntil: Instant) => void;
   lost(process: SimProcess, event: LockerEvents["lost"]): void;
-  /** Its holder gives it back, or is dead. */
+  /** The holder released the lease, or died. */
   over(lease: LeaseRecord, atMs: number): void;
   crashed(process: SimProcess): void;
   wrote(lease: LeaseRecord, accepted: boolean): void;
-  /** What a lease says is left of it. */
+  /** Records the remaining time that a lease reports. */
   said(process: SimProcess, lease: LeaseRecord, remainingMs: number): void;
   noteForced(record: ForcedRecord): void;
   /** After a while without a disturbance every lease whose validity ended must have been lost. */
@@ -50,7 +50,7 @@ interface Entry {
   lossNoted: boolean;
 }
 
-/** A process that was disturbed may give its signals late for so long afterwards. */
+/** After a disturbance, a process may deliver its signals late for this long. */
 const CALM_MS = 450;
 const SETTLED_MS = 500;
 const ROUNDING_MS = 1e-6;
@@ -67,7 +67,7 @@ export function createRecorder(kernel: Kernel): Recorder {
   const silentLosses: LeaseRecord[] = [];
   const overstated: OverstatedRecord[] = [];
   const forced: ForcedRecord[] = [];
-  /** Of owners; hashing costs more than all else that is done here. */
+  /** Caches the hashes of owners, because hashing costs more than everything else here. */
   const hashes = new Map<string, string>();
   let fast = 0;
 

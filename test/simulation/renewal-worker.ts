@@ -1,4 +1,7 @@
-/** The renewal worker of a simulated process: it runs while the first one is blocked, and sleeps when the machine does. */
+/**
+ * The renewal worker of a simulated process. It runs while the main thread is blocked, but not while the host is
+ * suspended.
+ */
 import type { LockerOptions } from "../../src/index.js";
 import { Extender, leaseClock, LEASE_POLL_INTERVAL_MS, openCore } from "../../src/locker/hold/extender.js";
 import { LeaseTable, type FoundLease } from "../../src/locker/hold/lease-table.js";
@@ -7,7 +10,7 @@ import type { LockerCore } from "../../src/locker/core.js";
 import type { Instant } from "../../src/protocol/time.js";
 import type { SimProcess } from "./process.js";
 
-/** Hears of each lease that the thread extends. */
+/** Called for each lease that the worker extends. */
 export type OnExtended = (owner: string, validUntil: Instant) => void;
 
 class WatchedTable extends LeaseTable {
@@ -20,7 +23,7 @@ class WatchedTable extends LeaseTable {
   }
 }
 
-/** `optionsOf`: of each locker, with backends that the thread reaches by connections of its own. */
+/** `optionsOf` returns a locker's options, with backends that use the worker's own connections. */
 export function createSimThread(
   process: SimProcess,
   optionsOf: (locker: number) => LockerOptions,

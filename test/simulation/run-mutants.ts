@@ -30,7 +30,7 @@ export interface MutantOutcome {
 /** What to run. */
 export interface MutantRun {
   readonly mutants: readonly Mutant[];
-  /** From the first seed on, instead of from the recorded find. */
+  /** Starts at the first seed instead of at the recorded finding. */
   readonly full: boolean;
   readonly findings: readonly Finding[];
 }
@@ -56,13 +56,13 @@ export async function runMutant(mutant: Mutant, first: number): Promise<MutantOu
   return { mutant, found: undefined, worlds: mutant.worlds };
 }
 
-/** The recorded finds. */
+/** Reads the recorded findings. */
 export function readFindings(file: URL): readonly Finding[] {
   const rows = JSON.parse(readFileSync(file, "utf8")) as readonly [string, number, string][];
   return rows.map(([name, world, checker]) => ({ name, world, checker }));
 }
 
-/** Replaces the finds of the mutants that were run from the first seed on; the order is that of the list. */
+/** Replaces the findings of the mutants that ran from the first seed, in the order of the mutant list. */
 export function writeFindings(file: URL, outcomes: readonly MutantOutcome[]): void {
   const before = new Map(readFindings(file).map((finding) => [finding.name, finding]));
   for (const { mutant, found } of outcomes) {

@@ -8,13 +8,13 @@ import type { Figures } from "./world.js";
 /** What happened in the worlds of one profile. */
 export interface Tally extends Figures {
   readonly worlds: number;
-  /** Worlds in which a promise was broken. */
+  /** Worlds that violated a guarantee. */
   readonly violated: number;
-  /** For each promise that the profile does not make: in how many worlds it did not hold. */
+  /** For each guarantee that the profile doesn't make, the number of worlds that violated it. */
   readonly excused: Readonly<Record<string, number>>;
 }
 
-/** A world in which a promise was broken. */
+/** A world that violated a guarantee. */
 export interface Failure {
   readonly plan: Plan;
   readonly broken: readonly Violation[];
@@ -24,9 +24,9 @@ export interface Failure {
 export interface Selection {
   readonly profiles: readonly ProfileName[];
   readonly firstSeed: number;
-  /** So many seeds of each profile; undefined for no end but the time. */
+  /** The number of seeds per profile; undefined for no limit. */
   readonly seeds: number | undefined;
-  /** No new world after so long; undefined for no such end. */
+  /** No new world starts after this time; undefined for no limit. */
   readonly withinMs: number | undefined;
 }
 

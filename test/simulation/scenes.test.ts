@@ -1,4 +1,4 @@
-/** Each scene of the simulator comes to its point. `test/docs/site/` tests the page that plays them. */
+/** Each scene of the simulator makes its point. `test/docs/site/` tests the page that plays them. */
 import { expect, test } from "vitest";
 import { createPlayer } from "../../docs/.vitepress/simulator/player.js";
 import { createDirector, SCENES, type Scene } from "../../docs/.vitepress/simulator/scenes.js";
@@ -65,7 +65,7 @@ test.each(SCENES)("$name", async (scene) => {
   }
 });
 
-test.each(SCENES)("who first has a majority gets the lock: $name", async (scene) => {
+test.each(SCENES)("the first client with a majority gets the lock: $name", async (scene) => {
   const { player, world, next } = await open(scene);
   let first: string | undefined;
   while (world.leases().length === 0) {

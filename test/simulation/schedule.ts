@@ -15,9 +15,9 @@ export interface Job {
   readonly ifUnknown: "run" | "skip";
 }
 
-/** Part of the calls that come late: by no period or one, and a part of the next one in which something may go wrong. */
+/** The fraction of calls that are late, by zero or one period plus the part of the next in which faults occur. */
 const LATE = 0.2;
-/** Part of the calls after which the host asks for the same time once more. */
+/** The fraction of calls after which the host asks for the same time again. */
 const AGAIN = 0.2;
 const MAX_JOB_MS = 15;
 const BREAKS = 0.1;
@@ -93,7 +93,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
       if ("lastRunAt" in outcome) run.lastRunAtMs = outcome.lastRunAt.getTime();
     } catch (error) {
       run.outcome = "error";
-      // An error without a code is a fault of the code under test.
+      // An error without a code is a bug in the code under test.
       if (error !== BROKEN && !(error instanceof QuorumLockError)) kernel.fail(error);
     } finally {
       for (const stop of stopListening) stop();
@@ -103,7 +103,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
   return async () => {
     const { everyMs } = job;
     const sinceStartMs = (): number => process.system.wallMs() - START_MS;
-    // The time before: a host that was started again asks whether its last run was done.
+    // A restarted host asks for the previous time, in case its last run didn't finish.
     let turn = Math.max(0, Math.floor(sinceStartMs() / everyMs));
     while (!isOver() && !process.hasCrashed() && !place.isClosed()) {
       const partMs = profile.burstMs ?? everyMs;

@@ -7,11 +7,14 @@ import type { Dice } from "./kernel.js";
 import type { SimProcess } from "./process.js";
 
 const MAX_KEYS = 3;
-/** Part of the jobs with calls inside; part of these whose calls nobody awaits; and with a timer that makes one more. */
+/**
+ * The fractions of jobs with nested calls, of those whose calls aren't awaited, and of those with a timer that
+ * makes another call.
+ */
 const NESTS = 0.4;
 const UNAWAITED = 0.15;
 const TIMERS = 0.3;
-/** Part of the calls without `withLock`, and part of those that do not wait. */
+/** The fraction of calls without `withLock`, and the fraction of those that don't wait. */
 const PLAIN = 0.3;
 const TRIES = 0.3;
 
@@ -134,7 +137,7 @@ export function createSeveralWorker(surroundings: Surroundings, place: Place): (
   }
 
   function refused(keys: readonly string[], error: unknown): void {
-    // An error without a code is a fault of the code under test.
+    // An error without a code is a bug in the code under test.
     if (!(error instanceof QuorumLockError)) kernel.fail(error);
     if (isCalm) begin([], undefined).refusal = `${keys.join(" and ")}: ${String(error)}`;
   }

@@ -3,7 +3,7 @@ import type { Fault } from "./faults.js";
 import { judge } from "./judge.js";
 import type { Plan } from "./plan.js";
 
-/** More worlds than this are not tried. */
+/** The most worlds to try. */
 const MAX_TRIES = 2_000;
 
 /** The plan with some of its faults only. */

@@ -24,7 +24,7 @@ function lanesOf(lines: readonly TraceLine[]): readonly string[] {
   return lanes.sort((a, b) => rank(a) - rank(b));
 }
 
-/** The lines of these kinds, each with its metadata record in the column of its lane. */
+/** Formats the lines of these kinds, each with a mark in the column of its lane. */
 export function timelineText(lines: readonly TraceLine[], kinds: ReadonlySet<TraceLine["kind"]>): string {
   const lanes = lanesOf(lines);
   const width = Math.max(3, ...lanes.map((lane) => lane.length)) + 1;

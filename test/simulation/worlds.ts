@@ -43,7 +43,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
       async (_what, name) => {
         const { worlds, events, faults, leases } = await run(name, { firstSeed, seeds: inside });
         expect(worlds).toBe(inside);
-        // A net that catches nothing because nothing swims would pass too.
+        // A world in which nothing happens would pass too.
         expect(events / worlds).toBeGreaterThan(200);
         expect(faults / worlds).toBeGreaterThan(name === "wiped" || name === "late" ? 2 : 5);
         // The first moments of a deployment are over before many leases are won.
@@ -65,7 +65,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
       LIMIT_MS,
     );
 
-    it("is really broken where it is not promised, so that these worlds are what they say", async () => {
+    it("is violated where its assumption is broken, which shows that these worlds do break it", async () => {
       const { excused } = await run("expiry", { firstSeed, seeds: outside });
       expect(excused["exclusion"]).toBeGreaterThan(outside / 10);
     });

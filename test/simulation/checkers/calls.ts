@@ -1,6 +1,6 @@
 /**
- * Several keys and reentrant calls: two jobs use a key at the same time only if one runs inside of the other. A job
- * begins with all of its keys. Where nothing goes wrong, calls never block each other, so all get their keys.
+ * Checks multi-key and reentrant calls. Two jobs share a key only if one is nested in the other, and a job starts
+ * with all of its keys. Without faults, calls never deadlock, so every call gets its keys.
  */
 import { isHeldAt, type CallRecord, type History, type Violation } from "../history.js";
 

@@ -1,4 +1,4 @@
-/** When everybody has gone, nothing is left: no timer, no waiter, no listener, and no lock of an attempt that is over. */
+/** After all clients have closed, no timer, waiter, listener or lock of a finished attempt may remain. */
 import type { History, Violation } from "../history.js";
 
 export function checkLeaks(history: History): readonly Violation[] {

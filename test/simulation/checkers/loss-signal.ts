@@ -1,6 +1,6 @@
 /**
- * In a process that runs, the loss signal comes between 50 ms before the end of validity and the end; and a lease never
- * says that it is held behind its end, however long the process did not run.
+ * In a running process, the loss signal fires during the last 50 ms of validity. A lease never reports that it is
+ * held after it has expired, however long the process was paused.
  */
 import { leaseText, type History, type Violation } from "../history.js";
 

@@ -1,6 +1,7 @@
 /**
- * A lease that is over stays over: it is not extended behind its end, not behind a newer lease, and not after an
- * operator deleted its lock on every backend, unless its own acquire was executed once more behind that.
+ * An ended lease stays ended. It is not extended after it expires or after a newer lease was granted. Nor is it
+ * extended after an operator deleted its lock on every backend, unless its own acquire was executed again
+ * afterwards.
  */
 import {
   isHeldAt,

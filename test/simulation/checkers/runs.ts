@@ -5,7 +5,7 @@
 import type { History, RunRecord, Violation } from "../history.js";
 import { START_MS } from "../process.js";
 
-/** The part of a period in which no second run may begin: that of the locker, less what clocks drift. */
+/** The fraction of a period in which no second run may start: the locker's own fraction, minus clock drift. */
 const PART_OF_PERIOD = 0.88;
 
 type Started = RunRecord & { readonly start: NonNullable<RunRecord["start"]> };

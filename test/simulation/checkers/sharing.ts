@@ -1,6 +1,6 @@
 /**
- * Never too many share: no more holders than permits, one leader, and nobody beside a writer. Without faults nobody
- * waits for long while there is room.
+ * There are never more holders than permits, never two leaders, and a writer is always alone. Without faults, no
+ * client waits long while there is room.
  */
 import { isValidAt, type History, type HoldRecord, type Violation } from "../history.js";
 

@@ -1,7 +1,11 @@
 /**
- * Uniqueness: no token is issued twice for a key, and a lease whose attempt began after another was won has the larger
- * token. Order: a lease won later has the larger token. Uniqueness needs no clock as long as no memory is lost; with
- * losses, both need wall clocks that agree.
+ * Checks two properties of fencing tokens:
+ *
+ * - Uniqueness: no token is issued twice for a key, and an attempt that starts after another lease was won gets a
+ *   larger token.
+ * - Order: a lease that is won later has a larger token.
+ *
+ * Uniqueness needs no clock as long as no data is lost. After a data loss, both need wall clocks that agree.
  */
 import {
   isHeldAt,
@@ -30,7 +34,7 @@ export function checkTokens(history: History): readonly Violation[] {
         );
       } else if (
         expiryByClock &&
-        // Where two may hold at once, the one that won first may say so later.
+        // If there can be two holders at once, the first winner may report its win later.
         somethingRemembers &&
         (noDataLoss || wallClocksAgree) &&
         isHeldAt(history, lease, lease.wonAtMs)

@@ -37,7 +37,7 @@ export function checkTurns(history: History): readonly Violation[] {
   return violations;
 }
 
-/** When it stood on all of them; undefined if it never did. */
+/** When the waiter was first queued on all backends; undefined if it never was. */
 function standsFrom({ stoodAtMs }: WaiterRecord, backends: number): number | undefined {
   return stoodAtMs.size < backends ? undefined : Math.max(...stoodAtMs.values());
 }

@@ -1,10 +1,10 @@
 /**
- * A waiter that was called tries at once, or a little later where not all backends have called: waits end by calls,
- * not by polls alone. In processes that nothing kept from running in between.
+ * A called waiter tries at once, or slightly later if only some backends have called, so waits don't depend on
+ * polling alone. Only processes that ran undisturbed are checked.
  */
 import type { History, Violation } from "../history.js";
 
-/** For how long a waiter waits for the calls of the other backends, and what timers round up. */
+/** The time that a waiter waits for the other backends' calls, plus timer rounding. */
 const SETTLE_MS = 25;
 
 export function checkWaking(history: History): readonly Violation[] {

@@ -1,7 +1,6 @@
 /**
- * The checkers, proved: each planted bug is seen by them, each checker is needed for one of the bugs, and a mutant
- * whose text is no longer in the code says so. The mutants are planted in compiled code, so the command line runs
- * them.
+ * Tests the checkers: they find every planted bug, each checker is needed for at least one bug, and a mutant that
+ * no longer applies is reported. Mutants are planted in compiled code, so they run through the command line.
  */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -64,7 +63,7 @@ describe("the simulation", () => {
     }
   });
 
-  it("has a recorded find of each within its budget", () => {
+  it("has a recorded finding for each mutant within its budget", () => {
     const findings = readFindings(new URL("../mutant-findings.json", import.meta.url));
     expect(findings.map(({ name }) => name)).toEqual(MUTANTS.map(({ name }) => name));
     for (const { name, world, checker } of findings) {

@@ -134,7 +134,7 @@ describe("a scheduled time", () => {
     expect(await stage.wait(start(stage, two, options))).toMatchObject({ ran: true });
   });
 
-  it("starts after a lock that was lost is given back, since a backend may still have it", async () => {
+  it("starts after a lost lock is released, because a backend may still hold it", async () => {
     const { stage, ...host } = await startedStage();
     const before = host.links.map(({ calls }) => calls.release);
     const stop = host.locker.on("acquired", () => {
@@ -209,7 +209,7 @@ describe("a period", () => {
   });
 });
 
-describe("a period that a deployment changes", () => {
+describe("a period that a rollout changes", () => {
   it.each([
     ["longer", 5 * 60_000, HOUR, 6 * 60_000, false],
     ["shorter", DAY, HOUR, 2 * HOUR, true],
@@ -282,7 +282,7 @@ describe("a job whose host dies", () => {
   });
 });
 
-describe("a run that no backend has memory to record, while the lock is extended", () => {
+describe("a run that no backend can record because it is out of memory, while the lock is extended", () => {
   let isFull = true;
   const full = (): Stage => {
     isFull = true;

@@ -51,7 +51,7 @@ describe.each(Object.entries(SCHEDULES))("%s runs once from one server to three,
   });
 });
 
-it("runs a job though one server that decides is dead, once the new ones have answered", async () => {
+it("runs a job although one member is dead, once the new members have answered", async () => {
   const stage = createStage({ n: 5 });
   const [old, young] = [stage.client({ ...QUICK, of: [0, 1, 2] }), stage.client(QUICK)];
   await stage.wait(old.locker.withLock("warm", () => undefined));

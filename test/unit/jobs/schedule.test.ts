@@ -21,7 +21,7 @@ describe("a scheduled job", () => {
     expect(autumn.runs).toEqual(["10-31T00:30"]);
   });
 
-  it("is caught up when all hosts were down, but not by a deployment", async () => {
+  it("is caught up when all hosts were down, but not by a rollout", async () => {
     const { time, runs, host } = world("2027-06-01T02:30Z");
     const before = host();
     const daily = { cron: "0 3 * * *" };
@@ -31,11 +31,11 @@ describe("a scheduled job", () => {
     await time.advance(HOUR);
     // 03:31. All of them come back together.
     const hosts = [host(), host(), host()];
-    // The new version has the same times in other words.
+    // The new version spells the same times differently.
     for (const each of hosts) await each.schedule({ cron: "00 03 * * *", timeZone: "Etc/UTC" });
     await time.advance(60_000);
     expect(runs).toEqual(["06-01T03:00"]);
-    // A new version plans it for 03:15, and a renamed job for 03:20.
+    // A new version schedules it for 03:15, and a renamed job for 03:20.
     for (const deployed of [host(), host(-HOUR)]) {
       await deployed.schedule({ cron: "15 3 * * *" });
       await deployed.schedule({ cron: "20 3 * * *" }, undefined, "renamed");
@@ -85,7 +85,7 @@ describe("a scheduled job", () => {
     ]);
   });
 
-  it("is tried again as often as it may, on whichever host is left", async () => {
+  it("is retried up to its limit, on whichever host is left", async () => {
     const { time, host } = world("2027-06-01T02:59Z");
     const attempts: number[] = [];
     const hosts = [host(), host()];
@@ -195,7 +195,7 @@ describe("a scheduled job", () => {
     expect(runs).toHaveLength(1);
   });
 
-  it("runs though its machine has waited for longer than servers remember a run", async () => {
+  it("runs although its host has waited for longer than servers retain a run", async () => {
     const { time, runs, host } = world("2027-04-01T06:00Z");
     const only = host();
     await only.schedule({ cron: "0 8 11 5 *" });
@@ -206,7 +206,7 @@ describe("a scheduled job", () => {
     expect([...runs, ...only.warnings]).toEqual(["05-11T08:00"]);
   });
 
-  it("goes on at once after a machine booted ten days ahead", async () => {
+  it("continues at once after a host booted ten days ahead", async () => {
     const { time, runs, host } = world("2027-01-20T02:50Z");
     const hourly = { cron: "0 * * * *" };
     for (const each of [host(), host()]) await each.schedule(hourly);
@@ -270,7 +270,7 @@ describe("a scheduled job", () => {
     expect(runs.at(-1)).toBe("01-20T03:02");
   });
 
-  it("shows on every machine that the one that ran it died", async () => {
+  it("shows on every host that the host that ran it died", async () => {
     const { time, host, backends } = world("2027-01-20T02:59:30Z");
     const hosts = [host(), host()];
     let died: Host | undefined;
@@ -290,7 +290,7 @@ describe("a scheduled job", () => {
     expect((await time.until(host().locker.inspect("report"), LIMIT)).job?.state).toBe("unfinished");
   });
 
-  it("costs next to nothing while it waits, and the work spreads over the machines", async () => {
+  it("costs almost nothing while it waits, and spreads the work over the hosts", async () => {
     let requests = 0;
     const { time, host, backends } = world("2027-01-20T02:50Z", () => requests++);
     expect(backends).toHaveLength(3);
@@ -308,7 +308,7 @@ describe("a scheduled job", () => {
     await time.advance(3 * 60_000);
     requests = 0;
     await time.advance(4 * 60_000);
-    // 300 a minute for 50 machines, however many jobs there are.
+    // 300 a minute for 50 hosts, however many jobs there are.
     expect(requests / 4 / hosts.length).toBeLessThanOrEqual(6);
     await time.advance(4 * 60_000);
     expect([...ran.values()].reduce((sum, count) => sum + count, 0)).toBe(24);
@@ -399,7 +399,7 @@ describe("a scheduled job", () => {
     expect([...often.warnings, ...rarely.warnings].join()).toContain("has another schedule on web-");
   });
 
-  it("shows the next time of the new version, though a machine with the old one still ran it", async () => {
+  it("shows the next time of the new version, although a host with the old version ran it last", async () => {
     const { time, host } = world("2027-01-20T02:50Z");
     const [before, deployed] = [host(), host()];
     await before.schedule({ cron: "0 * * * *" });

@@ -146,8 +146,8 @@ describe("what ends a lock", () => {
   it("is its owner's release; the counter stays", () => {
     const next = { lock: undefined, counter: 9n, retainUntil: RETAIN_UNTIL };
     expect(releaseKey(LIVE, { owner: "a" }, NOW)).toEqual({ answer: "released", next });
-    for (const kept of [ENDED, FREE, undefined]) {
-      expect(releaseKey(kept, { owner: "a" }, NOW)).toEqual({ answer: "not-owner", next: undefined });
+    for (const stored of [ENDED, FREE, undefined]) {
+      expect(releaseKey(stored, { owner: "a" }, NOW)).toEqual({ answer: "not-owner", next: undefined });
     }
     expect(releaseKey(LIVE, { owner: "b" }, NOW)).toEqual({ answer: "not-owner", next: undefined });
   });

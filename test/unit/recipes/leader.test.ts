@@ -3,13 +3,13 @@ import type { Lease } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 
 interface Candidate extends Client {
-  /** The leases under which it led, and when it began and ended to. */
+  /** The leases under which it led, and when it started and stopped leading. */
   readonly terms: { readonly lease: Lease; readonly fromMs: number; untilMs?: number }[];
   readonly stop: AbortController;
   readonly led: Promise<void>;
 }
 
-/** Leads until it is asked to end; takes `endsAfterMs` for that. */
+/** Leads until it is asked to stop, and then takes `endsAfterMs` to finish. */
 async function candidate(stage: Stage, endsAfterMs = 0): Promise<Candidate> {
   const client = await startedClient(stage);
   for (const link of client.links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
@@ -108,7 +108,7 @@ describe("a leader", () => {
     expect((b.terms[0]?.fromMs ?? Infinity) - startedAt).toBeLessThan(50);
   });
 
-  it("learns of a close without a drain as of a loss", async () => {
+  it("sees a close without a drain as a loss", async () => {
     const stage = createStage();
     const a = await candidate(stage);
     await stage.wait(a.locker.close());
@@ -141,7 +141,7 @@ describe("a leader", () => {
     expect(await stage.error(led)).toMatchObject({ code: "CLOSED" });
   });
 
-  it("refuses wrong arguments by name", async () => {
+  it("rejects invalid arguments by name", async () => {
     const { locker } = createStage().client();
     await expect(locker.runAsLeader("a", { waitMs: 1 } as never, () => 1)).rejects.toThrow(
       'unknown option "waitMs"; expected one of',

@@ -67,7 +67,7 @@ it("inner calls that run side by side exclude each other", async () => {
     locker.withLock("a", REENTRANT, async () => {
       expect(++inside).toBe(1);
       await stage.time.sleep(10);
-      // One more inside of the inner call does not wait for it.
+      // A call nested in the inner call does not wait for it.
       await locker.withLock("a", REENTRANT, () => log.push(i));
       inside--;
     });

@@ -174,7 +174,7 @@ describe("keys are counted in groups", () => {
     expect(series['dlock_lock_lost_total{dlock_group="user",error_type="expired"}']).toBe(0);
   });
 
-  it("of which there are not too many", async () => {
+  it("up to a limit", async () => {
     const { stage, ...client } = await startedStage();
     const page = createMetricsExporter(client.locker, { groupKey: (key) => key });
     for (let i = 0; i < MAX_GROUPS + 5; i++) await stage.wait(client.locker.acquire(`key-${i}`));
@@ -231,7 +231,7 @@ test("the locker that sees a problem determines a server's state, as long as its
   expect(states()).toEqual(["unknown", "voting", "voting"]);
 });
 
-test("the last collection of OpenTelemetry has the counts of a locker that is not measured any more", async () => {
+test("the last OpenTelemetry collection includes the counts of a locker that is no longer measured", async () => {
   const { stage, ...client } = await startedStage();
   const sdk = createSdk();
   const stop = instrumentLocker(client.locker, { meterProvider: sdk.provider });
@@ -250,7 +250,7 @@ test("without an SDK nobody listens to the locker", async () => {
   expect(heard).toEqual(["observe"]);
 });
 
-test("wrong arguments are refused by name", () => {
+test("invalid arguments are rejected by name", () => {
   const { locker } = createStage().client();
   expect(() => createMetricsExporter([])).toThrow(/lockers must be a locker, or an array of lockers/);
   expect(() => createMetricsExporter({} as never)).toThrow(/lockers must be/);

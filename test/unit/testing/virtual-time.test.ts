@@ -125,7 +125,7 @@ describe("a seed", () => {
     expect(await story(42)).toBe(await story(42));
   });
 
-  it("gives another run when it is another", async () => {
+  it("gives a different run than another seed", async () => {
     expect(await story(42)).not.toBe(await story(43));
   });
 
