@@ -140,7 +140,7 @@ function dialectProblemOf(cron: string): string | undefined {
   // EventBridge has the minute first and the year last, and always a "?" for one of its two day fields.
   const [, , hour = "", day = "", month = "", weekday = ""] = fields;
   if (hour === "?" || month === "?") {
-    return "it looks like EventBridge, but here the first of six fields is the second; remove the year, and name the weekdays";
+    return "it looks like EventBridge, but here six fields start with the seconds; remove the year, and name the weekdays";
   }
 
   // Quartz requires the "?" whenever a weekday is given, and only Quartz has a seventh field.
@@ -166,7 +166,7 @@ function withExplicitRanges(cron: string): string {
     .join(" ");
 }
 
-/** Croner takes an empty zone for the host's, and two hosts in different zones would run the job twice. */
+/** Croner treats an empty zone as the host's own, and two hosts in different zones would run the job twice. */
 function checkTimeZone(timeZone: string): void {
   // A formatter takes tens of kilobytes outside of the heap, which the garbage collector is slow to free.
   if (validTimeZones.has(timeZone)) return;

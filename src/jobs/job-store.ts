@@ -69,7 +69,7 @@ export function checkJobName(name: string): string {
 export function readJob(core: LockerCore, name: string, options: ReadOptions): Promise<JobSnapshot> {
   const { system, clockWatch, membership, resolved } = core;
   const { known = NO_JOB, request, waitFor, isReadOnly = false } = options;
-  const voters = membership.voters();
+  const voters = membership.listedMembers();
 
   const read = async (session: BackendSession): Promise<{ copy: JobCopy; receivedAt: Instant }> => ({
     copy: await jobRequest(isReadOnly ? session.peekJob(name) : session.readJob(name)),

@@ -17,7 +17,7 @@ export interface RunOnceOptions extends Omit<AcquireOptions, "keepAlive"> {
   /**
    * The period of the job in milliseconds, if the scheduled time is not known. The run is skipped if another one started
    * less than 0.9 periods ago. If daylight saving time has begun in this host's zone since then, the period counts as
-   * an hour shorter. At most 40 days.
+   * an hour shorter, unless it is under two hours. At most 40 days.
    */
   readonly everyMs?: number | undefined;
   /**

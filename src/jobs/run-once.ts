@@ -1,6 +1,6 @@
 /**
- * Starts a run of a job at most once. A lock alone only keeps runs from overlapping, so the servers also record the
- * last run. The order of the steps is what makes this safe:
+ * Starts a run of a job at most once, unless the caller has opted in to reruns. A lock alone only keeps runs from
+ * overlapping, so the servers also record the last run. The order of the steps is what makes this safe:
  *
  * 1. Acquire the job's lock.
  * 2. Read the job's record from a quorum, and decide whether the run is due.
@@ -279,7 +279,9 @@ function isAhead({ identity, core }: Run, token: bigint): boolean {
   if (identity.kind !== "scheduled") return false;
   const { clockSkewMs } = core.resolved.deployment;
 
-  // The servers keep tokens within one skew of their own clocks, unless an operator has raised the token.
+  // The token is a reading of the servers' clocks that may be one skew behind them, so `serversMs` is an upper bound.
+  // An operator may have raised the token far into the future, so the local clock is a second bound. The other skew
+  // allows for a scheduler whose clock is correct but a little ahead of both.
   const serversMs = onCalendar(core.system, Number(token / 1000n)) + clockSkewMs;
   return identity.atMs > Math.min(serversMs, core.clockWatch.timeOfDayMs()) + clockSkewMs;
 }

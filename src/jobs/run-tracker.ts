@@ -127,7 +127,8 @@ export class RunTracker {
 
   /** Records that the job was not called after all, so that any host may still start it. The caller has a slot. */
   async withdraw(reason: string): Promise<void> {
-    // The entry of a retry also stands for the attempts before it, which did start.
+    // The entry of a retry also stands for the attempts before it, which did start, so it can't become "skipped".
+    // Attempt numbers never go down in a merge, so a withdrawn retry still uses up one of the `retries`.
     this.#change({ outcome: this.attempt === 1 ? "skipped" : "retrying", reason });
     await this.#write();
   }

@@ -11,8 +11,8 @@ import { parseCron, type CronSchedule } from "./cron.js";
 /** Options of `Locker.schedule`. */
 export interface ScheduleOptions extends Pick<AcquireOptions, "ttlMs" | "label"> {
   /**
-   * A cron expression such as "0 3 * * *". With six fields, the first is the second. Expressions of EventBridge and
-   * Quartz that would mean something else here are rejected. Needs the package croner.
+   * A cron expression such as "0 3 * * *". An optional sixth field at the front gives the seconds. EventBridge and Quartz
+   * expressions that would mean something else here are rejected. Requires the croner package.
    */
   readonly cron: string;
   /** An IANA time zone such as "Europe/Berlin". Default: "UTC", whatever the zone of the host is. */
@@ -23,7 +23,7 @@ export interface ScheduleOptions extends Pick<AcquireOptions, "ttlMs" | "label">
    */
   readonly catchUpMs?: number | undefined;
   /**
-   * How often a run is retried after it failed, timed out or lost its host; at most 100. Default 0, because a payment
+   * How many times a run is retried after it failed, timed out or lost its host; at most 100. Default 0, because a payment
    * must not be repeated. With retries, a run that has succeeded may also start again if its host dies right afterwards,
    * or if the servers lose their data.
    */

@@ -132,10 +132,14 @@ export class Schedule implements ScheduledJob {
     this.#inBackground(this.#refreshNow().finally(() => (this.#isRefreshing = false)));
   }
 
-  /** A run in progress may end or die, and an operator may repeat a failed one. Both get less likely with time. */
+  /**
+   * How stale the view of the record may get. A run in progress may end or die, and an operator may repeat a failed
+   * one. Both get less likely with time.
+   */
   #syncIntervalMs(): number {
     const { state, problems, startedAt, pausedAt } = this.#view.report();
-    // If the servers lose a resume before this host has seen it, this host restores the pause.
+    // Read as often as allowed while the job is paused. If the servers lost their data before this host had seen the
+    // resume, it would write the old pause back.
     if (pausedAt !== undefined) return 0;
 
     const mayChange = state === "running" || state === "retrying" || problems.length > 0;
@@ -347,7 +351,10 @@ export class Schedule implements ScheduledJob {
     }
   }
 
-  /** True for the first seconds of a frequent job whose servers were bootstrapped by this very host's start. */
+  /**
+   * True if a frequent job has never run, and this time falls within seconds of the host's start. The servers were
+   * probably bootstrapped just then, and can't vouch for an earlier time. That is not worth a warning.
+   */
   #isOnNewServers(scheduledMs: number): boolean {
     const { record, startedMs } = this.#view;
     const isAtStart = scheduledMs - startedMs <= MAX_BOOTSTRAP_MS;

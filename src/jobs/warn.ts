@@ -2,7 +2,7 @@
 import { describeError, describeStack, formatValue } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
 
-/** Emits a `warning`, or a warning of the process if there is neither a listener nor a logger. */
+/** Emits a `warning`, or a Node process warning if there is neither a listener nor a logger. */
 export function warnAboutJob({ reporter }: LockerCore, name: string, what: string, error?: unknown): void {
   const text = `job ${formatValue(name)} ${what}${error === undefined ? "" : `: ${describeError(error)}`}`;
   if (reporter.hasListeners("warning")) reporter.emit("warning", () => ({ text, error }));

@@ -9,7 +9,7 @@ import { attemptsStarted, isPaused, runFor, type JobRecord } from "./job-record.
 
 export interface StartFacts {
   readonly scheduledMs: number;
-  /** The current time plus the clock skew allowance. No correct clock in the deployment shows a later time. */
+  /** The latest time that a correct clock can show: ours may be one skew behind, and another one skew ahead. */
   readonly latestMs: number;
   readonly record: JobRecord;
   /** True if a quorum replied to the read. */

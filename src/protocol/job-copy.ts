@@ -64,7 +64,8 @@ export function copyOf(
 
 /**
  * A corrupt record is replaced, which amounts to a data loss for this one job, and is dated like one. Otherwise a run
- * whose claim was in the corrupt record would look as if it had never started.
+ * whose claim was in the corrupt record would look as if it had never started. The caller has already rejected a
+ * record in a newer format, which must never be replaced.
  */
 export function storedAfter(parsed: ParsedJob, update: JobUpdate, wallMs: number): StoredJob {
   const before: StoredJob =

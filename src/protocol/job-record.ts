@@ -6,7 +6,8 @@
  * write back what it knows at any time. This is a state-based CRDT (Shapiro et al., "Conflict-free Replicated Data
  * Types", 2011).
  *
- * Times are in milliseconds since 1970. Changes are ordered by revisions, not by times; see {@link nextRevision}.
+ * Times are in milliseconds since 1970. Claims, pauses and schedule changes are ordered by revisions, not by times; see
+ * {@link nextRevision}.
  */
 
 export interface JobRecord {
@@ -52,6 +53,8 @@ export interface Pause {
  * - "retrying": the attempt failed, and its host is about to start another.
  * - "unfinished": its host died or lost the lock.
  * - "skipped": it never started.
+ *
+ * The order matters: if two copies disagree about the same attempt, the outcome that is listed later wins the merge.
  */
 export const OUTCOMES = [
   "running",
@@ -198,7 +201,7 @@ export function runFor({ runs }: JobRecord, scheduledMs: number): RunEntry | und
   return runs.find((run) => run.scheduledMs === scheduledMs);
 }
 
-/** How often the job's code may have been called for this run. */
+/** The most times that the job's code can have been called for this run. */
 export function attemptsStarted(run: RunEntry | undefined): number {
   return run === undefined || run.outcome === "skipped" ? 0 : run.attempt;
 }

@@ -32,7 +32,7 @@ export interface JobStatus {
   readonly problems: readonly JobProblem[];
 }
 
-/** Long enough for a quarantine and a slow host. */
+/** How late a run must be to count as overdue. It allows for a quarantine of the default length and a slow host. */
 export const OVERDUE_MS = 120_000;
 
 export function jobStatus(

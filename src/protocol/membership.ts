@@ -185,7 +185,7 @@ export interface Witness {
 }
 
 /**
- * True if a client may install the membership on the empty server `id`.
+ * True if a client may install the membership on server `id`, which doesn't store it.
  *
  * The danger is reviving an old membership. Suppose a client sits idle while the deployment moves from A, B, C to
  * D, E, F, and the retired A and B are then wiped. If the client installed what it remembers on them, they would
@@ -214,7 +214,7 @@ export function mayInstall(
  *
  * With A, B and C, a lease that A has lost is also on B or on C, so both must answer. A lease may date from the
  * previous membership, and members that have since been removed can't testify. Returns Infinity if a lease may exist
- * on no other member. That includes two servers, because one of them may have been the only member before.
+ * on no other member. A membership of two is such a case, because `id` may have been the only member before.
  */
 export function witnessesNeeded(membership: Membership, id: string): number {
   const others = membership.ids.length - 1;

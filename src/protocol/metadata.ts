@@ -3,8 +3,8 @@
  *
  * The record is how a client notices that a server has lost data. Suppose A and B grant a lock, and B restarts
  * empty. B and C could then grant the same key to a second client. So a server whose record is missing, or was
- * written by an earlier incarnation, is quarantined: it doesn't vote until every lock that it may have lost has
- * expired.
+ * written by an earlier incarnation, is quarantined: it grants no new locks until every lock that it may have lost
+ * has expired. It may still confirm the extension of an existing lease ({@link mayRestoreLocks}).
  *
  * This is the "delayed restart" of Redlock (Sanfilippo, "Distributed Locks with Redis"), enforced by the clients
  * instead of by the operator. Incarnations are borrowed from SWIM (Das, Gupta and Motivala, 2002).
@@ -37,7 +37,7 @@ export interface Metadata {
   /**
    * Since this time, the server has lost no data, and every quorum that recorded a job run overlaps the current
    * quorums. It turns "no record" into "has not run" (`last-run.ts`). In milliseconds of the server's wall clock, or
-   * of a client's if the server has none; 0 means always.
+   * of a client's if the server has none. It is 0 if the server has never lost data or changed its membership.
    *
    * A data loss is dated by the first request after it, never by the server's uptime. A server that was started from a
    * copy may have run next to the original for days before clients were switched over to it.
@@ -117,7 +117,7 @@ const DURABILITIES: readonly Durability[] = ["volatile", "durable", "off"];
  *
  * Any eviction may have removed a lock, so each one starts a new incarnation. But a store that evicts constantly
  * would then get a new record with every request. So an eviction in the first half of a quarantine is only recorded
- * in the second half. That is safe, because the server doesn't vote in between.
+ * in the second half. That is safe, because the server grants no new locks in between.
  */
 export function metadataOf(
   found: Metadata | undefined,
@@ -158,9 +158,11 @@ export function withMembershipChangeDated(
   const current = parseMembership(next.membership);
   if (current === undefined) return next;
 
+  // The first membership of a server that has never lost data changes nothing, because no run can precede it.
   const isUnchanged = previous === undefined ? before.since === 0 : isSameMembership(previous, current);
   if (isUnchanged) return next;
 
+  // Quorums of different deployments need not overlap, so nothing that happened before the switch can be ruled out.
   const isOtherDeployment = previous !== undefined && previous.deploymentId !== current.deploymentId;
   const changedMs = isOtherDeployment ? wallMs : wallMs - quarantineMs;
   return { ...next, since: Math.max(before.since, changedMs) };
@@ -308,9 +310,11 @@ export function metadataQuarantined(expected: MetadataExpectation, fresh: FreshM
 
 /** The longest that an attempt can take on a backend's clock, if that runs fast and the client's clock runs slow. */
 export function longestAttemptMs(maxTtlMs: number): number {
+  // The extra 2 ms allow for the resolution of the two clocks.
   return Math.ceil((maxAttemptMs(maxTtlMs) * (1 + MAX_DRIFT)) / (1 - MAX_DRIFT)) + 2;
 }
 
+/** A backend doesn't know the drift that each client assumes, so it allows for the highest `driftPpm`, 10%. */
 const MAX_DRIFT = 0.1;
 
 /**

@@ -7,7 +7,8 @@
  *
  * 1. Every quorum of a membership overlaps every quorum of the next one. Otherwise, in a move from A, B, C to D, E,
  *    F, a client that hasn't seen the change could lock a key on A and B while another client locks it on D and E.
- *    So the change passes through a joint membership of all six servers, with a quorum of five.
+ *    So the change passes through a joint membership of all six servers, with a quorum of five. Where Raft
+ *    requires two separate majorities, we use this one larger quorum.
  * 2. A step is stored as pending on every current member before any server switches to it, and clients ignore
  *    pending steps. A command that finds a pending step completes that step first. Otherwise, an interrupted
  *    command could leave its membership on A, where clients start to use it, and a later command could install a
@@ -56,7 +57,8 @@ export function nextMembership(
     stopped > 0 && remaining.length > 0 ? { ids: remaining, quorum: majority(remaining.length) } : target;
 
   // In the worst case a lease got a vote from every stopped server, and only `minVotes` running servers hold its lock.
-  // If every quorum of the goal includes one of those, a single step is safe.
+  // If every quorum of the goal includes one of those, a single step is safe. If a whole quorum has stopped, a lease may
+  // be on no running server at all. No overlap can protect it, but it expires during the wait of rule 3.
   const minVotes = Math.max(1, quorum - stopped);
   const union = [...new Set([...remaining, ...goal.ids])];
   if (minVotes + goal.quorum > union.length) return step(goal);

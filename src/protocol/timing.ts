@@ -93,18 +93,18 @@ const EXTEND_AFTER = 1 / 3;
 /** The lower limit for that fraction when a long failover calls for earlier extensions. */
 const MIN_EXTEND_AFTER = 1 / 10;
 const JITTER = 1 / 20;
-/** The most extensions per validity period, even if all of them fail. */
+/** The most extensions per validity period, even if all of them fail. A long failover raises it. */
 const MAX_EXTENSIONS = 20;
 /** A lease that barely outlasts a failover is retried this many times as often. */
 const FAILOVER_URGENCY = 4;
 
 /**
  * The delay before the next extension: a third of the validity, minus jitter that spreads out many leases. After a
- * failure it is a quarter of the remaining time. It is never less than a twentieth of the validity, which bounds
+ * failure it is a quarter of the remaining time. It is at least a twentieth of the validity, which bounds
  * the requests to a failing backend. `random` is uniform in [0, 1).
  *
- * If a failover takes longer than the two thirds that are left then, the lease is extended earlier. It is also
- * retried more often, because only its last few seconds remain when the backend responds again.
+ * The exception is a failover that takes longer than the two thirds that are left. Then the lease is extended earlier,
+ * and retried more often, because only its last few seconds remain when the backend responds again.
  */
 export function renewalDelayMs(state: RenewalState, random: number): number {
   const { remainingMs, validityMs, failures, failoverMs = 0 } = state;

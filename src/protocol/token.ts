@@ -27,8 +27,9 @@ export function nextProposal(last: bigint, wallMicros: bigint): bigint | undefin
 /**
  * Clamps a proposal to [now - skew, now + skew] on the backend's clock.
  *
- * Suppose one client's clock is a year ahead. Its token would raise every guard's high-water mark by a year, and
- * once the backends lost or purged their counters, the guards would reject every other client.
+ * A guard at the protected resource rejects any token below the highest one that it has seen. Suppose one client's
+ * clock is a year ahead. Its token would raise that mark by a year, and once the backends lost or purged their
+ * counters, the guards would reject every other client.
  */
 export function clampProposal(proposal: bigint, nowMicros: bigint, skew: bigint): bigint {
   const lowest = nowMicros - skew;

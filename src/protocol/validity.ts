@@ -58,6 +58,6 @@ export interface QuarantineBounds {
  */
 export function quarantineMs(bounds: QuarantineBounds): number {
   const rho = bounds.driftPpm / MILLION;
-  const grains = bounds.lateByMs + 2;
-  return Math.ceil((bounds.maxTtlMs * (1 + rho)) / (1 - rho) + 2 * bounds.clockSkewMs + grains);
+  const resolutionMs = bounds.lateByMs + 2;
+  return Math.ceil((bounds.maxTtlMs * (1 + rho)) / (1 - rho) + 2 * bounds.clockSkewMs + resolutionMs);
 }

@@ -47,7 +47,7 @@ export class Bootstrapper {
     this.#view = view;
     this.#requests = requests;
 
-    // Only "auto" pauses: under "strict" an operator bootstraps, and "off" gives up this protection.
+    // Only "auto" pauses before it bootstraps. Under "strict" an operator bootstraps, and "off" gives up this protection.
     const needsPause = deployment.restartGuard === "auto" && parts.endpoints.some(canLoseData);
     this.#pauseMs = needsPause ? bootstrapPauseMs(deployment, parts.clockBounds.driftPpm) : 0;
   }
@@ -144,6 +144,7 @@ export class Bootstrapper {
 
   async #writeTo(endpoint: Endpoint, membership: Membership): Promise<void> {
     const { identity, quarantine, index, backend } = endpoint;
+    // Skip a server that another client, or an interrupted bootstrap, has already written to.
     if (identity === undefined || !this.#view.isEmpty(index)) return;
 
     const text = formatMembership({ ...membership, self: this.#view.idOf(index) });
@@ -165,8 +166,8 @@ export class Bootstrapper {
 
   /**
    * When an empty server starts to count as unused. Its quarantine began when any client first found it empty, so
-   * measuring from there means that the pause is served once per server, not once per process. Under "strict" the pause
-   * is the whole quarantine.
+   * measuring from there means that the pause is served once per server, not once per process. Under "strict", where
+   * clients never bootstrap, an empty server counts as unused only after its whole quarantine.
    */
   pauseEndsAt({ quarantine }: Endpoint, askedAt: Instant): Instant {
     if (quarantine === undefined) return askedAt;

@@ -97,8 +97,8 @@ export class MembershipTracker implements MembershipRequests {
     return has(this.view.quorumConfig.asked, index);
   }
 
-  /** The endpoints that are members, without duplicates. Locks, jobs and reports all count these. */
-  voters(): readonly Endpoint[] {
+  /** The endpoints that are members, without duplicates. Unlike `view.voters`, it includes those that have lost data. */
+  listedMembers(): readonly Endpoint[] {
     return this.#parts.endpoints.filter(
       ({ index, duplicateOf }) => duplicateOf === undefined && this.view.isMember(index),
     );
@@ -126,10 +126,12 @@ export class MembershipTracker implements MembershipRequests {
    * list may hold the key there (`vote/split-brain-check.ts`).
    *
    * That client would first have to find the server empty for a whole bootstrap pause. So a member that confirmed our
-   * membership less than half a pause ago is safe, and the new holder's heartbeat has the other half to repair it.
+   * membership less than half a pause ago can't have granted the key yet. That leaves at least the other half for the
+   * new holder's heartbeat to reach the member before such a client bootstraps it.
    */
   isAwaited(endpoint: Endpoint, now: Instant): boolean {
-    // Waiting for a hung backend would slow down every lock. Waiting for one that fails fast costs nothing.
+    // Waiting for a hung backend would slow down every lock, and a majority that replies must be enough. The price is
+    // that a stale client's lock on a backend that we can't reach goes unnoticed. A backend that fails fast is awaited.
     if (HANG_CODES.has(endpoint.lastFault?.code) || !this.isAsked(endpoint)) return false;
     return !endpoint.isVoting() || !this.view.wasConfirmed(endpoint.index, now, this.#confirmationMs);
   }
@@ -146,7 +148,7 @@ export class MembershipTracker implements MembershipRequests {
 
   /** For errors: why the membership keeps this client from locking, although its backends may be healthy. */
   hint(): string | undefined {
-    return membershipHint(this.#parts.endpoints, this.view, this.voters().length);
+    return membershipHint(this.#parts.endpoints, this.view, this.listedMembers().length);
   }
 
   /** For errors: a client that lists three backends usually believes that it may lose any one of them. */
@@ -191,7 +193,8 @@ export class MembershipTracker implements MembershipRequests {
   /** Records that a request has failed. */
   failed(endpoint: Endpoint, fault: BackendError): void {
     this.view.failed(endpoint.index);
-    // After a reconnect, the address may lead to a different server.
+    // After a reconnect, the address may lead to a different server. If we kept the old identity, another endpoint that
+    // now leads to that server would be taken for a duplicate, and lose its vote.
     if (fault.code === "BACKEND_NOT_CONNECTED" && endpoint.identity !== undefined) {
       this.#identify(endpoint, undefined);
     }
@@ -289,7 +292,8 @@ export class MembershipTracker implements MembershipRequests {
     const { identity, quarantine, index, duplicateOf } = endpoint;
     if (identity === undefined || duplicateOf !== undefined) return undefined;
 
-    // Unlike `now`, this clock notices a suspend of the host, during which the deployment may have moved on.
+    // Reading `preciseNow` also detects a suspend of the host. That matters to `membershipToInstall`, which trusts a
+    // valid lease as proof that our membership is recent: a lease that expired during a suspend must not count.
     const now = this.#parts.system.preciseNow();
     const hasWaited = quarantine === undefined || quarantine.endsAt <= now;
     const text = this.view.membershipToInstall(index, { hasWaited });

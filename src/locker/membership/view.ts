@@ -55,7 +55,11 @@ const MAX_INSTALL_MS = 1_000;
 
 export class MembershipView {
   quorumConfig: QuorumConfig;
-  /** False while another deployment may hold locks on one of the endpoints. No lock is granted until it is true. */
+  /**
+   * True if this locker may join the deployment, or is already pinned to it (rules 2 and 3 in
+   * `protocol/membership-view.ts`). No lock is granted while it is false. A second deployment that appears after the
+   * pin is caught by each attempt instead (`vote/split-brain-check.ts`).
+   */
   isSplitBrainRuledOut = false;
   /** The members that store the current membership. Only their votes count. */
   voters: EndpointSet = NO_ENDPOINTS;

@@ -159,7 +159,7 @@ export function gather<Reply, T extends object>(
   options?: QueryOptions,
 ): Promise<T> {
   const { membership } = core;
-  const voters = membership.voters();
+  const voters = membership.listedMembers();
   const answers = Array.from({ length: membership.size }, (_, i): Reply | "fault" | undefined => {
     const endpoint = voters[i];
     // Records of another deployment say nothing about this one.

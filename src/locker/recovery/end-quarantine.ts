@@ -41,7 +41,7 @@ export async function endQuarantineEarly(core: LockerCore, endpoint: Endpoint): 
   const { membership: current } = membership.quorumConfig;
   if (current === undefined) return;
   const needed = witnessesNeeded(current, membership.view.idOf(endpoint.index));
-  const others = membership.voters().filter((other) => other !== endpoint);
+  const others = membership.listedMembers().filter((other) => other !== endpoint);
   const asked = [endpoint, ...others].map((each) => locksOn(core, each).catch(() => undefined));
   const [own, ...theirs] = await Promise.all(asked);
 

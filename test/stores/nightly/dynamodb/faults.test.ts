@@ -49,7 +49,11 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
     const opened = session(backendOn(await meddled(place, lost.meddle), place, SLOW), { maxTtlMs: 60_000 });
     await held(opened);
     lost.on = true;
-    const released = await expectFault(opened.release("k", ALICE), "BACKEND_DISCONNECTED", /may still execute/);
+    const released = await expectFault(
+      opened.release("k", ALICE),
+      "BACKEND_DISCONNECTED",
+      /may still execute/,
+    );
     expect(released.effect).toBe("unknown");
     expect(lost.sent).toBe(1);
     expect((await opened.inspect("k")).lock, "it was released").toBeUndefined();
