@@ -135,7 +135,7 @@ describe("examples", () => {
   });
 });
 
-const NAMES_ALL_PAGES = ["package/examples.test.ts", "user-pages.test.ts"];
+const NAMES_ALL_PAGES = ["docs/package/examples.test.ts", "docs/user-pages.test.ts"];
 
 /** The example of the conformance list leaves this to its reader. */
 const DECLARED = `declare function makeContext(): Promise<import("quorum-lock/testing").ConformanceContext>;\n`;
