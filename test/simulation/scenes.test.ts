@@ -17,14 +17,14 @@ const POINTS: Readonly<Record<string, readonly string[]>> = {
     "B gets the lock, because 2 of 3 are a majority.",
   ],
   "Two servers die": [
-    "Two servers die, so nobody can get a new lock. A can still finish its work.",
-    "Only 1 of 3 servers can vote, and that is no majority, so the work has to wait.",
+    "Two servers die, so no new locks can be granted. A can still finish its work.",
+    "Only 1 of 3 servers can vote, which isn't a majority, so the work has to wait.",
     "Server 2 is back, and 2 of 3 are a majority again.",
   ],
   "A worker freezes": [
-    "A freezes while it has the lock.",
+    "A freezes while holding the lock.",
     "B takes over, with token 2.",
-    "A wakes up and goes on, as if no time had passed.",
+    "A wakes up and carries on as if no time had passed.",
     "Rejected. A has token 1, but the account has already seen 2.",
   ],
 };
@@ -93,8 +93,8 @@ test("explains the effect of a reader's faults in every scene", async () => {
     ["kill", "1"],
     ["kill", "2"],
   ]);
-  await until("Two servers die, so nobody can get a new lock.");
-  await until("Only 1 of 3 servers can vote, and that is no majority, so the work has to wait.");
+  await until("Two servers die, so no new locks can be granted.");
+  await until("Only 1 of 3 servers can vote, which isn't a majority, so the work has to wait.");
   await player.strike([
     ["start", "1"],
     ["start", "2"],

@@ -2,7 +2,7 @@
 import { StaleTokenError } from "../../../src/errors/errors.js";
 import { createHighWaterMarks, guardInProcess } from "../../../src/guard/in-process.js";
 
-/** The lock of the account. */
+/** The key of the lock that protects the account. */
 export const KEY = "account";
 export const FIRST_BALANCE = 100;
 
@@ -10,11 +10,11 @@ export interface Account {
   readonly balance: number;
   /** The sum of all deposits that the account confirmed. */
   readonly deposited: number;
-  /** The highest token that it has seen. */
+  /** The highest token that the account has seen. */
   readonly highest: bigint | undefined;
-  /** Undefined for a token that is too old. Reads are checked too, since the write depends on them. */
+  /** Returns undefined if the token is stale. Reads are checked too, because the write depends on them. */
   read(token: bigint): number | undefined;
-  /** Sets the balance after a deposit. Returns false for a token that is too old. */
+  /** Sets the balance after a deposit. Returns false if the token is stale. */
   write(next: { readonly balance: number; readonly deposit: number }, token: bigint): boolean;
 }
 
@@ -53,7 +53,7 @@ export function createAccount({ checksTokens }: { readonly checksTokens: boolean
   };
 }
 
-/** The money that was confirmed and is not there. */
+/** The amount that was confirmed but is missing from the balance. */
 export function missing({ balance, deposited }: Pick<Account, "balance" | "deposited">): number {
   return FIRST_BALANCE + deposited - balance;
 }

@@ -1,6 +1,7 @@
 /**
- * The Vite plugin that brings the package's source into the browser. The source stays as it is, with two exceptions:
- * Node's modules are replaced by `node.ts`, and two rules get a switch, as `npm run sim:mutants` plants its bugs.
+ * A Vite plugin that bundles the package's source for the browser. It makes only two changes: `node.ts` replaces
+ * Node's built-in modules, and two safety rules get an off switch, in the same way that `npm run sim:mutants`
+ * plants bugs.
  */
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";
@@ -18,7 +19,7 @@ export function simulatorBundle(): Plugin {
       const isOurs = importer?.startsWith(ROOT) === true && !importer.includes("node_modules");
       if (!isOurs) return undefined;
       if (source.startsWith("node:")) return NODE;
-      // The clocks of a real process; every simulated one brings its own.
+      // The real process clocks aren't needed, because every simulated process has its own.
       return source.endsWith("/time/system.js") ? NODE : undefined;
     },
     transform(code, id) {

@@ -1,7 +1,7 @@
-/** The little that the simulator needs to build its page. */
+/** Minimal DOM helpers for the simulator. */
 type Attributes = Readonly<Record<string, string | number | boolean | (() => void)>>;
 
-/** An element with its attributes and children. Functions are listeners for clicks. */
+/** Creates an element with attributes and children. Functions become click listeners. */
 export function element<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
   attributes: Attributes = {},
@@ -17,14 +17,14 @@ export function element<Tag extends keyof HTMLElementTagNameMap>(
   return made;
 }
 
-/** An empty drawing. */
+/** Creates an empty SVG element. */
 export function drawing(className: string): SVGSVGElement {
   const svg = document.createElementNS("http://www.w3.org/2000/svg", "svg");
   svg.setAttribute("class", className);
   return svg;
 }
 
-/** Changes a text only where it differs, so that nothing is announced or painted twice. */
+/** Sets the text only if it has changed, to avoid needless repaints and screen reader announcements. */
 export function say(place: HTMLElement, text: string): void {
   if (place.textContent !== text) place.textContent = text;
 }

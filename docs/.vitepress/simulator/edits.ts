@@ -2,7 +2,7 @@
 import type { Edit } from "../../../test/planted/edit.ts";
 import { MUTANTS, NO_INVARIANTS } from "../../../test/simulation/mutants.ts";
 
-/** A client whose system says `countsFromReply` has the planted bug; all others run the shipped text. */
+/** Only clients whose system sets `countsFromReply` have the planted bug. All others run the shipped code. */
 function countsFromReply(): Edit {
   const edit = MUTANTS.find(({ name }) => name === "validity counted from the reply")?.edits[0];
   if (edit === undefined) throw new Error("the planted bug for the rule `counting` is gone");
@@ -11,7 +11,7 @@ function countsFromReply(): Edit {
   return { ...edit, put };
 }
 
-/** The locker refuses a minority as its option `quorum`. Without this check a client may ask for one. */
+/** The locker rejects a `quorum` option that is less than a majority. Removing that check lets a client ask for one. */
 const ALLOWS_MINORITY: Edit = {
   file: "src/protocol/quorum",
   find: "quorum >= majority(n)",

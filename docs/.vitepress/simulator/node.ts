@@ -1,6 +1,6 @@
-/** The few parts of Node that the locker uses, as far as the simulator needs them. */
+/** Browser stand-ins for the few Node APIs that the locker uses. */
 
-/** Not a secure hash: it only tells owners apart. Its results have the length of the real ones. */
+/** Not a secure hash: it only has to distinguish owners. Its digests are as long as the real ones. */
 export function hash(_algorithm: string, text: string): string {
   let high = 0x811c9dc5;
   let low = 0x1b873593;
@@ -12,7 +12,7 @@ export function hash(_algorithm: string, text: string): string {
 }
 
 export function setMaxListeners(): void {
-  // Browsers do not warn of many listeners.
+  // Browsers have no listener limit.
 }
 
 /** Handles what job records consist of: primitives, arrays and plain objects. */
@@ -29,7 +29,7 @@ export const inspect = { custom: Symbol("inspect") };
 
 export const tracingChannel = (): { readonly hasSubscribers: false } => ({ hasSubscribers: false });
 
-/** No job of the simulator calls the locker from inside another. */
+/** The simulator's jobs never nest locker calls. */
 export class AsyncLocalStorage {
   getStore(): undefined {
     return undefined;
@@ -42,7 +42,7 @@ export const onCalendar = (_system: unknown, atMs: number): number => atMs;
 
 export const hostname = (): string => "simulator";
 
-/** Every simulated process has a system and random numbers of its own. */
+/** Every simulated process has its own system interface and random number generator. */
 function missing(): never {
   throw new Error("the simulator has no real process");
 }

@@ -6,51 +6,51 @@ import type { Line } from "./story.js";
 import type { Telling } from "./telling.js";
 
 /**
- * - "scenes": they play by themselves, and one can only look.
- * - "full": with buttons to break things, the rules, a time line and a log.
- * - "article": one world, which waits for the reader.
+ * - "scenes": plays the guided scenes automatically, without controls.
+ * - "full": adds fault buttons, rule switches, a timeline and a log.
+ * - "article": shows one scenario and waits for the reader to start it.
  */
 export type Kind = "scenes" | "full" | "article";
 
 export interface Actions {
   readonly play: (scene: Scene) => void;
   readonly toggle: () => void;
-  /** Looks for a run that breaks without the rule, or with all of them. */
+  /** Searches for a failing run with this rule disabled, or with all rules enabled. */
   readonly search: (without: readonly Rule[]) => void;
 }
 
 export interface Page {
   readonly root: HTMLElement;
-  /** When this is seen, the simulator plays. */
+  /** The simulator plays while this element is visible. */
   readonly sentence: HTMLElement;
   /** The buttons of the scenes. */
   readonly tabs: Tabs;
   /** Shows another world, with an empty log. */
   begin(picture: HTMLElement, without: readonly Rule[]): void;
   tell(telling: Telling): void;
-  /** The text of the button that plays and pauses. */
+  /** Sets the label of the play/pause button. */
   play(text: string): void;
   log(line: Line): void;
-  /** Has the drawing made for the width that there is. */
+  /** Redraws to fit the available width. */
   timeline(draw: (width: number) => { readonly height: number; readonly content: string }): void;
-  /** To the world that is shown. */
+  /** Points the link at the scenario on display. */
   link(hash: string): void;
-  /** What a search has found. While it is busy, nothing is read out. */
+  /** Shows a search result. Screen readers announce nothing while the search is running. */
   found(text: string, isBusy: boolean): void;
 }
 
 interface Tabs {
   readonly root: HTMLElement;
   choose(scene: Scene | undefined): void;
-  /** How much of the chosen scene is over, from 0 to 1. */
+  /** Progress through the current scene, from 0 to 1. */
   progress(part: number): void;
 }
 
 /** The buttons of the rules, and what happens without each. */
 const SEARCHES: readonly (readonly [Rule | undefined, string, string])[] = [
   ["fencing", "Don't check tokens", "A worker that froze overwrites newer data."],
-  ["majority", "Don't ask for a majority", "One yes is enough, so both get the lock."],
-  ["quarantine", "Let restarted servers vote at once", "They forget a lock and give it away again."],
+  ["majority", "Don't ask for a majority", "One vote is enough, so both get the lock."],
+  ["quarantine", "Let restarted servers vote at once", "They lose a lock and grant it again."],
   ["counting", "Start the clock too late", "A worker trusts its lock for too long."],
   [undefined, "Keep all the rules", "Search for ten seconds. Nothing breaks."],
 ];
@@ -69,14 +69,14 @@ export function createPage(kind: Kind, actions: Actions): Page {
   const isFull = kind === "full";
   const link = element("a", { class: "link" }, isFull ? "Link to this run" : "Open in the simulator");
   const heading = (text: string): HTMLElement => element("h2", {}, text);
-  const breakIt = [heading("Take a rule away, and it breaks"), ...rules.buttons, found];
+  const breakIt = [heading("Turn off a rule and watch it break"), ...rules.buttons, found];
   const aside = element("aside", {}, ...breakIt, heading("What happened"), log);
   const root = element("div", { class: `lesson ${kind}` });
   if (kind !== "article") root.append(tabs.root);
   root.append(sentence, element("div", { class: "stage" }, stage, playButton));
   if (isFull) root.append(svg, aside);
   if (kind !== "scenes") (isFull ? aside : root).append(link);
-  // What plays by itself must not interrupt a screen reader.
+  // Autoplay must not interrupt a screen reader.
   root.addEventListener("click", () => sentence.setAttribute("aria-live", "polite"), { once: true });
 
   return {
@@ -139,7 +139,7 @@ function createTabs(play: Actions["play"]): Tabs {
 
 function createRules(search: Actions["search"]): {
   readonly buttons: readonly HTMLElement[];
-  /** Shows which rules the world does not have. */
+  /** Shows which rules are disabled. */
   mark(without: readonly Rule[]): void;
 } {
   const all = SEARCHES.map(([rule, name, text]) => {

@@ -1,4 +1,4 @@
-/** One world on the page: it plays, tells its sentences, and follows its scene. */
+/** One world on the page: plays it, narrates it and follows its scene. */
 import type { Page } from "./page.js";
 import { createPicture, type Picture } from "./picture.js";
 import { createPlayer, type Player } from "./player.js";
@@ -10,7 +10,7 @@ import { timelineSvg } from "./timeline.js";
 import type { World } from "./world.js";
 
 export interface Run {
-  /** With everything that the reader has broken. */
+  /** Includes the faults that the reader has injected. */
   readonly scenario: Scenario;
   toggle(): void;
   play(): void;
@@ -21,21 +21,21 @@ export interface Run {
 export interface RunOptions {
   readonly page: Page;
   readonly scenario: Scenario;
-  /** The one whose faults strike. */
+  /** The scene that injects the faults. */
   readonly scene?: Scene | undefined;
   readonly plays: boolean;
   readonly isCalm: () => boolean;
-  /** The reader can break things. */
+  /** Whether the reader can inject faults. */
   readonly canStrike: boolean;
   /** Stops at the first write that is rejected. */
   readonly isStory: boolean;
   /** After the end of a scene, or when the reader asks for more. */
   readonly next: () => void;
-  /** Nothing follows by itself. */
+  /** No other scene follows automatically. */
   readonly isLast: boolean;
 }
 
-/** Simulated milliseconds in a real second. */
+/** Simulated milliseconds per real second. */
 const SPEED = 95;
 const STEP_MS = 5;
 const BETWEEN_SCENES_MS = 1_400;
@@ -44,10 +44,10 @@ export function startRun(options: RunOptions): Run {
   const { page, scenario } = options;
   let director: Director | undefined = options.scene && createDirector(options.scene);
   let player: Player | undefined;
-  /** A click on Play may come before the world is there. */
+  /** The reader can click Play before the world is ready. */
   let { plays } = options;
   let hasEnded = false;
-  /** Time stops at a new sentence until then. */
+  /** After a new sentence appears, simulated time is paused until this moment. */
   let readUntil = 0;
   const told = new Set<string>();
   let goingOn: ReturnType<typeof setTimeout> | undefined;
@@ -126,7 +126,7 @@ export function startRun(options: RunOptions): Run {
     readUntil = performance.now() + readingMs(text);
   }
 
-  /** Strikes when the next moment of the scene has come. After the last one, the next scene follows. */
+  /** Injects the scene's next faults when they are due. After the last beat, moves on to the next scene. */
   function direct(world: World): void {
     if (director === undefined || director.part === 1 || performance.now() < readUntil) return;
     const strikes = director.direct(world);
@@ -138,7 +138,7 @@ export function startRun(options: RunOptions): Run {
   }
 
   function strike(what: FaultName, whom: string): void {
-    // Whoever breaks something has left the scene.
+    // Injecting a fault manually ends the guided scene.
     director = undefined;
     page.tabs.choose(undefined);
     stopGoingOn();
@@ -171,7 +171,7 @@ export function startRun(options: RunOptions): Run {
   }
 }
 
-/** So that one can read it and then look. */
+/** Gives the reader time to read the sentence and then look at the picture. */
 function readingMs(text: string): number {
   return 700 + 38 * text.length;
 }

@@ -1,9 +1,9 @@
-/** Finds the shortest world in which a promise breaks: the one with the fewest faults, and of those the earliest. */
+/** Finds the shortest run that violates safety: the one with the fewest faults, and then the earliest violation. */
 import { createDice, type Dice } from "../../../test/simulation/kernel.js";
 import { PLAIN, type Fault, type FaultName, type Rule, type Scenario } from "./scenario.js";
 import { createWorld, type Breach, type World } from "./world.js";
 
-/** A world that breaks. */
+/** A failing run. */
 export interface Finding {
   readonly scenario: Scenario;
   readonly breach: Breach;
@@ -16,7 +16,7 @@ export interface SearchOptions {
   readonly onProgress: (worlds: number) => void;
 }
 
-/** The faults that a rule is there for. With all rules on, every kind is tried. */
+/** The faults that each rule protects against. With all rules enabled, every kind is tried. */
 const FAULTS_OF: Readonly<Record<Rule, readonly FaultName[]>> = {
   quarantine: ["wipe"],
   fencing: ["pause"],
@@ -26,14 +26,14 @@ const FAULTS_OF: Readonly<Record<Rule, readonly FaultName[]>> = {
 const ALL: readonly FaultName[] = ["pause", "wipe", "cut"];
 
 const END_MS = 1_800;
-/** So many worlds of each seed, by their number of faults. */
+/** How many worlds to try per seed, by number of faults. */
 const TRIES = [1, 12, 24, 8] as const;
 const LENGTHS_MS = [100, 250, 600, 1_200] as const;
 
-/** After the first world that breaks, it looks so much longer for a shorter one. */
+/** How long to keep searching for a shorter run after the first failure. */
 const MORE_MS = 2_500;
 
-/** Resolves to undefined when the signal aborted before a world broke. */
+/** Resolves to undefined if the signal aborts before a failing run is found. */
 export async function findBreach(
   rules: Pick<Scenario, "clients" | "servers" | "without">,
   { signal, onProgress }: SearchOptions,
@@ -85,7 +85,7 @@ async function play(scenario: Scenario): Promise<World> {
   return world;
 }
 
-/** Leaves out every fault that the breach does not need. */
+/** Removes every fault that isn't needed to reproduce the breach. */
 async function shortened(found: Finding, run: (scenario: Scenario) => Promise<World>): Promise<Finding> {
   for (const fault of found.scenario.faults) {
     const scenario = { ...found.scenario, faults: found.scenario.faults.filter((each) => each !== fault) };

@@ -6,10 +6,10 @@ export interface Travelling {
   readonly arrivalMs: number;
 }
 
-/** More messages than this are never on their way at once. */
+/** The maximum number of messages in flight. */
 export const RECENT = 100;
 
-/** `progress` is from 0 to 1. A message that is held up waits half way. */
+/** `progress` runs from 0 to 1. A delayed message waits at the midpoint. */
 export function wayOf(
   { sentAtMs, arrivalMs }: Travelling,
   nowMs: number,

@@ -17,7 +17,7 @@ export interface Ends {
   readonly account: Point;
 }
 
-/** The drawing's content. Where motion is not wanted, a message waits half way. */
+/** Returns the SVG content. With reduced motion, messages are drawn at the midpoint. */
 export function wiresSvg(world: World, views: readonly ServerView[], ends: Ends, isCalm: boolean): string {
   const nowMs = world.nowMs();
   const between = (message: Travelling, from: Point, to: Point): Point | undefined => {
@@ -70,7 +70,7 @@ function placeOf(letter: string): number {
   return "ABC".indexOf(letter);
 }
 
-/** A question has no sign. Undefined for what a client learns on the side. */
+/** A request has no symbol. Returns undefined for incidental replies, which aren't drawn. */
 function signOf({ operation, reply }: Flight): string | undefined {
   if (operation !== "acquire") return undefined;
   if (reply === undefined) return "";

@@ -1,4 +1,4 @@
-/** One world that runs: servers, clients and the account, with the kernel, network and servers of `npm run sim`. */
+/** A running world: servers, clients and the account, built on the kernel, network and servers of `npm run sim`. */
 import type { Deployment, KeyRecord, PeekReply } from "../../../src/store/backend.js";
 import { DEFAULTS } from "../../../src/options/limits.js";
 import { majority } from "../../../src/protocol/quorum.js";
@@ -24,7 +24,7 @@ import {
 import type { Fault, Scenario } from "./scenario.js";
 import { turn } from "./turn.js";
 
-/** A broken promise. */
+/** A safety violation. */
 export interface Breach {
   readonly atMs: number;
   readonly kind: "two holders" | "old write" | "lost deposit" | "ran twice";
@@ -32,13 +32,13 @@ export interface Breach {
   readonly holders: readonly string[];
 }
 
-/** A planned job that a client left out, since another one had run it. */
+/** A scheduled run that a client skipped because another client had already done it. */
 export interface Skip {
   readonly atMs: number;
   readonly letter: string;
 }
 
-/** What a server says of the lock. */
+/** The lock's state on one server. */
 export interface ServerView {
   readonly isUp: boolean;
   readonly key: KeyRecord;
@@ -50,7 +50,7 @@ export interface World {
   readonly clients: readonly Client[];
   readonly servers: readonly Server[];
   readonly account: Account;
-  /** How many servers must say yes. */
+  /** How many servers must grant the lock. */
   readonly quorum: number;
   /** Messages about the lock. */
   readonly flights: readonly Flight[];
@@ -61,9 +61,9 @@ export interface World {
   /** The first one. */
   readonly breach: () => Breach | undefined;
   readonly leases: () => readonly LeaseRecord[];
-  /** Lets time pass. Stops early when `stop` returns true behind an event. */
+  /** Advances time. Stops early if `stop` returns true after an event. */
   advance(toMs: number, stop?: () => boolean): Promise<void>;
-  /** Now, whatever its time says. */
+  /** Injects the fault now, regardless of its scheduled time. */
   strike(fault: Fault): Promise<void>;
   look(server: Server): Promise<ServerView>;
 }
@@ -160,7 +160,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     } while (stretch());
   }
 
-  /** Not the health checks, nor what a client takes back that it never got. */
+  /** Excludes health checks, and releases of locks that the client never got. */
   function isOfInterest({ operation, client, reply }: Flight): boolean {
     if (operation !== "release") return operation === "acquire" || operation === "raise";
     return (
@@ -197,7 +197,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
     }
   }
 
-  /** The checkers of the simulation look whenever there is a new lease or write. */
+  /** Runs the simulation's checkers after every new lease or write. */
   function judge(): void {
     const records = recorder.records();
     const seen = records.leases.length + writes.length;
@@ -226,12 +226,12 @@ function ranTwice(writes: readonly Write[]): boolean {
   return new Set(planned).size < planned.length;
 }
 
-/** Whether a server is up and remembers all locks. */
+/** Whether a server is up and hasn't lost any locks. */
 export function votes({ isUp, memory }: ServerView): boolean {
   return isUp && (memory.kind !== "quarantined" || memory.remainingMs <= 0);
 }
 
-/** The letter of a client, whichever of its processes it was. */
+/** A client's letter, which stays the same across restarts. */
 export function letterOf({ client }: { readonly client: string }): string {
   return client.charAt(0);
 }
@@ -242,7 +242,7 @@ export function holders(world: World): readonly LeaseRecord[] {
   return world.leases().filter((lease) => isValidAt(lease, nowMs));
 }
 
-/** The end of the validity in true time. All clocks of these worlds run alike. */
+/** When the lease's validity ends, in simulated real time. All clocks in these worlds run at the same rate. */
 export function endOf(lease: LeaseRecord, latestMs: number): number {
   const end = lease.ends.at(-1)?.validUntil;
   if (end === undefined) return lease.wonAtMs;

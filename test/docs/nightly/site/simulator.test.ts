@@ -44,7 +44,7 @@ await describeInBrowser("the simulator", (open) => {
     const page = await open("/", { viewport: LAPTOP });
     await sentence(page).scrollIntoViewIfNeeded();
     await page.getByRole("button", { name: "A worker freezes" }).press("Enter");
-    await sentence(page).filter({ hasText: "A freezes while it has the lock" }).waitFor();
+    await sentence(page).filter({ hasText: "A freezes while holding the lock" }).waitFor();
     await playButton(page, "Pause").press("Enter");
     await playButton(page, "Play").waitFor();
   });
@@ -83,7 +83,7 @@ await describeInBrowser("the simulator", (open) => {
   test("finds no run that breaks with all rules", async () => {
     const page = await open("/simulator");
     await page.getByRole("button", { name: "Keep all the rules" }).click();
-    await page.getByText(/^Tried \d+ runs\. None broke\./).waitFor();
+    await page.getByText(/^Tried \d+ runs\. None failed\./).waitFor();
     await playButton(page, "Play").waitFor();
   });
 
