@@ -33,7 +33,7 @@ async function burst() {
   return { started, lastStartMs, warnings };
 }
 
-/** Every job has an expression of its own, and a time zone. The garbage collector is not forced to run. */
+/** Each job has its own cron expression and a time zone. Garbage collection isn't forced. */
 async function idle() {
   for (let i = 0; i < count; i++) {
     const cron = `${i % 60} ${Math.floor(i / 60)} 29 2 *`;

@@ -1,4 +1,7 @@
-/** The one way of measuring here: cycles for a while, the subjects in turns, and medians of the rounds. */
+/**
+ * The method that every benchmark uses: run cycles for a fixed time, let the subjects take turns, and report
+ * medians across rounds.
+ */
 import { performance } from "node:perf_hooks";
 
 /**
@@ -7,8 +10,8 @@ import { performance } from "node:perf_hooks";
  */
 
 /**
- * Repeats a cycle for `ms`, so many at once. Each gets a number that no other cycle of this process has. Rejects
- * when one fails, unless failures are what is measured.
+ * Repeats a cycle for `ms`, with `atOnce` running concurrently. Each cycle gets a number that is unique in this
+ * process. Rejects if a cycle fails, unless `mayFail` is set.
  * @param {(number: number) => unknown} cycle @param {{ ms: number, atOnce?: number, mayFail?: boolean }} plan
  * @returns {Promise<Run>}
  */
@@ -46,8 +49,8 @@ export async function measure(cycle, { ms, atOnce = 1, mayFail = false }) {
 let next = 0;
 
 /**
- * Gives every subject its turn in each round, always in another order, since the next one runs on warm caches of
- * the one before. A round before the first only warms up, unless each turn does that.
+ * Runs every subject once per round. The order varies, because each subject benefits from caches that the previous
+ * one warmed. An extra first round is discarded as a warm-up, unless `warmUp` is false.
  * @template {Record<string, number>} T
  * @param {Readonly<Record<string, (round: number) => Promise<T>>>} subjects
  * @param {{ rounds: number, warmUp?: boolean }} plan
@@ -66,7 +69,7 @@ export async function compare(subjects, { rounds, warmUp = true }) {
   return {
     /** The median over the rounds. */
     of: (name, field) => median(runs[name].map((run) => run[field])),
-    /** The median of how one compares with another in the same round. */
+    /** The median ratio between two subjects within the same round. */
     ratio: (name, other, field) => median(runs[name].map((run, i) => run[field] / runs[other][i][field])),
   };
 }

@@ -1,6 +1,7 @@
 /**
- * `npm run bench` measures every case, `npm run bench -- peers stores` some of them. The tables are kept in results.json,
- * from which `npm run docs` writes them into the pages. `--quick` shows that a case works, and keeps nothing.
+ * `npm run bench` measures every case, and `npm run bench -- peers stores` only the named ones. Results are saved
+ * in results.json, from which `npm run docs` generates the tables. `--quick` checks that a case runs, without
+ * saving it.
  */
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -21,7 +22,7 @@ import { waiting } from "./cases/waiting.mjs";
 import { createTools } from "./tools.mjs";
 
 const CASES = { peers, faults, waiting, stores, operations, leases, jobs, manyJobs, guards, protocol };
-/** None takes half as long on a quiet machine. */
+/** More than twice what the slowest case takes on an idle machine. */
 const MAX_CASE_MS = 480_000;
 const SELF = fileURLToPath(import.meta.url);
 const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
@@ -32,7 +33,7 @@ const { values, positionals } = parseArgs({
 });
 const unknown = positionals.filter((name) => !Object.hasOwn(CASES, name));
 if (unknown.length > 0) {
-  console.error(`unknown: ${unknown.join(", ")}; the cases are ${Object.keys(CASES).join(", ")}`);
+  console.error(`Unknown case: ${unknown.join(", ")}. The cases are ${Object.keys(CASES).join(", ")}`);
   process.exit(64);
 }
 const [only] = positionals;
@@ -40,7 +41,7 @@ if (only !== undefined && positionals.length === 1) await measure(only);
 else measureAll(positionals.length > 0 ? positionals : Object.keys(CASES));
 process.exit();
 
-/** Each in a process of its own, so that one that fails or hangs does not end the others. */
+/** Runs each case in its own process, so that a failure or hang doesn't affect the others. */
 function measureAll(names) {
   const startedAt = performance.now();
   const failed = names.filter((name, i) => {
@@ -51,11 +52,11 @@ function measureAll(names) {
     return status !== 0;
   });
   if (failed.length === 0) return;
-  console.error(`\nFailed, so that their old tables stay: ${failed.join(", ")}`);
+  console.error(`\nThese cases failed, and keep their previous results: ${failed.join(", ")}`);
   process.exitCode = 1;
 }
 
-/** Measures a case, prints its table and keeps it. */
+/** Measures a case, then prints and saves its table. */
 async function measure(name) {
   const tools = await createTools(values);
   const [load = 0] = loadavg();
@@ -79,7 +80,7 @@ async function measure(name) {
   writeFileSync(RESULTS, code);
 }
 
-/** Three digits are more than a second run would confirm. */
+/** Rounds to three significant digits, which is already more than a second run would reproduce. */
 function rounded(row) {
   return row.map((cell) => (typeof cell === "number" ? Number(cell.toPrecision(3)) : cell));
 }

@@ -1,10 +1,10 @@
-/** The tools of a case: servers and processes of its own, which end with it. */
+/** Starts servers and processes for a case, and stops them when it ends. */
 import { fork } from "node:child_process";
 import { compile } from "../scripts/compile.mjs";
 import { versionOf, LIBRARIES } from "./libraries.mjs";
 
 /**
- * A table that a case returns. Columns are called as in the docs, with their unit.
+ * A case's result. Column names appear in the docs verbatim, and include their unit.
  * @typedef {{ columns: readonly string[], rows: readonly (readonly (string | number | null)[])[] }} Table
  */
 
@@ -24,7 +24,7 @@ export async function createTools({ quick }) {
     /** Servers and libraries that were measured, with their versions. */
     versions,
     after: (close) => void closes.push(close),
-    tell: (text) => console.error(`  ${text}`),
+    progress: (text) => console.error(`  ${text}`),
 
     /** Redis servers without persistence. */
     async startRedises(n) {
@@ -42,14 +42,14 @@ export async function createTools({ quick }) {
       return server;
     },
 
-    /** A way to a server that takes longer. */
+    /** A proxy that adds latency to a server. */
     async startDetour({ port }, delayMs) {
       const proxy = await startTcpProxy({ targetPort: port, delayMs: delayMs / 2 });
       closes.push(() => proxy.close());
       return proxy;
     },
 
-    /** A process for lock libraries: see worker.mjs for what it can be asked. */
+    /** A process that runs lock libraries. See worker.mjs for the calls that it accepts. */
     startWorker() {
       const child = fork(new URL("worker.mjs", import.meta.url));
       const kill = () => child.kill("SIGKILL");
@@ -104,8 +104,8 @@ async function closeAll(closes) {
 }
 
 /**
- * What these Redis servers have counted so far, summed up: the requests of locks, all commands with those inside of them,
- * bytes in both directions, microseconds of processor time, and the bytes of memory in use.
+ * Totals across these Redis servers: lock requests, all commands (including those inside scripts), bytes in both
+ * directions, CPU time in microseconds, and bytes of memory in use.
  * @param {readonly { cli: (...words: string[]) => Promise<unknown> }[]} servers
  */
 export async function counted(servers) {

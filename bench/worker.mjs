@@ -1,6 +1,6 @@
 /**
- * A process with lock libraries in it, as their users run them. In one process with others, a library would also pay for
- * their garbage and timers. Its parent sends one call after the other: see `startWorker` in tools.mjs.
+ * Runs a lock library in its own process, so that it doesn't pay for other libraries' garbage and timers. The
+ * parent sends one call at a time: see `startWorker` in tools.mjs.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -11,7 +11,7 @@ import { measure } from "./measure.mjs";
 const opened = new Map();
 
 const CALLS = {
-  /** The `library` on servers, under a name. */
+  /** Opens `library` on the given ports and registers it under the name `as`. */
   async open({ as, library, ports, commandTimeout, enableAutoPipelining = false, ...options }) {
     const clients = ports.map((port) => {
       const client = new Redis({
@@ -26,7 +26,7 @@ const CALLS = {
     });
     const made = await openLibrary(library, clients, options);
     opened.set(as, made);
-    // Servers that nobody has used yet let a job of quorum-lock wait for their first lock.
+    // quorum-lock has to bootstrap new servers before it grants the first lock.
     await untilGranted(() => made.acquire(`first:${process.pid}`));
   },
 
@@ -37,8 +37,8 @@ const CALLS = {
     }, plan),
 
   /**
-   * Takes one key again and again, beside other processes. Returns when each lock was asked for, got and released; what
-   * is missing had not happened at the end. On one machine all processes read the same clock.
+   * Repeatedly acquires one key in competition with other processes. Returns when each lock was requested, acquired
+   * and released, omitting steps that hadn't happened by the end. All processes on a host read the same clock.
    */
   async contend({ as, key, holdMs, thinkMs, seconds }) {
     const until = performance.now() + seconds * 1_000;
@@ -57,7 +57,7 @@ const CALLS = {
         turn.push(now());
         await held.release();
       } catch {
-        // It was not granted in its time, or had ended before its release.
+        // The wait timed out, or the lock expired before it was released.
       }
     }
     return turns;

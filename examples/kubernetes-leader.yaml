@@ -18,6 +18,6 @@ spec:
           env:
             - name: QUORUM_LOCK_BACKENDS
               value: redis://redis-a,redis://redis-b,redis://redis-c
-            # A pod locks for itself alone without servers. This refuses to start then.
+            # Without backends, each pod would only lock against itself. This setting makes it fail at startup instead.
             - name: QUORUM_LOCK_REQUIRE_QUORUM
               value: "true"

@@ -1,9 +1,10 @@
 /**
- * Every new instance runs this before it serves. One of them migrates. The others wait, and find nothing left to do.
+ * Run this before each new instance starts serving. One instance migrates, while the others wait and then find
+ * nothing left to do.
  *
  *     QUORUM_LOCK_BACKENDS=postgres://db/app node migrate-on-deploy.mjs && node server.mjs
  *
- * To try it on one machine, use sqlite:locks.db as the backend. If your migrations are a command, you
+ * To try it on one host, use sqlite:locks.db as the backend. If your migrations are a command, you
  * need no script: `npx quorum-lock run --key migrate --wait 10m -- npx prisma migrate deploy`
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -23,7 +24,7 @@ console.log("the schema is up to date");
 
 await locker.close();
 
-/** This file stands for the table in which your database keeps what was migrated. */
+/** A file stands in for your database's table of applied migrations. */
 function doneSteps() {
   const file = process.env.MIGRATIONS_FILE ?? "migrations.json";
   return { file, steps: existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : [] };

@@ -1,11 +1,11 @@
 /**
- * A payment that must not happen twice. The lock keeps others away. The guard refuses the write of a process that was
- * paused for so long that somebody else has the lock by now.
+ * A payment that must not happen twice. The lock keeps other processes out, and the guard rejects a write from a
+ * process that was paused for so long that another one now holds the lock.
  *
  *     npm install quorum-lock pg ioredis
  *     DATABASE_URL=postgres://… QUORUM_LOCK_BACKENDS=redis://a,redis://b,redis://c node payment-service.mjs
  *
- * Set QUORUM_LOCK_BACKENDS first. To try it on one machine, use sqlite:locks.db.
+ * Set QUORUM_LOCK_BACKENDS first. To try it on one host, use sqlite:locks.db.
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
@@ -13,15 +13,16 @@ import { guardPostgres, postgresMarksSchema } from "quorum-lock/guard/postgres";
 
 const database = new pg.Pool({
   connectionString: process.env.DATABASE_URL,
-  // If this host is suspended in a transaction, the server ends it. Otherwise the next holder would wait.
+  // If this host freezes mid-transaction, the server aborts the transaction. Otherwise it would block the next
+  // holder.
   idle_in_transaction_session_timeout: 10_000,
 });
-// Without listeners, a connection that breaks would end this process.
+// Without these listeners, a broken connection would crash the process.
 database.on("error", console.error);
 database.on("connect", (client) => client.on("error", console.error));
 const locker = await openLocker();
 
-// Once, in a migration.
+// In a real service, run these once in a migration.
 await database.query(postgresMarksSchema());
 await database.query("CREATE TABLE IF NOT EXISTS payments (invoice text PRIMARY KEY, cents bigint)");
 
@@ -30,11 +31,11 @@ async function pay(invoice, cents) {
     const connection = await database.connect();
     try {
       await connection.query("BEGIN");
-      await guardPostgres(connection, lease); // first of all: before you read, and before you write
+      await guardPostgres(connection, lease); // before any read or write
       const { rowCount } = await connection.query("SELECT FROM payments WHERE invoice = $1", [invoice]);
       if (rowCount === 0) await connection.query("INSERT INTO payments VALUES ($1, $2)", [invoice, cents]);
       await connection.query("COMMIT");
-      return rowCount === 0 ? "paid" : "was paid already";
+      return rowCount === 0 ? "paid" : "already paid";
     } catch (error) {
       await connection.query("ROLLBACK");
       throw error;
@@ -44,7 +45,7 @@ async function pay(invoice, cents) {
   });
 }
 
-// Two clicks on the same button.
+// Simulate a double click.
 const answers = await Promise.all([pay("2026-11", 4_200), pay("2026-11", 4_200)]);
 console.log(answers.sort().join(", "));
 

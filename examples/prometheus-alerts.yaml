@@ -3,8 +3,8 @@
 groups:
   - name: quorum-lock
     rules:
-      # Nobody gets a lock, whoever holds it: too few servers vote, or they have other settings. Calls fail and none
-      # succeeds, or processes wait while half of their servers or fewer vote.
+      # No lock can be acquired, even a free one, because too few backends are voting or their settings differ. Either all
+      # calls fail, or processes are waiting while at most half of their backends vote.
       - alert: LocksUnavailable
         expr: >
           (
@@ -18,10 +18,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }} gets no locks, since too few lock servers vote"
-          description: "Run `quorum-lock check`: it names the servers that do not vote, and what to do."
+          summary: "{{ $labels.job }} can't acquire locks because too few backends are voting"
+          description: "Run `quorum-lock check` to see which backends aren't voting and how to fix them."
 
-      # A job lost its lock while it worked, so another one may have run beside it.
+      # A job lost its lock while running, so another job may have overlapped with it.
       - alert: LockLost
         expr: >
           sum by (job, error_type) (increase(dlock_lock_lost_total{error_type!="closed"}[5m])) > 0
@@ -29,9 +29,9 @@ groups:
           severity: critical
         annotations:
           summary: "A job of {{ $labels.job }} lost its lock: {{ $labels.error_type }}"
-          description: "The event `lost` in the log names the key. Check what the job wrote, unless a guard protects it."
+          description: "The `lost` event in the log names the key. Check what the job wrote, unless a guard protects it."
 
-      # Locks still work. When one more server fails, they may not.
+      # Locks still work. They may stop working if another backend fails.
       - alert: LockServerDown
         expr: >
           max by (dlock_backend) (dlock_backend_state{dlock_state=~"faulty|quarantined"}) == 1
@@ -39,8 +39,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The lock server {{ $labels.dlock_backend }} does not vote"
-          description: "Run `quorum-lock check`. A server that restarted without its data votes again by itself."
+          summary: "The lock backend {{ $labels.dlock_backend }} isn't voting"
+          description: "Run `quorum-lock check`. A server that restarted without its data resumes voting automatically."
 
       # Every host reports the same job, so the rules below drop the labels that identify a host: `instance` and `pod`. Add
       # any others that your setup has. The remaining labels, such as `job` and `namespace`, keep staging and production apart.
@@ -77,7 +77,7 @@ groups:
           summary: "The scheduled job {{ $labels.dlock_job }} is skipping runs"
           description: "Run `quorum-lock jobs`: it names the reason."
 
-      # The metrics of a job end with the last host that schedules it, and so would the alerts above. This one fires for a
+      # A job's metrics disappear with the last host that schedules it, and so would the alerts above. This one fires for a
       # day. To remove a job without it, pause the job a few minutes before.
       - alert: ScheduledJobHasNoWorker
         expr: >

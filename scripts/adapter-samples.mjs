@@ -1,6 +1,6 @@
 /**
- * One backend of each adapter, over a client that connects to nothing. The docs get their tables of
- * capabilities from them. Adapters are the entry points of package.json under dist/lib/backends/.
+ * Creates one backend per adapter, with a client that never connects, so that the docs can list their capabilities.
+ * The adapters are package.json's entry points under dist/lib/backends/.
  */
 import { readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,7 @@ import { loadConfig } from "../dist/config/index.js";
 
 const MADE = { memory: memory(), noop: noop({ quiet: true }) };
 const FILE = join(tmpdir(), `quorum-lock-sample-${process.pid}.db`);
-/** For all others it is a host. */
+/** The other adapters only need a host. */
 const URLS = {
   mysql: "mysql://127.0.0.1:1/locks",
   postgres: "postgres://127.0.0.1:1/locks",

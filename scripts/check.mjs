@@ -1,4 +1,7 @@
-/** `npm run check`: types, lint, format, planted bugs, the packed package and the generated docs, side by side. */
+/**
+ * `npm run check`: checks types, lint, formatting, planted bugs, the packed package and the generated docs in
+ * parallel.
+ */
 import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -24,7 +27,7 @@ process.exitCode = failed.length === 0 ? 0 : 1;
 
 async function checkBuilt(isBuilt) {
   if (!isBuilt) return;
-  // It reads types of dist/, and would find other faults without them.
+  // This reads the types in dist/, and would report different problems without them.
   const lint = run("npm run lint");
   const docs = run("node scripts/docs.mjs --check");
   // Without --ignore-scripts, "prepack" would build again.
@@ -34,7 +37,7 @@ async function checkBuilt(isBuilt) {
 }
 
 /**
- * Prints the output when the command has ended, so that those of several do not mix. Resolves to whether it
+ * Buffers the command's output until it exits, so that parallel commands don't interleave. Resolves to whether it
  * passed.
  */
 function run(command) {

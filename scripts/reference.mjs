@@ -1,4 +1,4 @@
-/** Writes the API reference into docs/api/: a page for each entry point, from its comments. Nobody commits them. */
+/** Generates the API reference in docs/api/ from doc comments, one page per entry point. The pages aren't committed. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { register } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -48,7 +48,7 @@ const app = await Application.bootstrapWithPlugins({
   hidePageHeader: true,
   hideBreadcrumbs: true,
   useCodeBlocks: true,
-  // A function and its type may have the same name but for a capital, and so the same anchor.
+  // A function and its type can have names that differ only in case, and would then share an anchor.
   useHTMLAnchors: true,
   entryFileName: "index",
   pageTitleTemplates: {
@@ -62,16 +62,16 @@ const app = await Application.bootstrapWithPlugins({
 });
 app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
   for (const [i, entry] of project.children.entries()) {
-    // As users import it.
+    // Use the name that users import.
     entry.name = entry.name.replace("backends/", "").replace(/^index$/, MAIN);
     const [, about] = /^\/\*\*([\s\S]*?)\*\//.exec(readFileSync(entryPoints[i], "utf8"));
     const text = about.replaceAll(/\n \*/g, "\n").trim();
-    // TypeDoc takes it for the comment of the first export.
+    // TypeDoc would treat it as the first export's comment.
     for (const child of entry.children) if (textOf(child) === text) delete child.comment;
     entry.comment = new Comment([{ kind: "text", text }]);
     if (entry.name === MAIN) for (const child of entry.children) assignSection(child);
   }
-  // An error has three members of its own, and twenty that all have.
+  // An error class has three members of its own and inherits twenty.
   for (const member of project.getReflectionsByKind(ReflectionKind.ClassMember)) {
     if (member.inheritedFrom !== undefined || member.kind === ReflectionKind.Constructor) {
       project.removeReflection(member);
@@ -99,7 +99,7 @@ function importPathOf(name) {
   return name === MAIN ? MAIN : `${MAIN}/${name}`;
 }
 
-/** Has the effect of a `@group` tag, which a new export could forget. */
+/** Does the job of a `@group` tag, which would be easy to omit on a new export. */
 function assignSection(child) {
   const { packagePath } = child.project.getSymbolIdFromReflection(child);
   const section = ESSENTIALS.includes(child.name)
@@ -109,7 +109,7 @@ function assignSection(child) {
   child.comment.blockTags.push(new CommentTag("@group", [{ kind: "text", text: section }]));
 }
 
-/** Otherwise the operator's methods, which `Locker` inherits, would stand between `acquire` and `withLock`. */
+/** Otherwise the operator methods that `Locker` inherits would be listed between `acquire` and `withLock`. */
 function listOwnMembersFirst({ groups = [] }) {
   const rankOf = (member) => (member.inheritedFrom === undefined ? 0 : 1);
   for (const { children } of groups) children.sort((a, b) => rankOf(a) - rankOf(b));

@@ -1,6 +1,6 @@
 /**
- * Screens of the command line for the docs. The program's own code draws them from invented answers of
- * servers, so they stay up to date.
+ * CLI output for the docs. It is rendered by the CLI's own code from made-up server replies, so it stays up to
+ * date.
  */
 import { reportText } from "../dist/cli/commands/inspect.js";
 import { diagnose } from "../dist/cli/check/diagnose.js";
@@ -12,7 +12,7 @@ import { memory } from "../dist/backends/memory.js";
 const TOKEN = 1796000000000000n;
 const fence = (text) => `\`\`\`\n${text}\n\`\`\``;
 
-/** A Redis that gives these answers about itself. */
+/** The health report of a Redis with the given eviction policy. */
 function redis(policy) {
   const memory = `maxmemory:${policy === "noeviction" ? 0 : 10_485_760}\nmaxmemory_policy:${policy}`;
   const info = `redis_version:7.0.15\nrole:master\naof_enabled:0\n${memory}`;
@@ -78,7 +78,7 @@ function inspectScreen(report) {
     waiters: 0,
     ...report,
   };
-  // The text tells how long ago it was.
+  // The output includes the lock's age, so fix the clock.
   const { now } = Date;
   Date.now = () => Number(TOKEN / 1000n) + HELD_MS;
   try {

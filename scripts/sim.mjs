@@ -1,7 +1,7 @@
-/** `npm run sim`: compiles the simulation and runs it; `npm run sim -- --help` says how. */
+/** `npm run sim`: compiles and runs the simulation. `npm run sim -- --help` lists the options. */
 import { compile } from "./compile.mjs";
 
-// On a signal the exit handlers run, which remove the folder of this process.
+// Exit normally on a signal, so that the exit handlers remove this process's folder.
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(130));
 await import("./embed-lua.mjs");
 const { main } = await import(new URL("main.js", compile("test/simulation")).href);

@@ -1,7 +1,7 @@
 /**
- * `npm test`: the tests that fail when something central breaks, with Redis 7 as the only server.
- * `npm run test:rest`: those on other real servers, mostly PostgreSQL, and those that compute for long.
- * `npm run test:nightly`: the same on every server in full and on more versions, with chaos, peers and the site.
+ * `npm test`: the core tests, with Redis 7 as the only server.
+ * `npm run test:rest`: tests on other real servers, mostly PostgreSQL, and CPU-heavy tests.
+ * `npm run test:nightly`: the full suite on every server and more versions, plus chaos, peers and the site.
  * `npm test -- test/stores/redis`: the files of one folder. Arguments go to vitest.
  */
 import { spawn } from "node:child_process";
@@ -22,9 +22,9 @@ writeFileSync(failures, "");
 process.env.QUORUM_LOCK_FAILURES = failures;
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(130));
 useCertificatesForNpmOnly();
-// Tests of named files bring their own servers.
+// When specific files are named, their tests fetch the servers that they need.
 const passed = first === undefined || isRest ? await runAll() : await vitest([], [first, ...others]);
-// At the very end, since the log of several runs is long.
+// Printed last, because the combined log is long.
 const failed = readFileSync(failures, "utf8");
 if (failed !== "") console.error(`\nWhat went wrong in all runs together:\n\n${failed}`);
 rmSync(notes, { recursive: true });
@@ -57,7 +57,7 @@ function useCertificatesForNpmOnly() {
   process.env.npm_config_cafile ??= certificates;
 }
 
-/** So that two runs of vitest do not build at the same time. */
+/** Builds up front, so that two vitest runs don't build at the same time. */
 async function buildOnce() {
   if (process.env.QUORUM_LOCK_BUILT === "1") return true;
   process.env.QUORUM_LOCK_BUILT = "1";
@@ -70,7 +70,7 @@ function vitest(projects, args) {
   return run(["node_modules/vitest/vitest.mjs", "run", ...chosen, ...args]);
 }
 
-/** Resolves to whether the script ended with 0. */
+/** Resolves to whether the script exited with 0. */
 function run(args) {
   const child = spawn(process.execPath, args, { cwd: root, stdio: "inherit" });
   return new Promise((resolve) => child.once("close", (code) => resolve(code === 0)));

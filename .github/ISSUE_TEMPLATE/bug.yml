@@ -1,25 +1,25 @@
-name: Something is wrong
-description: A lock, an error or a page does not do what it says.
+name: Bug report
+description: The library, the CLI or the docs don't work as described.
 labels: [bug]
 body:
   - type: textarea
     id: happened
     attributes:
       label: What happened?
-      description: And what did you expect? Paste errors as text, with their code. Leave out passwords.
+      description: What did you expect instead? Paste errors as text, including their code. Remove any passwords.
     validations:
       required: true
   - type: textarea
     id: reproduce
     attributes:
-      label: How can we see it?
-      description: The shortest program or command that shows it.
+      label: How can we reproduce it?
+      description: The shortest script or command that shows the problem.
       render: js
   - type: textarea
     id: check
     attributes:
       label: What does `npx quorum-lock check` say?
-      description: It shows your servers and their settings, and no passwords. Leave this empty if you use no servers.
+      description: The output lists your backends and their settings, without passwords. Skip this if you don't use any servers.
       render: text
   - type: input
     id: versions

@@ -1,4 +1,4 @@
-name: Something is missing
+name: Feature request
 description: A task that is hard or impossible today.
 labels: [idea]
 body:
@@ -6,11 +6,11 @@ body:
     id: task
     attributes:
       label: What do you want to do?
-      description: The task, not the solution. For instance, "only one of my workers may send mail".
+      description: Describe the task rather than a solution. For example, "only one of my workers may send mail".
     validations:
       required: true
   - type: textarea
     id: today
     attributes:
-      label: What do you do today?
-      description: And what is wrong with that?
+      label: How do you handle it today?
+      description: What are the drawbacks?

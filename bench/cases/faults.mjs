@@ -1,10 +1,13 @@
-/** One of three servers slow, hung or dead, beside the same library on three healthy ones in the same round. */
+/**
+ * Compares each library with one of three servers slow, hung or dead against the same library on three healthy
+ * servers.
+ */
 import { LIBRARIES } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
 
 const HEALTHY = "healthy";
 const SLOW_MS = 5;
-/** Without one, some of the others wait for ever. */
+/** Without a timeout, some of the other libraries wait indefinitely. */
 const COMMAND_TIMEOUT_MS = 500;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -37,6 +40,6 @@ export async function faults({ quick, startRedises, startDetour, startWorker }) 
       return [condition, library, p50 / 1_000, p99 / 1_000, against, failed * 100];
     }),
   );
-  const columns = ["third server", "library", "median, ms", "99 %, ms", "against healthy", "failed, %"];
+  const columns = ["third server", "library", "median, ms", "p99, ms", "ratio to healthy", "failed, %"];
   return { columns, rows: rows.filter(([condition]) => condition !== HEALTHY) };
 }

@@ -1,4 +1,4 @@
-/** A guarded write beside the same write without its guard, one at a time. */
+/** Compares sequential writes with and without a guard. */
 import { createServer } from "node:http";
 import { Redis } from "ioredis";
 import mysql from "mysql2/promise";
@@ -11,7 +11,7 @@ import { compare, measure } from "../measure.mjs";
 
 const lease = { key: "account:7", token: 1_795_000_000_000_000n };
 
-/** Each returns the write without and with its guard. */
+/** Each entry returns two writes: the unguarded one and the guarded one. */
 const GUARDS = {
   "`guardedSet`: SET": async ({ startRedises, after }) => {
     const [{ port }] = await startRedises(1);
@@ -86,5 +86,5 @@ export async function guards(tools) {
       seen.ratio("guarded", "plain", "p50"),
     ]);
   }
-  return { columns: ["guard, and the write", "without it, µs", "with it, µs", "ratio"], rows };
+  return { columns: ["guard and write", "unguarded, µs", "guarded, µs", "ratio"], rows };
 }

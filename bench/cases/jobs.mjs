@@ -1,4 +1,4 @@
-/** A job that does nothing, under a plain lock and as a run that the servers remember. */
+/** Compares a no-op job under a plain lock with the same job under `runOnce`. */
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";
 import { redis } from "../../dist/lib/backends/redis.js";
@@ -16,11 +16,11 @@ export async function jobs({ quick, startRedises, after }) {
   const job = () => undefined;
   const cycles = {
     "`withLock`": () => locker.withLock("nightly", job),
-    "`runOnce`, a run that is due"() {
+    "`runOnce`, run is due"() {
       due++;
       return locker.runOnce("nightly", { scheduledAt: scheduledAt() }, job);
     },
-    "`runOnce`, a run that was done": () => locker.runOnce("nightly", { scheduledAt: scheduledAt() }, job),
+    "`runOnce`, already ran": () => locker.runOnce("nightly", { scheduledAt: scheduledAt() }, job),
   };
   const turns = Object.fromEntries(
     Object.entries(cycles).map(([name, cycle]) => [name, () => measure(cycle, { ms: quick ? 50 : 500 })]),
@@ -28,5 +28,5 @@ export async function jobs({ quick, startRedises, after }) {
   const seen = await compare(turns, { rounds: quick ? 1 : 5 });
   const names = Object.keys(turns);
   const rows = names.map((name) => [name, seen.of(name, "p50"), seen.ratio(name, names[0], "p50")]);
-  return { columns: ["", "median, µs", "times a plain lock"], rows };
+  return { columns: ["", "median, µs", "ratio to a plain lock"], rows };
 }

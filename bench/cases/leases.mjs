@@ -1,4 +1,4 @@
-/** Leases that one process keeps alive: its processor time, and the memory here and on each server. */
+/** The cost of renewing many leases from one process: client CPU time, and memory on the client and on each server. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";
@@ -7,11 +7,11 @@ import { counted } from "../tools.mjs";
 
 const COUNTS = [10_000, 100_000];
 const ACQUIRES_AT_ONCE = 200;
-/** Extensions come in the rhythm of the acquires. */
+/** Acquires are paced because the extensions later arrive at the same rate. */
 const ACQUIRES_PER_SECOND = 10_000;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function leases({ quick, startRedises, after, tell }) {
+export async function leases({ quick, startRedises, after, progress }) {
   const rows = [];
   for (const count of quick ? [1_000] : COUNTS) {
     const servers = await startRedises(3);
@@ -35,17 +35,17 @@ export async function leases({ quick, startRedises, after, tell }) {
 
     extended = 0;
     const [from, cpuBefore] = [performance.now(), process.cpuUsage()];
-    // An extension is due after nine seconds, so this sees one of nearly every lease.
+    // An extension is due after nine seconds, so this window covers one for nearly every lease.
     await sleep(quick ? 1_000 : 10_000);
     const { user, system } = process.cpuUsage(cpuBefore);
     const seconds = (performance.now() - from) / 1_000;
     const figures = [extended / seconds, (user + system) / 1e4 / seconds, lost];
     while (held.length > 0) await Promise.all(held.splice(-1_000).map((lease) => lease.release()));
     rows.push([count, ...figures, ...bytes, await onEachServer()]);
-    tell(`${count} leases`);
+    progress(`${count} leases`);
   }
-  const columns = ["leases", "extensions/s", "of a processor, %", "lost", "bytes here, each"];
-  return { columns: [...columns, "on each server", "there after the release"], rows };
+  const columns = ["leases", "extensions/s", "CPU, % of a core", "lost", "client bytes/lease"];
+  return { columns: [...columns, "server bytes/lease", "server bytes after release"], rows };
 }
 
 async function acquired(locker, count) {
@@ -65,7 +65,7 @@ async function acquired(locker, count) {
 }
 
 async function heapUsed() {
-  // What is still under way settles first.
+  // Let requests in flight settle first.
   await sleep(200);
   globalThis.gc();
   return process.memoryUsage().heapUsed;

@@ -28,10 +28,13 @@ export async function manyJobs({ quick, startServer, startDetour }) {
   return {
     columns: ["", "measured"],
     rows: [
-      [`of ${count.toLocaleString("en-US")} jobs due in the same second, started`, burst.started],
+      [`jobs started, of ${count.toLocaleString("en-US")} due in the same second`, burst.started],
       ["seconds until the last one started", burst.lastStartMs / 1_000],
-      ["warnings and backend faults", burst.warnings.length],
-      ["resident memory that 200 idle schedules add to one, MB", (many.rssBytes - one.rssBytes) / 1e6],
+      ["warnings and backend errors", burst.warnings.length],
+      [
+        "extra resident memory for 200 idle schedules instead of one, MB",
+        (many.rssBytes - one.rssBytes) / 1e6,
+      ],
     ],
   };
 }

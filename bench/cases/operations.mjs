@@ -1,6 +1,6 @@
 /**
- * The cost of each operation on the wire and on processors, one by one and many in one turn of the event loop.
- * Each of these servers runs on one processor, so its time for an operation says how many it can do in a second.
+ * The network and CPU cost of each operation, both individually and batched in one turn of the event loop. Each
+ * server runs on a single core, so its CPU time per operation gives its maximum throughput.
  */
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";
@@ -8,7 +8,7 @@ import { redis } from "../../dist/lib/backends/redis.js";
 import { counted } from "../tools.mjs";
 
 const TOGETHER = [1, 100];
-/** Operations one by one come over so many connections at once, as from many processes. */
+/** Unbatched operations are spread over this many connections, as if they came from separate processes. */
 const LANES = 16;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -16,12 +16,12 @@ export async function operations({ quick, startRedises, after }) {
   const servers = await startRedises(3);
   const count = quick ? 500 : 20_000;
 
-  /** Lockers with connections of their own, in service. */
+  /** Opens lockers that each have their own connections and have already granted a lock. */
   async function open(lanes) {
     const lockers = Array.from({ length: lanes }, () => {
       const clients = servers.map(({ port }) => new Redis({ host: "127.0.0.1", port }));
       for (const client of clients) after(() => client.disconnect());
-      // An acquire usually asks only a majority first. This is the cost where it asks all.
+      // By default an acquire starts with only a majority. This measures the cost of contacting every server.
       const locker = createLocker({ backends: clients.map((client) => redis(client)), fanOut: "all" });
       after(() => locker.close());
       return locker;
@@ -61,10 +61,10 @@ export async function operations({ quick, startRedises, after }) {
     return rows;
   }
 
-  // Compiled code is what is measured.
+  // Warm up, so that only optimized code is measured.
   for (const together of TOGETHER) await measured(together);
   const rows = [];
   for (const together of TOGETHER) rows.push(...(await measured(together)));
-  const ofServer = ["requests", "bytes", "processor time, µs", "operations/s at most"];
-  return { columns: ["operation", "together", ...ofServer, "processor time of the client, µs"], rows };
+  const ofServer = ["requests", "bytes", "CPU time, µs", "max. operations/s"];
+  return { columns: ["operation", "batch size", ...ofServer, "client CPU time, µs"], rows };
 }

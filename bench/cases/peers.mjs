@@ -1,4 +1,4 @@
-/** Acquire and release of free keys, every library in a process of its own. */
+/** Acquires and releases free keys, with each library in its own process. */
 import { BARE, LIBRARIES, MUTEX } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
 import { counted } from "../tools.mjs";
@@ -6,11 +6,11 @@ import { counted } from "../tools.mjs";
 const OURS = "quorum-lock";
 const SIZES = [1, 3];
 const AT_ONCE = [1, 128];
-/** A larger library takes longer until all of it is compiled: one in a hundred of its first cycles took 4 ms. */
+/** A larger library takes longer to be fully compiled: without a warm-up, 1% of its first cycles took 4 ms. */
 const WARM_UP_MS = 1_500;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function peers({ quick, startRedises, startWorker, tell }) {
+export async function peers({ quick, startRedises, startWorker, progress }) {
   const servers = await startRedises(Math.max(...SIZES));
   const workers = new Map([BARE, ...LIBRARIES, MUTEX].map((name) => [name, startWorker()]));
   const ms = quick ? 50 : 300;
@@ -41,19 +41,11 @@ export async function peers({ quick, startRedises, startWorker, tell }) {
         const figures = ["p50", "p99", "perSecond", "cpu"].map((field) => seen.of(name, field));
         rows.push([size, atOnce, name, ...figures, seen.ratio(name, BARE, "perSecond")]);
       }
-      tell(clientsFor(atOnce));
+      progress(clientsFor(atOnce));
     }
   }
-  const columns = [
-    "servers",
-    "at once",
-    "library",
-    "median, µs",
-    "99 %, µs",
-    "locks/s",
-    "processor time, µs",
-  ];
-  return { columns: [...columns, `locks/s against ${BARE}`], rows };
+  const columns = ["servers", "concurrency", "library", "median, µs", "p99, µs", "locks/s", "CPU time, µs"];
+  return { columns: [...columns, `locks/s relative to ${BARE}`], rows };
 }
 
 /**

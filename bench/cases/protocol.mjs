@@ -1,4 +1,4 @@
-/** The pure parts alone, with the benchmark package: how little of a lock's time is the protocol. */
+/** Microbenchmarks of the pure functions, which show how little of a lock's time is spent in the protocol. */
 import Benchmark from "benchmark";
 import { createHighWaterMarks, guardInProcess } from "../../dist/lib/index.js";
 import { extensionVerdict } from "../../dist/protocol/extension.js";
@@ -11,14 +11,14 @@ const GRANTED = { kind: "granted", fence: 1_795_000_000_000_000n };
 const marks = createHighWaterMarks();
 
 const PARTS = {
-  "the votes of three servers on an acquire"() {
+  "counting three votes on an acquire"() {
     let tally = startTally(3, 2, END);
     for (let i = 0; i < 3; i++) {
       tally = countVote(tally, i, GRANTED);
       verdict(tally, NOW);
     }
   },
-  "their votes on an extension"() {
+  "counting three votes on an extension"() {
     const votes = [undefined, undefined, undefined];
     for (let i = 0; i < 3; i++) {
       votes[i] = "extended";

@@ -42,7 +42,7 @@ export async function stores(tools) {
     // Each server stops before the next one starts, so its background work cannot slow down another store.
     const ofStore = await tools.scope(() => measureStore(store, tools));
     rows.push(...ofStore.map((row) => [name, ...row]));
-    tools.tell(name);
+    tools.progress(name);
   }
   const rateColumns = AT_ONCE.flatMap((n) => [`locks/s, ${n} at a time`, `ours ÷ theirs, ${n} at a time`]);
   return {

@@ -1,4 +1,4 @@
-/** Processes that want one key again and again: who gets it, after how long, and what the servers do for it. */
+/** Processes contending for one key: throughput, wait times and the load on the servers. */
 import { LIBRARIES } from "../libraries.mjs";
 import { compare, median, quantile } from "../measure.mjs";
 import { counted } from "../tools.mjs";
@@ -41,14 +41,14 @@ export async function waiting({ quick, startRedises, startWorker }) {
   );
   const outvoted = await startRedises(3);
   const on = { ports: portsOf(outvoted), living: outvoted.slice(0, 2) };
-  // New servers begin when all of them answer.
+  // Bootstrapping needs every server, so do it before killing one.
   await startWorker().open({ as: "lock", library: OURS, ports: on.ports });
   await outvoted[2].kill();
   turns[`${OURS}, one server dead`] = (round) => turn(OURS, { ...on, round });
 
   const seen = await compare(turns, { rounds: quick ? 1 : 3, warmUp: false });
   const rows = Object.keys(turns).map((name) => [name, ...FIGURES.map((field) => seen.of(name, field))]);
-  const columns = ["library", "locks/s", "median wait, ms", "99 %, ms", "hand-over, ms"];
+  const columns = ["library", "locks/s", "median wait, ms", "p99, ms", "hand-over, ms"];
   return { columns: [...columns, "commands per lock and server"], rows };
 }
 
@@ -57,7 +57,7 @@ function summary(turns, { seconds, commands }) {
   const end = Math.max(...turns.flat());
   const waits = turns.map(([asked, got = end]) => got - asked);
   const locks = turns.filter(([, got]) => got !== undefined).toSorted((a, b) => a[1] - b[1]);
-  // From the release, or from when the next one asks if that is later.
+  // Measured from the release, or from the next holder's request if that came later.
   const handOvers = locks.slice(1).map(([asked, got], i) => got - Math.max(asked, locks[i][2]));
   return {
     perSecond: locks.length / seconds,

@@ -1,6 +1,6 @@
 /**
- * One of two processes that want one lock again and again, until each has had it three times. Prints in how many of its
- * jobs the other one was at work too.
+ * One of two processes that compete for a lock until each has held it three times. Prints how many of its jobs
+ * overlapped with the other process's.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,7 +14,7 @@ const HELD = new Set(["ExecutionError", "LockError", "LockAcquisitionError", "Lo
 export async function contend({ redis, phase, withLock }) {
   const name = randomUUID();
   const turns = `${phase}:turns`;
-  // The first lock on new servers takes its time.
+  // The first lock on new servers is slow.
   await withLock(`${phase}:${name}`, () => redis.hset(turns, name, 0));
   const isOver = async () => {
     const all = await redis.hvals(turns);
@@ -25,7 +25,7 @@ export async function contend({ redis, phase, withLock }) {
   let overlaps = 0;
   const job = async () => {
     let inside = await redis.incr(`${phase}:inside`);
-    // Long enough for the other one to come in, if it can.
+    // Long enough for the other process to enter, if the lock allows it.
     for (let i = 0; i < 30 && inside === 1; i++) {
       await sleep(10);
       inside = Number(await redis.get(`${phase}:inside`));

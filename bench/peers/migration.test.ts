@@ -44,7 +44,7 @@ await describeWithServer("redis-7", "the migration guide", () => {
   });
 
   describe.each(Object.entries(TODAY))("from %s", (library, today) => {
-    /** In how many jobs of two processes, one of each release, the other one was at work too. */
+    /** Runs one process of each release, and counts the jobs that overlapped. */
     async function overlaps(...releases: readonly [Release, Release]): Promise<number> {
       const file = `${packageOf(library)}.mjs`;
       await project.write(file, program(library, today, server));

@@ -67,7 +67,7 @@ export function faketimeEnv({ library }, { command, file }) {
 
 /** Sets the wall clock of a server relative to the true one. @param {string} file @param {number} offsetMs */
 export async function setClock(file, offsetMs) {
-  // The server reads the file at every look at its clock, so it is replaced in one step.
+  // The server rereads the file whenever it reads its clock, so replace it atomically.
   await writeFile(`${file}.new`, `${offsetMs < 0 ? "-" : "+"}${(Math.abs(offsetMs) / 1000).toFixed(3)}\n`);
   await rename(`${file}.new`, file);
 }

@@ -22,7 +22,7 @@ export async function withScratch(cacheFolder, fill) {
 }
 
 /**
- * Of two writers one wins, and both have made the same.
+ * If two writers race, one wins, which is fine because their results are identical.
  * @param {string} finished a complete folder inside a scratch folder
  * @param {string} target
  */

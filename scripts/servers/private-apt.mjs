@@ -13,7 +13,7 @@ const downloadTimeoutMs = 240_000;
 
 /**
  * Fetches packages with all that they depend on. Returns the paths of the .deb files, whose checksums apt has
- * verified. Not to be called before it has answered.
+ * verified. Calls must not overlap.
  * @typedef {(packageNames: readonly string[]) => Promise<string[]>} PrivateApt
  */
 
@@ -54,7 +54,7 @@ async function download(folder, env, packageNames) {
 }
 
 /**
- * The mirror of this machine. apt tells it, because its source files have two formats and many places.
+ * The mirror of this machine. We ask apt, because its source files have two formats and many places.
  * --print-uris fetches nothing and needs no package lists.
  */
 async function debianMirror() {
@@ -69,7 +69,7 @@ async function debianMirror() {
   return mirror;
 }
 
-/** The machine's settings for reaching its mirrors, such as proxies. Its hooks are left out. */
+/** The machine's settings for reaching its mirrors, such as proxies. Its hooks are excluded. */
 async function machineConfig() {
   const dump = await runBounded("apt-config", ["dump"], { timeoutMs: lookTimeoutMs });
   const kept =

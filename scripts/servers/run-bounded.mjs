@@ -20,7 +20,7 @@ export function runBounded(command, args, bounds) {
         cwd,
         env: { ...process.env, ...env, LC_ALL: "C" },
         timeout: timeoutMs,
-        // A command that hangs may ignore anything milder.
+        // A hung command may ignore any other signal.
         killSignal: "SIGKILL",
         maxBuffer: 64 * 1024 * 1024,
       },

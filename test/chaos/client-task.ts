@@ -4,7 +4,7 @@
 export const PLANTS = {
   minority: "every client locks on one backend only, and not all on the same one",
   "deaf-guard": "the resources take every write",
-  "restart-guard-off": "backends that forgot vote at once",
+  "restart-guard-off": "backends that lost their data vote immediately",
   "late-signal": "losses are noticed 300 ms late",
 } as const;
 

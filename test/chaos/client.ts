@@ -69,7 +69,7 @@ const { guardPostgres } = await library<typeof PostgresGuard>("guard/postgres.js
 const { guardScript } = await library<typeof RedisGuard>("guard/redis.js");
 const append = guardScript("return redis.call('RPUSH', KEYS[1], ARGV[1])");
 
-// A planted fault: everybody asks one backend of the set, and not the same one.
+// A planted fault: each client contacts only one backend, and they don't all pick the same one.
 const links =
   task.plant === "minority"
     ? [task.links[task.index % task.links.length] as (typeof task.links)[0]]
@@ -85,7 +85,7 @@ const options: Omit<LockerOptions, "backends"> = {
 };
 /** Leases in use, by key and token: events of the locker know no other name. */
 const inUse = new Map<string, { readonly name: string; readonly lease: Lease }>();
-/** What is at work under the present locker. */
+/** The work in progress under the current locker. */
 const working = new Set<Promise<unknown>>();
 let locker = openLocker(task.named ?? links.length);
 
@@ -100,7 +100,7 @@ function openLocker(named: number): Locker {
   return opened;
 }
 
-/** Goes on with a new locker, which knows nothing of the old one, as a new version of a program does. */
+/** Switches to a new locker that knows nothing about the old one, as after an application rollout. */
 async function deploy(named: number): Promise<void> {
   const old = locker;
   locker = openLocker(named);
@@ -227,12 +227,12 @@ async function hold(database: Database, key: string): Promise<void> {
   record({ kind: "acquired", lease: name, token: `${lease.token}`, ...validityOf(lease) });
   inUse.set(`${key} ${lease.token}`, { name, lease });
   const lost = new Promise<void>((resolve) => {
-    const told = (): void => {
+    const onAbort = (): void => {
       record({ kind: "signal", atMs: nowMs(), lease: name, reason: reasonOf(lease.signal.reason) });
       resolve();
     };
-    if (lease.signal.aborted) told();
-    else lease.signal.addEventListener("abort", told, { once: true });
+    if (lease.signal.aborted) onAbort();
+    else lease.signal.addEventListener("abort", onAbort, { once: true });
   });
   const careless = random();
   for (let writes = 1 + Math.floor(random() * 3); writes > 0; writes--) {
@@ -257,8 +257,8 @@ async function write(
   of: { readonly lease: Lease; readonly name: string },
 ): Promise<void> {
   await Promise.all([
-    noted("postgres", of, () => database.write(of.lease)),
-    noted("redis", of, async () => {
+    recordWrite("postgres", of, () => database.write(of.lease)),
+    recordWrite("redis", of, async () => {
       const key = `${of.lease.key}:log`;
       if (task.plant === "deaf-guard") await guardClient.rpush(key, `${of.lease.token}`);
       else await append.run(guardClient, of.lease, { keys: [key], args: [`${of.lease.token}`] });
@@ -266,7 +266,7 @@ async function write(
   ]);
 }
 
-async function noted(
+async function recordWrite(
   resource: string,
   of: { readonly name: string },
   run: () => Promise<void>,

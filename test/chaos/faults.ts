@@ -9,7 +9,7 @@ export interface Dice {
   pick<T>(list: readonly T[]): T;
 }
 
-/** A fault, drawn and not begun. */
+/** A fault that has been chosen but not yet started. */
 export interface Fault {
   /** No other fault may touch these meanwhile: "server 1", "client 0", "memory". */
   readonly holds: readonly string[];
@@ -22,7 +22,7 @@ export type DrawFault = (stage: Stage, dice: Dice) => Fault;
 
 /** One for every kind of fault, with its name in the verdict. */
 export const FAULTS = {
-  "server killed, back with its memory": (stage, dice) => {
+  "server killed, back with its data": (stage, dice) => {
     const seat = dice.pick(stage.seats);
     const downMs = dice.between(0, 1_500);
     return { holds: [server(seat)], run: () => restarted([seat], { downMs, empty: false }) };
@@ -59,13 +59,13 @@ export const FAULTS = {
     const forMs = dice.between(200, 3_000);
     return { holds: [], run: () => cut(links, { direction, forMs }) };
   },
-  "client cut off": (stage, dice) => {
+  "client partitioned": (stage, dice) => {
     const links = dice.pick(stage.links);
     const direction = dice.pick<Direction | "both">(["both", "to-server", "to-client"]);
     const forMs = dice.between(200, 3_000);
     return { holds: [], run: () => cut(links, { direction, forMs }) };
   },
-  "server cut off": (stage, dice) => {
+  "server partitioned": (stage, dice) => {
     const { index } = dice.pick(stage.seats);
     const links = stage.links.flatMap((own) => own[index] ?? []);
     const forMs = dice.between(200, 3_000);
@@ -155,7 +155,7 @@ export const FAULTS = {
 /** The name of a fault. */
 export type FaultName = keyof typeof FAULTS;
 
-/** One loss of memory at a time, so that the check before it still holds. */
+/** Only one server loses its data at a time, so that the preceding check still holds. */
 const MEMORY = "memory";
 
 function server({ index }: Seat): string {
@@ -177,7 +177,7 @@ async function restarted(
 }
 
 /**
- * With restart guard "auto", a backend may lose its memory only while another one votes or knows the
+ * With restart guard "auto", a backend may lose its data only while another one votes or knows the
  * deployment. The pause before it may be shorter than a quarantine: without a quorum nobody holds a lock.
  */
 async function emptied(

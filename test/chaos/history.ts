@@ -34,8 +34,8 @@ export type Line =
       readonly outcome: "accepted" | "stale" | "failed";
       readonly why?: string;
     }
-  /** A job started: the periodic one, or one that was planned for this time. */
-  | { readonly kind: "run"; readonly atMs: number; readonly planned?: number }
+  /** A job started: either the periodic job, or the run scheduled for this time. */
+  | { readonly kind: "run"; readonly atMs: number; readonly scheduled?: number }
   /** Something was read under a read lock, until `atMs`. */
   | { readonly kind: "read"; readonly key: string; readonly fromMs: number; readonly atMs: number }
   /** The process did not turn its event loop. */
@@ -108,11 +108,11 @@ export interface History {
   readonly ends: ReadonlyMap<string, number>;
   /** Attempts that ended without a lease, by code. */
   readonly refusals: ReadonlyMap<string, number>;
-  /** When jobs started, in order. `planned`: undefined for the periodic one. */
+  /** When jobs started, in order. `scheduled` is undefined for the periodic job. */
   readonly runs: readonly {
     readonly client: string;
     readonly atMs: number;
-    readonly planned?: number | undefined;
+    readonly scheduled?: number | undefined;
   }[];
   readonly reads: readonly ReadRecord[];
 }
@@ -131,7 +131,7 @@ export interface ClientFile {
   readonly endedMs: number;
 }
 
-/** Puts the files of the clients together. A last line that a kill cut off is left out. */
+/** Merges the clients' files, skipping a last line that was truncated by a kill. */
 export function readHistory(files: readonly ClientFile[], rest: Pick<History, "judged" | "logs">): History {
   const leases: LeaseRecord[] = [];
   const writes: WriteRecord[] = [];
@@ -141,16 +141,16 @@ export function readHistory(files: readonly ClientFile[], rest: Pick<History, "j
   const reads: ReadRecord[] = [];
   for (const file of files) {
     const lines = linesOf(file.path);
-    const told = leasesOf(lines, file);
-    const byName = new Map(told.map((each) => [each.lease, each]));
-    leases.push(...told);
+    const clientLeases = leasesOf(lines, file);
+    const byName = new Map(clientLeases.map((each) => [each.lease, each]));
+    leases.push(...clientLeases);
     stalls.set(
       file.client,
       lines.flatMap((line) => (line.kind === "stall" ? [{ fromMs: line.fromMs, toMs: line.atMs }] : [])),
     );
     for (const line of lines) {
       const { client } = file;
-      if (line.kind === "run") runs.push({ client, atMs: line.atMs, planned: line.planned });
+      if (line.kind === "run") runs.push({ client, atMs: line.atMs, scheduled: line.scheduled });
       if (line.kind === "read")
         reads.push({ client, key: line.key, fromMs: line.fromMs, untilMs: line.atMs });
       if (line.kind === "refused") refusals.set(line.code, (refusals.get(line.code) ?? 0) + 1);

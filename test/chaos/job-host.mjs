@@ -1,17 +1,17 @@
-// A machine with scheduled jobs, for scheduled-jobs.test.ts: node job-host.mjs '{"log", "label", "aheadMs", "urls",
+// A host with scheduled jobs, for scheduled-jobs.test.ts: node job-host.mjs '{"log", "label", "aheadMs", "urls",
 // "jobs"}'
 import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const { log, label, aheadMs, urls, jobs } = JSON.parse(process.argv[2]);
-// Before the library takes the clock.
+// Must come before the import, because the library captures the clock when it loads.
 const { now } = Date;
 Date.now = () => now() + aheadMs;
 const { createLocker } = await import("quorum-lock");
 const { redis } = await import("quorum-lock/redis");
 const { Redis } = await import("ioredis");
 
-const tell = (entry) => {
+const record = (entry) => {
   const atMs = performance.timeOrigin + performance.now();
   appendFileSync(log, `${JSON.stringify({ host: label, atMs, ...entry })}\n`);
 };
@@ -21,13 +21,13 @@ const backends = urls.map((url) => {
   return redis(client, { name: url });
 });
 const locker = createLocker({ backends, label, ttlMs: 3_000, maxTtlMs: 6_000 });
-locker.on("warning", ({ text }) => tell({ warning: text }));
+locker.on("warning", ({ text }) => record({ warning: text }));
 for (const [name, { jobMs, fails, ...options }] of Object.entries(jobs)) {
   await locker.schedule(name, options, async ({ scheduledAt, lease }) => {
     const run = { job: name, scheduledMs: scheduledAt.getTime(), token: String(lease.token) };
-    tell({ ...run, does: "start" });
+    record({ ...run, does: "start" });
     await sleep(jobMs);
-    tell({ ...run, does: "end" });
+    record({ ...run, does: "end" });
     if (fails) throw new Error("always");
   });
 }

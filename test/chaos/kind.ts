@@ -13,7 +13,7 @@ export interface ChaosServer {
   kill(): Promise<void>;
   /** Starts it again on the same port, with its confirmed data or empty. Resolves when it answers. */
   restart(how: { readonly empty: boolean }): Promise<void>;
-  /** Kills it for good and removes its files. */
+  /** Stops the server permanently and removes its files. */
   stop(): Promise<void>;
   /**
    * Sets its wall clock to so many milliseconds from the true one; only where it was started with `faketime`.
@@ -31,7 +31,7 @@ export interface Connected {
 export interface Kind {
   /** As in `--kinds`. */
   readonly name: string;
-  /** Whether its memory survives a restart. */
+  /** Whether its data survives a restart. */
   readonly durable: boolean;
   /** Whether its wall clock can be set. */
   readonly setsClock: boolean;

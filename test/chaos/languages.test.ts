@@ -36,7 +36,7 @@ interface Running {
   readonly holders: readonly Restartable[];
 }
 
-/** A process that begins anew after it was killed. */
+/** A process that restarts after being killed. */
 class Restartable {
   readonly #start: () => ChildProcess;
   #process: ChildProcess;
@@ -92,7 +92,7 @@ const FAULTS: readonly Fault[] = [
 
 interface Trial {
   readonly holders: readonly Language[];
-  /** "naive": clients that do not look at the time. */
+  /** "naive": clients that never check the time. */
   readonly mode: "right" | "naive";
   readonly faults: readonly Fault[];
   readonly isDone: (verdict: Verdict) => boolean;
@@ -194,7 +194,7 @@ test.runIf(hasPrograms("python3", "go"))(`Python, Go and Node never overlap in $
   expect(verdict).toMatchObject({ languages: ["go", "node", "python"], overlaps: [], lowTokens: [] });
 });
 
-test.runIf(hasPrograms("python3"))("a client that does not look at the time is caught", async () => {
+test.runIf(hasPrograms("python3"))("a client that never checks the time is caught", async () => {
   const verdict = await share({
     holders: ["python", "python", "python"],
     mode: "naive",

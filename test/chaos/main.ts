@@ -27,7 +27,7 @@ try {
   console.error(error instanceof Error && process.env["DEBUG"] === undefined ? error.message : error);
   process.exitCode = 2;
 }
-// Node 20 may loop for ever in its own cleanup, after a proxy's connection was cut and reset while one side
+// Node 20 may loop forever in its own cleanup, after a proxy's connection was cut and reset while one side
 // had ended it.
 process.exit();
 

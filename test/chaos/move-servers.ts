@@ -1,6 +1,6 @@
 /**
- * Under load, the set of servers that decide goes from one to three, to five and back to three, by the command. Each
- * time all programs are deployed anew. While three or more decide, servers are killed and restart empty, and programs
+ * Under load, the membership goes from one to three, to five and back to three, by the command. Each
+ * time all clients are redeployed. With three or more members, servers are killed and restart empty, and clients
  * are stopped or killed.
  */
 import { spawn } from "node:child_process";
@@ -47,7 +47,7 @@ export async function moveServers(
     if (stopped.aborted) return;
     const args = commandOf(stage, n, without);
     if (random() < 0.3) {
-      count("command cut off");
+      count("command interrupted");
       await run(args, between(0, MAX_CUT_OFF_MS));
     }
     await run(args, MAX_COMMAND_MS).catch(async (error: unknown) => {

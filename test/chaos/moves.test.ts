@@ -1,9 +1,9 @@
-/** One round in which the servers that decide change, under load. `npm run chaos -- --moves N` has more. */
+/** One round of membership changes under load. `npm run chaos -- --moves N` runs more. */
 import { expect, test } from "vitest";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { chaos, TIMEOUT_MS } from "./run-chaos.ts";
 
-await describeWithServer("postgres", "chaos while the servers that decide change", () => {
+await describeWithServer("postgres", "chaos while the membership changes", () => {
   test(
     "each job gets its lock, and a periodic one runs once in its period",
     { timeout: TIMEOUT_MS },

@@ -11,10 +11,10 @@ export interface Phase {
   readonly setsServerClocks: boolean;
 }
 
-/** The set of servers that decide goes from one to three, five and three (`move-servers.ts`). */
+/** The membership goes from one server to three, five and back to three (`move-servers.ts`). */
 export const MOVES: Phase = {
   name: "moves",
-  what: "the servers that decide change, and restart empty",
+  what: "the membership changes, and servers restart empty",
   faults: [],
   lanes: 0,
   setsServerClocks: false,
@@ -23,14 +23,14 @@ export const MOVES: Phase = {
 const KILLS: readonly FaultName[] = [
   "server killed, back empty",
   "server killed, back empty",
-  "server killed, back with its memory",
+  "server killed, back with its data",
   "all servers but one killed, back empty",
 ];
 const FREEZES: readonly FaultName[] = ["server frozen", "server frozen", "no quorum: servers frozen"];
 const NETWORK: readonly FaultName[] = [
   "link half-open",
-  "client cut off",
-  "server cut off",
+  "client partitioned",
+  "server partitioned",
   "connections reset",
   "latency and jitter",
 ];
@@ -67,7 +67,7 @@ export const PHASES: readonly Phase[] = [
   {
     name: "clients",
     what: "SIGSTOP of clients beyond the TTL, kill -9, wall clocks that jump by up to an hour",
-    // Nothing is forgotten here, so clocks of clients may be wrong as they like.
+    // No data is lost in this phase, so client clocks can be arbitrarily wrong.
     faults: [...CLIENTS, "client clock jumped"],
     lanes: 2,
     setsServerClocks: false,

@@ -48,7 +48,7 @@ describe.skipIf("missing" in porcupine)("Porcupine and our own checkers", () => 
       const files = held.map((each, index) => {
         const client = `c${index}`;
         const path = join(folder, `${client}.jsonl`);
-        // A kill cut off the last line.
+        // A kill truncated the last line.
         writeFileSync(
           path,
           `${linesOf(each, client)
@@ -64,8 +64,8 @@ describe.skipIf("missing" in porcupine)("Porcupine and our own checkers", () => 
       writePhase(folder, history);
 
       expect([...new Set(violationsOf(history).map(({ checker }) => checker))]).toEqual(see);
-      const told = "missing" in porcupine ? [] : await porcupine(folder);
-      expect(told.map(({ what }) => what.split(" key:")[0]?.replace("redis", "resource")).sort()).toEqual(
+      const reported = "missing" in porcupine ? [] : await porcupine(folder);
+      expect(reported.map(({ what }) => what.split(" key:")[0]?.replace("redis", "resource")).sort()).toEqual(
         see,
       );
     } finally {

@@ -29,7 +29,7 @@ export async function bringPorcupine(): Promise<Porcupine | { readonly missing: 
   };
 }
 
-/** Puts beside the files of the clients all that these do not tell. */
+/** Writes whatever the clients' files don't record to a file next to them. */
 export function writePhase(folder: string, { judged, ends, logs }: History): void {
   const phase = { exclusion: judged.exclusion, endedMs: Object.fromEntries(ends), logs };
   const text = JSON.stringify(phase, (_, value: unknown) => (typeof value === "bigint" ? `${value}` : value));

@@ -44,10 +44,11 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
     record({ kind: "attempt", atMs: attemptMs, lease, key });
     const atMs = nowMs();
     record({ kind: "acquired", atMs, lease, token: `${token}`, validUntilMs: atMs + remainingMs });
-    const told = (): void => record({ kind: "signal", atMs: nowMs(), lease, reason: "told by a recipe" });
-    signal.addEventListener("abort", told, { once: true });
+    const onAbort = (): void =>
+      record({ kind: "signal", atMs: nowMs(), lease, reason: "signalled by a recipe" });
+    signal.addEventListener("abort", onAbort, { once: true });
     await tools.work();
-    signal.removeEventListener("abort", told);
+    signal.removeEventListener("abort", onAbort);
     record({ kind: "releasing", atMs: nowMs(), lease });
   }
 
@@ -91,11 +92,11 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
       return tools.locker().runAsLeader(named("leader"), { signal }, (lease) => workUnder(lease, of));
     },
     "scheduled run": () => {
-      const planned = Date.now() - (Date.now() % SCHEDULED_EVERY_MS);
-      const options = { scheduledAt: new Date(planned), ifUnknown: "skip", waitMs: 0 } as const;
+      const scheduled = Date.now() - (Date.now() % SCHEDULED_EVERY_MS);
+      const options = { scheduledAt: new Date(scheduled), ifUnknown: "skip", waitMs: 0 } as const;
       return tools
         .locker()
-        .runOnce(named("planned"), options, () => record({ kind: "run", atMs: nowMs(), planned }));
+        .runOnce(named("scheduled"), options, () => record({ kind: "run", atMs: nowMs(), scheduled }));
     },
   };
 }

@@ -1,4 +1,4 @@
-/** The set-up of one phase: backends, client processes, and a proxy between each two of them. */
+/** The setup for one phase: backends, client processes, and a proxy between each client and each backend. */
 import { openSession } from "../../src/store/session.js";
 import type { BackendSession, PeekReply } from "../../src/store/backend.js";
 import { parseMembership } from "../../src/protocol/membership.js";
@@ -36,7 +36,7 @@ export interface Seat {
   readonly server: ChaosServer;
   /** Whether it votes or knows the deployment. False when it does not answer. */
   remembers(): Promise<boolean>;
-  /** Whether it is one of the servers that decide, and votes. */
+  /** Whether the server is a voting member. */
   votes(): Promise<boolean>;
 }
 
@@ -57,7 +57,7 @@ export interface Stage {
   stop(): Promise<void>;
 }
 
-/** Short, so that many losses of memory fit into a run: a quarantine lasts a little longer. */
+/** Short, so that many data losses fit into a run. A quarantine lasts slightly longer than this. */
 export const MAX_TTL_MS = 2_000;
 export const CLOCK_SKEW_MS = 100;
 const MAX_STATUS_MS = 500;
@@ -65,7 +65,7 @@ const USUAL = { ttlMs: { min: 400, max: MAX_TTL_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_TTL_MS, max: MAX_TTL_MS }, holdMs: 1_500 };
 const IDLE_MS = 30;
 const WAIT_MS = 5_000;
-/** Where the set of servers changes. A period is longer than a deployment with a change. */
+/** For phases that change the membership. A period is longer than a rollout plus a change. */
 export const MOVING = {
   ttlMs: { min: 1_500, max: 3_000 },
   holdMs: 100,
@@ -161,7 +161,7 @@ async function seatsOf(
   const { deployment } = resolveOptions(options);
   return servers.map((server, index): Seat => {
     let session: BackendSession | undefined;
-    const look = async (): Promise<PeekReply | undefined> => {
+    const peek = async (): Promise<PeekReply | undefined> => {
       session ??= openSession((connected[index] as Connected).backend, deployment);
       return Promise.race([
         session.peek().catch(() => undefined),
@@ -173,11 +173,11 @@ async function seatsOf(
       kind: plan.kinds[index] as Kind,
       server,
       async remembers() {
-        const seen = await look();
+        const seen = await peek();
         return seen !== undefined && "identity" in seen && seen.identity.membership !== undefined;
       },
       async votes() {
-        const seen = await look();
+        const seen = await peek();
         const set = seen?.kind === "in-service" ? parseMembership(seen.identity.membership ?? "") : undefined;
         return set?.ids.includes(set.self) === true;
       },

@@ -33,11 +33,11 @@ test("every error has a heading with its code, its class and something to do", (
   // The last of each list, and the class of the last.
   expect(codes).toEqual(expect.arrayContaining(["BACKEND_REFUSED", "GUARD_BLOCKED"]));
   expect(classes.get("GUARD_BLOCKED")).toBe("GuardBlockedError");
-  const untold = codes.filter((code) => {
+  const undocumented = codes.filter((code) => {
     const entry = entries.get(code) ?? "";
     return !entry.includes("**What to do:**") || !entry.includes(classes.get(code) ?? "");
   });
-  expect(untold).toEqual([]);
+  expect(undocumented).toEqual([]);
 });
 
 test("no example gives the token of a lease to JSON, which throws after the job was done", () => {

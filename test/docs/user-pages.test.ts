@@ -1,4 +1,4 @@
-/** What users read is short, and sounds like a colleague who is in a hurry. */
+/** The user guides stay short and read like natural English. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -6,7 +6,7 @@ import { contents } from "../../docs/.vitepress/contents.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The longest length of each page, in words that people write, with those of its programs. */
+/** Each page's word limit. Hand-written prose and code samples both count. */
 const LENGTHS: Readonly<Record<string, number>> = {
   "README.md": 600,
   "docs/index.md": 300,
@@ -41,7 +41,7 @@ const LENGTH_IN_ALL = 15_200;
 const ALSO_READ = ["docs/internals/writing-an-adapter.md"];
 const LENGTH_OF_A_SENTENCE = 25;
 
-/** Words that give away a sentence to write anew. */
+/** Words that suggest that a sentence needs rewriting. */
 const HABITS = [
   /\b(in|out)side of\b/i,
   /\b(left out|take[sn]? place|so that)\b/i,

@@ -130,7 +130,7 @@ export const test = plainTest.extend<Kit>({
   },
 });
 
-/** No rejection in these tests may go unhandled: in a user's process it would end the program. */
+/** No rejection in these tests may go unhandled, because it would crash a user's process. */
 const unhandled: unknown[] = [];
 const noteRejection = (reason: unknown): void => void unhandled.push(reason);
 process.on("unhandledRejection", noteRejection);

@@ -40,8 +40,11 @@ export function checkResources({ leases, writes, logs }: History): readonly Viol
   const record = (what: string): void => void found.push({ checker: "resource", what });
   const leaseOf = new Map(leases.toReversed().map((lease) => [`${lease.key} ${lease.token}`, lease]));
   for (const { resource, key, tokens } of logs) {
-    const told = writes.filter((write) => write.resource === resource && write.key === key);
-    const taken = [...told.filter(({ outcome }) => outcome === "accepted"), ...untold(tokens, told)];
+    const reported = writes.filter((write) => write.resource === resource && write.key === key);
+    const taken = [
+      ...reported.filter(({ outcome }) => outcome === "accepted"),
+      ...unreported(tokens, reported),
+    ];
     if (taken.length > tokens.length)
       record(`${resource} has lost ${taken.length - tokens.length} writes of ${key}`);
     tokens.forEach((token, i) => {
@@ -61,7 +64,7 @@ export function checkResources({ leases, writes, logs }: History): readonly Viol
         record(`${resource} took a write of ${key} with token ${token}, too late: ${time(write)}`);
       shown.push({ token, atMs: lastMs });
     }
-    for (const write of told) {
+    for (const write of reported) {
       if (write.outcome !== "stale") continue;
       // Later ones were shown later.
       const newer = shown.find(({ token }) => token > write.token);
@@ -77,10 +80,10 @@ export function checkResources({ leases, writes, logs }: History): readonly Viol
 type Taken = Pick<WriteRecord, "token" | "atMs" | "answeredMs">;
 
 /** Writes in the log that no client reported as accepted: their answers were lost. */
-function untold(tokens: readonly bigint[], told: readonly WriteRecord[]): readonly Taken[] {
+function unreported(tokens: readonly bigint[], reported: readonly WriteRecord[]): readonly Taken[] {
   const left = new Map<bigint, number>();
   for (const token of tokens) left.set(token, (left.get(token) ?? 0) + 1);
-  for (const { token, outcome } of told)
+  for (const { token, outcome } of reported)
     if (outcome === "accepted") left.set(token, (left.get(token) ?? 0) - 1);
   return [...left].flatMap(([token, count]) =>
     Array.from({ length: Math.max(0, count) }, () => ({

@@ -5,7 +5,7 @@
 import type { History, LeaseRecord, Violation } from "../history.js";
 
 const MAX_EARLY_MS = 50;
-/** Timers and records of a process on a busy machine, shorter than what is noted as a stall. */
+/** Allows for timer and logging delays on a busy machine that are too short to be recorded as a stall. */
 const MAX_LATE_MS = 40;
 const ROUNDING_MS = 2;
 /** After this time a signal counts as missing. */

@@ -1,7 +1,7 @@
 /** The promises of recipes that those of their single locks do not contain. They rest on exclusion. */
 import type { History, Violation } from "../history.js";
 
-/** Nobody reads while somebody writes. Writers are leases of the same key. */
+/** No reader overlaps a writer. Writers are leases on the same key. */
 export function checkReaders({ judged, leases, reads }: History): readonly Violation[] {
   if (!judged.exclusion) return [];
   return reads.flatMap(({ client, key, fromMs, untilMs }) => {
@@ -18,13 +18,13 @@ export function checkReaders({ judged, leases, reads }: History): readonly Viola
 export function checkScheduledRuns({ judged, runs }: History): readonly Violation[] {
   if (!judged.exclusion) return [];
   const first = new Map<number, string>();
-  return runs.flatMap(({ client, planned }) => {
-    if (planned === undefined) return [];
-    const before = first.get(planned);
-    first.set(planned, before ?? client);
+  return runs.flatMap(({ client, scheduled }) => {
+    if (scheduled === undefined) return [];
+    const before = first.get(scheduled);
+    first.set(scheduled, before ?? client);
     if (before === undefined) return [];
     return [
-      { checker: "runs", what: `the run planned for ${planned} started on ${before} and on ${client}` },
+      { checker: "runs", what: `the run scheduled for ${scheduled} started on ${before} and on ${client}` },
     ];
   });
 }

@@ -1,4 +1,4 @@
-/** Where nothing but the set of servers changes: every job gets its lock, and a periodic job runs once in its period. */
+/** When only the membership changes, every job must get its lock, and a periodic job must run once per period. */
 import type { History, Violation } from "../history.js";
 
 export function checkWaits({ judged, refusals }: History): readonly Violation[] {

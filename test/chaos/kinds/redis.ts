@@ -1,5 +1,5 @@
 /**
- * Redis 7 through ioredis. With appendfsync always, so that it can come back with its memory, declared or
+ * Redis 7 through ioredis. With appendfsync always, so that it can come back with its data, declared or
  * not.
  */
 import { mkdtemp, rm } from "node:fs/promises";
@@ -55,7 +55,7 @@ function redisKind(name: string, durable: boolean): Kind {
   };
 }
 
-/** Every restart is a new memory. */
+/** Every restart counts as data loss. */
 export const volatileRedis: Kind = redisKind("redis", false);
 /** What it acknowledged survives. */
 export const durableRedis: Kind = redisKind("redis-durable", true);

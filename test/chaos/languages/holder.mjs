@@ -1,4 +1,4 @@
-// Takes the lock again and again with the library, and writes down each moment at which it may work.
+// Repeatedly acquires the lock through the library, and logs each moment at which it believes that it holds it.
 import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createLocker } from "quorum-lock";

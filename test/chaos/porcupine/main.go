@@ -82,10 +82,10 @@ func main() {
 		log.Fatal("usage: go run . FOLDER")
 	}
 	folder := os.Args[1]
-	var told phase
+	var described phase
 	text, err := os.ReadFile(filepath.Join(folder, "phase.json"))
 	if err == nil {
-		err = json.Unmarshal(text, &told)
+		err = json.Unmarshal(text, &described)
 	}
 	if err != nil {
 		log.Fatal(err)
@@ -96,7 +96,7 @@ func main() {
 	}
 	leases := map[string]*lease{}
 	accepted := map[string]int{}
-	for client, endedMs := range told.EndedMs {
+	for client, endedMs := range described.EndedMs {
 		for _, each := range read(filepath.Join(folder, client+".jsonl")) {
 			if each.Kind == "attempt" {
 				leases[each.Lease] = &lease{key: each.Key, attemptMs: each.AtMs, believedMs: endedMs}
@@ -129,7 +129,7 @@ func main() {
 		acquiredMs[fmt.Sprint(of.key, of.token)] = of.acquiredMs
 		untilMs := math.Min(of.believedMs, of.validUntilMs)
 		does := "lock"
-		if !told.Exclusion || untilMs <= of.acquiredMs {
+		if !described.Exclusion || untilMs <= of.acquiredMs {
 			does = "lock for no time"
 		} else {
 			add("lock "+of.key, step{"unlock", of.token}, untilMs, untilMs)
@@ -137,7 +137,7 @@ func main() {
 		add("lock "+of.key, step{does, of.token}, of.attemptMs, math.Min(of.acquiredMs, untilMs))
 	}
 	// A client may have died, or lost its connection, before it heard that its write was done. The log has it.
-	for _, of := range told.Logs {
+	for _, of := range described.Logs {
 		object := of.Resource + " " + of.Key
 		for _, token := range of.Tokens {
 			if accepted[object+token]--; accepted[object+token] < 0 {
@@ -158,7 +158,7 @@ func main() {
 	}
 }
 
-// A kill may cut off the last line.
+// A kill may truncate the last line.
 func read(path string) []line {
 	file, err := os.Open(path)
 	if err != nil {

@@ -14,7 +14,7 @@ const PAGE = readFileSync(join(root, "docs/once-for-an-id.md"), "utf8");
 const IDS = 40;
 const DELIVERIES = 200;
 
-/** Tells its parent the receipt of each delivery. */
+/** Reports the receipt of each delivery to its parent. */
 const HOST = `
 import { pay } from "./page.mjs";
 
@@ -57,7 +57,7 @@ await describeWithServer("postgres", "once for an id", () => {
     await project?.remove();
   });
 
-  /** Resolves when an insert of this host waits for somebody else. */
+  /** Resolves once this host's insert is blocked by another transaction. */
   async function waits(host: string, table: string): Promise<void> {
     const find = `SELECT FROM pg_stat_activity
       WHERE wait_event_type = 'Lock' AND application_name = $1 AND query LIKE $2`;

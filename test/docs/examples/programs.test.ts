@@ -36,7 +36,7 @@ async function output(child: ChildProcess): Promise<string> {
 
 test("the cron job runs on one machine, also if another one comes late", async () => {
   const first = await Promise.all([1, 2, 3].map(() => output(start("cron-worker.mjs"))));
-  expect(first.sort()).toEqual(["", "", "this machine wrote the report\n"]);
+  expect(first.sort()).toEqual(["", "", "this host wrote the report\n"]);
   expect(await output(start("cron-worker.mjs"))).toBe("");
 });
 
@@ -63,7 +63,7 @@ test("a replica leads when the leader has ended", async () => {
   replicas[first]?.kill("SIGTERM");
   await takesOver;
   replicas[second]?.kill("SIGTERM");
-  expect(await Promise.all(all)).toEqual(names.map((name) => `${name} leads\n${name} leads no more\n`));
+  expect(await Promise.all(all)).toEqual(names.map((name) => `${name} leads\n${name} stepped down\n`));
 });
 
 test("the variables of the Deployment are a configuration", () => {
@@ -82,7 +82,7 @@ await describeWithServer("postgres", "the payment service", () => {
     const server = await startServer("postgres");
     try {
       expect(await output(start("payment-service.mjs", { DATABASE_URL: server.url }))).toBe(
-        "paid, was paid already\n",
+        "paid, already paid\n",
       );
     } finally {
       await server.stop();

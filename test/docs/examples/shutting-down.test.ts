@@ -31,7 +31,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
     clients = servers.map(({ port }) => new Redis({ port }));
     observer = createLocker({ backends: clients.map((client) => redis(client)) });
     project = await install(["express", "fastify", "ioredis"]);
-    // A program that is the first on new servers says what it waits for.
+    // The first client of new servers logs that it is waiting for them to bootstrap.
     await observer.withLock("first", () => undefined);
   });
   afterAll(async () => {

@@ -83,7 +83,7 @@ describe("examples", () => {
     expect(typed.length).toBeGreaterThanOrEqual(6);
   });
 
-  test("that this file leaves out belong to pages which a test of their own reads", () => {
+  test("that this file skips belong to pages which a test of their own reads", () => {
     const here = new Set([...embedded, ...typed].map(({ name }) => name));
     const others = pages().filter((page) =>
       blocks(page, ["js", "mjs", "ts", "typescript"]).some(({ name }) => !here.has(name)),

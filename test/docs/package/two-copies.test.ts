@@ -55,7 +55,7 @@ it("an error is an instance of its class in every copy, and of no other class", 
   }
 });
 
-it("an error of somebody else is none of ours, whatever its code", () => {
+it("another library's error is not one of ours, whatever its code", () => {
   const foreign = Object.assign(new Error("closed"), { code: "CLOSED" });
   expect(foreign).not.toBeInstanceOf(ours.ClosedError);
   expect(foreign).not.toBeInstanceOf(ours.QuorumLockError);

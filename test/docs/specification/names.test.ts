@@ -62,7 +62,7 @@ describe.each(MODULES)("%s", (file) => {
   });
 });
 
-test("each rule of the specification is left out by a check", () => {
+test("each rule of the specification is disabled by some check", () => {
   const texts = MODULES.map((file) => readFileSync(`${ROOT}spec/${file}`, "utf8")).join("\n");
   const rules = new Set([...texts.matchAll(/Rule\("(.*?)"\)/g)].map(([, rule]) => rule));
   const leftOut = new Set(Object.values(CONFIGURATIONS).flatMap(({ without }) => without ?? []));

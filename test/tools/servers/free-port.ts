@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
 /**
- * A port that was free a moment ago; two processes may be told the same one, so the caller tries again when
+ * A port that was free a moment ago; two processes may be given the same one, so the caller tries again when
  * it turns out to be taken.
  *
  * It lies below the range the kernel gives to outgoing connections (32768 and up on Linux). In that range two

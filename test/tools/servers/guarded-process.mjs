@@ -55,7 +55,7 @@ export function startGuarded(program, place) {
   const { pid } = child;
   if (pid === undefined) throw new Error("/bin/sh could not be started");
   const leash = /** @type {import("node:net").Socket} */ (child.stdio[3]);
-  // The guard may be gone first, killed by somebody.
+  // The guard may be gone first, killed by another process.
   leash.on("error", () => undefined);
   alive.add(pid);
   /** @type {Promise<void>} */

@@ -18,7 +18,7 @@ const initArgs = ["-A", "trust", "-U", "postgres", "-E", "UTF8", "--no-locale", 
 const walIdentifierOffset = 24;
 
 /**
- * Replaces `data` by the data folder of a first start.
+ * Replaces `data` by a freshly initialized data folder.
  * @param {string} data
  * @param {{ template: string, initdb: string, env: NodeJS.ProcessEnv, uid: number | undefined }} how
  *   `template` is made if it is missing
@@ -43,7 +43,7 @@ async function copy(from, to) {
   await run("cp", ["-a", from, to], { timeout: initTimeoutMs });
 }
 
-/** It stands in the control file and in every WAL file. @param {string} data */
+/** It is stored in the control file and in every WAL file. @param {string} data */
 async function renewIdentifier(data) {
   const identifier = randomBytes(8);
   const controlFile = join(data, "global", "pg_control");

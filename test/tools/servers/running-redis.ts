@@ -6,7 +6,7 @@ import { respCall, type Reply } from "./resp-call.ts";
 import { startKind, type Memory, type RunningServer, type Seat } from "./running-server.ts";
 
 export interface RunningRedis extends RunningServer {
-  /** What `AUTH` takes for full rights, or `undefined` where none is needed. */
+  /** The `AUTH` arguments for full permissions, or `undefined` if none are needed. */
   readonly auth: readonly string[] | undefined;
   /** As for every server; `{ empty: true }` is "lost" and `{ empty: false }` is "kept". */
   restart(how: Memory | { empty: boolean }): Promise<void>;

@@ -65,7 +65,7 @@ await describeWithServer("redis-7", "the harness", (server) => {
     });
     signal(pid, "SIGSTOP");
     parent.kill("SIGKILL");
-    // The port tells it. A killed process keeps its pid until its new parent reaps it.
+    // Check the port, because a killed process keeps its pid until its new parent reaps it.
     await waitUntil({ what: "server gone", timeoutMs: 10_000 }, () => refuses(port));
     await waitUntil({ what: "folder gone", timeoutMs: 10_000 }, async () => !existsSync(folder));
   });
@@ -87,7 +87,7 @@ await describeWithServer("redis-7", "a proxy", (server) => {
     await vi.waitFor(() => expect(heard()).toBe("+OK\r\n"), 5000);
   });
 
-  test.concurrent("a client that resets its connection in a cut takes back what it sent; one that closes it does not", async ({
+  test.concurrent("a client that resets its connection during a partition discards what it sent; one that closes it does not", async ({
     redisOf,
     proxyTo,
   }) => {

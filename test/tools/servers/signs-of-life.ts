@@ -1,4 +1,4 @@
-// Tells when the system sends the next TCP keepalive on each connection of this machine.
+// Reports when the system sends the next TCP keepalive on each connection of this machine.
 import { readFileSync } from "node:fs";
 
 const ESTABLISHED = "01";

@@ -49,7 +49,7 @@ export async function createTable(client: DynamoDB, name: string): Promise<void>
   await waitUntil({ what: `table ${name} ready`, timeoutMs: 30_000 }, () => isTableReady(client, name));
 }
 
-/** Deletes the table with all its items, and makes it anew. */
+/** Deletes the table with all its items, and recreates it. */
 export async function emptyTable(client: DynamoDB, name: string): Promise<void> {
   await client.deleteTable({ TableName: name });
   // Until it is gone, it would pass for the new one.

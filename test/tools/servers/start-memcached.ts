@@ -20,7 +20,7 @@ export async function startMemcached(
       `--port=${port}`,
       "--udp-port=0",
       "--memory-limit=64",
-      // It takes root only when told so.
+      // It only runs as root when asked to explicitly.
       ...(process.getuid?.() === 0 ? ["--user=root"] : []),
       // An item that was confirmed is not given up for another; no later argument could take that back.
       ...(options.args ?? ["--disable-evictions"]),

@@ -1,4 +1,4 @@
-/** What every kind of server can be told. */
+/** The options that every kind of server accepts. */
 export interface StartOptions {
   /** Further arguments; they win over what the harness sets, where the server lets the last one win. */
   args?: readonly string[];

@@ -16,9 +16,9 @@ export interface TcpProxy {
   /** Connections from clients that neither side has finished. */
   readonly connections: number;
   /**
-   * Half-open: nothing passes any more, and neither side is told, also of a connection that the other side
+   * Half-open: nothing passes any more, and neither side is notified, also of a connection that the other side
    * has closed. What is sent meanwhile is kept and delivered by {@link heal}, like the kernel's
-   * retransmissions after a partition; a side that *resets* its connection takes back what it had sent. New
+   * retransmissions after a partition; a side that *resets* its connection discards what it had sent. New
    * connections are accepted and reach the server only after {@link heal}.
    */
   cut(direction?: Direction | "both"): void;
@@ -32,7 +32,7 @@ export interface TcpProxy {
   /** Resets all connections, to both sides, losing what was under way. New ones are welcome. */
   drop(): void;
   /**
-   * Loses every byte of the connections of this moment and tells neither side, as a load balancer does. New
+   * Loses every byte of the connections of this moment and notifies neither side, as a load balancer does. New
    * ones work.
    */
   forget(): void;

@@ -11,18 +11,18 @@ export default class FailureReporter implements Reporter {
     if (state !== "failed") return;
     const messages = errors.flatMap(({ message, cause }) => [message, ...(cause ? [cause.message] : [])]);
     const reason = messages.map((text) => `\n    ${text.split("\n").slice(0, 4).join("\n    ")}`).join("");
-    note(`failed: ${test.module.relativeModuleId} > ${test.fullName}${reason}`);
+    recordFailure(`failed: ${test.module.relativeModuleId} > ${test.fullName}${reason}`);
   }
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly { message?: string }[]): void {
     for (const module of modules) {
-      for (const { message } of module.errors()) note(`${module.relativeModuleId}: ${message}`);
+      for (const { message } of module.errors()) recordFailure(`${module.relativeModuleId}: ${message}`);
     }
-    for (const { message } of unhandled) note(`outside of a test: ${message}`);
+    for (const { message } of unhandled) recordFailure(`outside of a test: ${message}`);
   }
 }
 
-function note(line: string): void {
+function recordFailure(line: string): void {
   const file = process.env["QUORUM_LOCK_FAILURES"];
   if (file !== undefined) appendFileSync(file, `${line}\n`);
 }

@@ -1,4 +1,4 @@
-/** Runs tests in a process of their own, with a rule left out of the source. */
+/** Runs tests in a separate process, with one rule removed from the source. */
 import { execFile } from "node:child_process";
 import type { Edit } from "../../planted/edit.ts";
 

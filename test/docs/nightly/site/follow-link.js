@@ -1,6 +1,6 @@
 // Runs in the browser. The site opens a link without a new document, which is much quicker.
 
-/** Resolves when the page behind the link has replaced the present one, with the heading of its file. */
+/** Resolves when the page behind the link has replaced the current one, with the heading of its file. */
 globalThis.followLink = async (url) => {
   const html = await (await fetch(url)).text();
   const headingIn = (page) => page.querySelector("h1")?.textContent;

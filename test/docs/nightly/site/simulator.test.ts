@@ -19,12 +19,12 @@ const RULES = {
 const sentence = (page: Page) => page.locator(".lesson .sentence");
 const playButton = (page: Page, text: string) => page.locator(".lesson .play").filter({ hasText: text });
 
-/** Runs in the browser: notes the chosen scene with every sentence. */
+/** Runs in the browser, and records the selected scene whenever the sentence changes. */
 const LISTEN = `
-  globalThis.told = [];
+  globalThis.scenesShown = [];
   const sentence = document.querySelector(".lesson .sentence");
   const listen = () =>
-    told.push(document.querySelector('.lesson .tabs [aria-pressed="true"]')?.textContent);
+    scenesShown.push(document.querySelector('.lesson .tabs [aria-pressed="true"]')?.textContent);
   new MutationObserver(listen).observe(sentence, { childList: true, characterData: true, subtree: true });
   listen();
 `;
@@ -36,8 +36,8 @@ await describeInBrowser("the simulator", (open) => {
     await page.evaluate(LISTEN);
     await sentence(page).scrollIntoViewIfNeeded();
     await playButton(page, "Play again").waitFor();
-    const told = (await page.evaluate("told")) as readonly string[];
-    expect([...new Set(told)]).toEqual(SCENES.map(({ name }) => name));
+    const scenesShown = (await page.evaluate("scenesShown")) as readonly string[];
+    expect([...new Set(scenesShown)]).toEqual(SCENES.map(({ name }) => name));
   });
 
   test("begins the scene of a button, and pauses", async () => {
