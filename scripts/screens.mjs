@@ -17,10 +17,8 @@ function redis(policy) {
   const memory = `maxmemory:${policy === "noeviction" ? 0 : 10_485_760}\nmaxmemory_policy:${policy}`;
   const info = `redis_version:7.0.15\nrole:master\naof_enabled:0\n${memory}`;
   const stored = { prefix: "ql", keyPrefix: "" };
-  // A user with only the permissions that every lock needs.
-  const permissions = aclProbes(stored)
-    .map((question) => (/^(flushall|config set|del quorum-lock-somebody)/.test(question) ? "0" : "1"))
-    .join("");
+  // The user passes every permission check.
+  const permissions = "1".repeat(aclProbes(stored).length);
   return health({
     info,
     serverMs: 0,

@@ -22,7 +22,7 @@ const PARTS = {
     const votes = [undefined, undefined, undefined];
     for (let i = 0; i < 3; i++) {
       votes[i] = "extended";
-      extensionVerdict({ quorum: 2, validUntil: END, confirmBefore: END, votes }, NOW);
+      extensionVerdict({ quorum: 2, size: 3, validUntil: END, confirmBefore: END, votes }, NOW);
     }
   },
   "`guardInProcess`"() {

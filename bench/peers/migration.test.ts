@@ -60,7 +60,7 @@ await describeWithServer("redis-7", "the migration guide", () => {
       expect(await overlaps("first", "second")).toBe(0);
     });
 
-    test("jobs overlap if the first release is left out", async () => {
+    test("jobs overlap if the first release is skipped", async () => {
       expect(await overlaps("today", "second")).toBeGreaterThan(0);
     });
   });

@@ -40,12 +40,12 @@ export async function debianArchitecture() {
  */
 async function download(folder, env, packageNames) {
   // Against an empty status file "install" is the whole closure, the C library and its loader included.
-  const told = await runBounded("apt-get", ["install", "-q", "-y", "--download-only", ...packageNames], {
+  const output = await runBounded("apt-get", ["install", "-q", "-y", "--download-only", ...packageNames], {
     env,
     timeoutMs: downloadTimeoutMs,
   });
   // The folder of the archives also holds what other packages needed.
-  const [, list = ""] = /^The following NEW packages will be installed:\n((?: .*\n)+)/m.exec(told) ?? [];
+  const [, list = ""] = /^The following NEW packages will be installed:\n((?: .*\n)+)/m.exec(output) ?? [];
   const needed = new Set(list.trim().split(/\s+/));
   const archives = join(folder, "cache", "archives");
   return (await readdir(archives))

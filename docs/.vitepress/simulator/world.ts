@@ -220,10 +220,10 @@ export async function createWorld(scenario: Scenario): Promise<World> {
 }
 
 function ranTwice(writes: readonly Write[]): boolean {
-  const planned = writes.flatMap(({ accepted, scheduledMs }) =>
+  const scheduled = writes.flatMap(({ accepted, scheduledMs }) =>
     accepted && scheduledMs !== undefined ? [scheduledMs] : [],
   );
-  return new Set(planned).size < planned.length;
+  return new Set(scheduled).size < scheduled.length;
 }
 
 /** Whether a server is up and hasn't lost any locks. */
