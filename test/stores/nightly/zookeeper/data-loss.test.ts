@@ -1,5 +1,6 @@
 /** A data loss between a request's read and its write, and the stored data. */
-import { expect } from "vitest";
+import { expect, onTestFinished, vi } from "vitest";
+import { ZooKeeperStore } from "../../../../src/backends/zookeeper/store.ts";
 import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.ts";
@@ -41,6 +42,34 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     expect((await second.inspect("k")).lock?.owner).toBe(BOB);
   });
 
+  test("a delayed acquire conflicts if the free record was purged and has reached the same version again", async ({
+    place,
+    session,
+    witness,
+  }) => {
+    const client = await witness(place);
+    const [first, second] = [session(backendOn(place)), session(backendOn(place))];
+    await putInService(first);
+    await grant(first, "k");
+    await first.release("k", ALICE);
+    const [path = ""] = await recordsOf(client, place.prefix);
+
+    // Alice has read the free record as version 2. Before she writes, Bob brings a new znode to the same version.
+    const swap = vi.spyOn(ZooKeeperStore.prototype, "swap");
+    onTestFinished(() => swap.mockRestore());
+    swap.mockImplementationOnce(async function (this: ZooKeeperStore, ...write) {
+      await removeAll(client, path);
+      await grant(second, "k", { owner: BOB });
+      await second.release("k", BOB);
+      const outcome = await this.swap(...write);
+      expect(outcome).toBe("conflict");
+      return outcome;
+    });
+
+    await grant(first, "k");
+    expect(swap.mock.calls.length).toBeGreaterThan(3);
+  });
+
   test("a lock whose seal was deleted manually can be released", async ({ place, session, witness }) => {
     const client = await witness(place);
     const opened = session(backendOn(place));
@@ -51,7 +80,8 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     await removeAll(client, `${path}/${seal}`);
 
     expect(await opened.release("k", ALICE)).toBe("released");
-    expect(await childrenOf(client, path)).toEqual([]);
+    expect((await opened.inspect("k")).lock).toBeUndefined();
+    expect(await childrenOf(client, path)).toHaveLength(1);
   });
 });
 
