@@ -32,7 +32,7 @@ const MAX_CAUSES = 8;
 /** Keeps the cost of redacting bounded. */
 const MAX_MESSAGE_LENGTH = 4_000;
 
-/** An error followed by its chain of causes. @internal */
+/** An error followed by its chain of causes. */
 export function causeChainOf(error: unknown): readonly unknown[] {
   const chain = [error];
   try {
@@ -47,7 +47,7 @@ export function causeChainOf(error: unknown): readonly unknown[] {
   return chain;
 }
 
-/** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". @internal */
+/** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". */
 export function describeError(error: unknown): string {
   const text = causeChainOf(error)
     .map(messageOf)
@@ -55,7 +55,7 @@ export function describeError(error: unknown): string {
   return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
 }
 
-/** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. @internal */
+/** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. */
 export function describeStack(error: unknown): string | undefined {
   try {
     if (!(error instanceof Error)) return undefined;

@@ -91,6 +91,8 @@ describe("examples", () => {
     const tests = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
       .filter((file) => file.endsWith(".test.ts") && !NAMES_ALL_PAGES.includes(file))
       .map((file) => readFileSync(join(root, "test", file), "utf8"));
+    // The migration guide's examples need our peers, which are installed with the benchmarks.
+    tests.push(readFileSync(join(root, "bench/peers/migration.test.ts"), "utf8"));
     expect(others).toContain("docs/adapters/redis.md");
     // test/stores/every/example.ts reads the pages of all servers.
     const ofStores = KINDS.map(({ kind }) => `docs/adapters/${kind}.md`);

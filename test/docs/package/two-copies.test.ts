@@ -14,7 +14,7 @@ const other = <Module>(path: string): Promise<Module> =>
   import(new URL(`../../../dist/${path}`, import.meta.url).href) as Promise<Module>;
 
 const theirs = await other<typeof ours>("index.js");
-const theirErrors = await other<typeof errors>("errors.js");
+const theirErrors = await other<typeof errors>("errors/errors.js");
 const theirGuard = await other<typeof guard>("guard/http.js");
 const { memory } = memoryAdapter;
 const { memory: theirMemory } = await other<typeof memoryAdapter>("backends/memory.js");
