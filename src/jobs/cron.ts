@@ -19,7 +19,9 @@ interface Interval {
 }
 
 const TIMES_TO_COMPARE = 10;
-const HALF_YEAR_MS = 182 * 86_400_000;
+/** Twelve steps of 31 days and 2 hours visit every weekday, every month or nearly so, and every part of the day. */
+const SAMPLE_STEP_MS = (31 * 24 + 2) * 3_600_000;
+const SAMPLES = 12;
 /** A parsed expression takes about 80 kB, because croner has a flag for each of 10,000 years. So few are kept. */
 const MAX_PARSED = 16;
 
@@ -76,21 +78,20 @@ export class CronSchedule implements CronText {
     return count;
   }
 
-  /** True if `other` yields the same times for the foreseeable future, however it is spelled. */
+  /**
+   * True if `other` appears to yield the same times, however it is spelled. This compares the next few times, and samples
+   * over a year, since two schedules may differ only on weekends or during daylight saving time. A difference that it
+   * misses only delays the update of the stored schedule; each host runs the job by its own expression.
+   */
   isEquivalent(other: CronText, nowMs: number): boolean {
     if (other.cron === this.cron && other.timeZone === this.timeZone) return true;
     const theirs = this.#tryParse(other);
     if (theirs === undefined) return false;
 
-    // Two time zones may differ only during daylight saving time.
-    return [nowMs, nowMs + HALF_YEAR_MS].every((fromMs) => {
-      let ms = fromMs;
-      for (let i = 0; i < TIMES_TO_COMPARE; i++) {
-        if (theirs.next(ms) !== this.next(ms)) return false;
-        ms = this.next(ms);
-      }
-      return true;
-    });
+    const points = Array.from({ length: SAMPLES }, (_, i) => nowMs + (i + 1) * SAMPLE_STEP_MS);
+    for (let i = 0, ms = nowMs; i < TIMES_TO_COMPARE && Number.isFinite(ms); i++, ms = this.next(ms))
+      points.push(ms);
+    return points.every((ms) => theirs.next(ms) === this.next(ms));
   }
 
   #tryParse(text: CronText): CronSchedule | undefined {

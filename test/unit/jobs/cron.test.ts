@@ -48,3 +48,12 @@ it.each([
   const times = await parseCron({ cron: "0 3 * * *", timeZone: "Europe/Berlin" });
   expect(times.isEquivalent({ cron, timeZone }, NOW_MS)).toBe(isEquivalent);
 });
+
+it.each(["0 * * * MON-FRI", "0 * * JAN-NOV *"])(
+  "%s differs from an hourly schedule, even if their next ten times match",
+  async (cron) => {
+    const tuesdayMs = Date.UTC(2026, 2, 3);
+    const hourly = await parseCron({ cron: "0 * * * *", timeZone: "UTC" });
+    expect(hourly.isEquivalent({ cron, timeZone: "UTC" }, tuesdayMs)).toBe(false);
+  },
+);
