@@ -132,7 +132,7 @@ async function startWithinWait(run: Run): Promise<RunTracker | NotRun> {
   }
 }
 
-/** Takes the first four steps. On success, the caller must release the tracker's lease. Leaves `slot`. @internal */
+/** Takes the first four steps. On success, the caller must release the tracker's lease. Always frees `slot`. @internal */
 export async function tryStart(run: Run, slot: Slot): Promise<RunTracker | NotRun> {
   try {
     const lease = await lockUnlessDone(run, slot);
@@ -265,6 +265,7 @@ async function readRecord(run: Run): Promise<JobSnapshot> {
 function obstacleOf(run: Run, lease: HeldLease, { verdict, record }: JobSnapshot): NotRun | undefined {
   if (verdict === "unanswered") return { ran: false, reason: "no-quorum" };
   if (verdict === "done") return doneOutcome(record, run.identity);
+  // This is the check that counts: an operator may have paused the job since any read without the lock.
   if (isPaused(record)) return { ran: false, reason: "paused" };
   if (isAhead(run, lease.token)) return { ran: false, reason: "clock-ahead" };
   if (verdict === "due" || run.ifUnknown === "run") return undefined;

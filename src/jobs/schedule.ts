@@ -134,7 +134,7 @@ export class Schedule implements ScheduledJob {
 
   /**
    * How stale the view of the record may get. A run in progress may end or die, and an operator may repeat a failed
-   * one. Both get less likely with time.
+   * one. Such changes get less likely as the run ages, so the interval is half its age.
    */
   #syncIntervalMs(): number {
     const { state, problems, startedAt, pausedAt } = this.#view.report();

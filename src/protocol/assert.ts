@@ -37,7 +37,7 @@ export interface Promised {
 export function brokenBy(lease: Promised): string | undefined {
   const { token, fence, quorum, size, sentAt, ttlMs, validUntil } = lease;
   if (overlap(quorum, size) < 1) return "any two quorums share a server";
-  if (fence > token) return "no server has granted more than the token";
+  if (fence > token) return "the token is at least as high as the fence of every vote";
   if (validUntil > sentAt + ttlMs) return "a lease ends before its records do";
   return undefined;
 }

@@ -125,8 +125,9 @@ export function isNewer(one: Membership, other: Membership): boolean {
 }
 
 /**
- * Returns what a client should write to a server that stores an older version of the membership, or undefined if
- * the server is up to date. `ids` are the member ids under which the client knows that server.
+ * Returns what a client should write to a server that stores an older version of the membership. Undefined if the
+ * server is up to date, belongs to another deployment, or is a non-member that differs only in the tie-break. `ids` are
+ * the member ids under which the client knows that server.
  */
 export function upgradeFor(
   stored: StoredMembership,
@@ -140,7 +141,7 @@ export function upgradeFor(
   return stored.version < membership.version ? { ...stored, version: membership.version } : undefined;
 }
 
-/** False until a client has seen the initial membership on all of its members. */
+/** False until a client has seen the initial membership on all of its members. With one member, that is at once. */
 export function isBootstrapped({ version }: Membership): boolean {
   return version !== BOOTSTRAPPING;
 }
@@ -175,7 +176,7 @@ export function completed(membership: Membership, copies: readonly StoredMembers
 }
 
 /** A client's evidence that its membership is recent enough to install on an empty server. */
-export interface Witness {
+export interface InstallEvidence {
   /** The client holds a lease that a quorum of this membership has confirmed. */
   readonly holdsLease: boolean;
   /** The servers that have confirmed this membership since the client found the other server empty. */
@@ -195,7 +196,7 @@ export interface Witness {
 export function mayInstall(
   membership: Membership,
   id: string,
-  { holdsLease, confirmedBy, hasWaited }: Witness,
+  { holdsLease, confirmedBy, hasWaited }: InstallEvidence,
 ): boolean {
   // Only `change-servers` writes to a server that isn't a member.
   if (!membership.ids.includes(id)) return false;

@@ -23,7 +23,7 @@ import {
   parseMembership,
   quorumOf,
   type Membership,
-  type Witness,
+  type InstallEvidence,
 } from "../../protocol/membership.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import {
@@ -230,7 +230,7 @@ export class MembershipView {
   }
 
   /** The formatted membership to install on the endpoint. Undefined if it needs none, or if we may not install one. */
-  membershipToInstall(index: number, { hasWaited }: Pick<Witness, "hasWaited">): string | undefined {
+  membershipToInstall(index: number, { hasWaited }: Pick<InstallEvidence, "hasWaited">): string | undefined {
     if (this.brokenInvariant !== undefined) return undefined;
     const stored = rules.membershipToInstall(this.#view, index, {
       holdsLease: this.#holdsLease(),

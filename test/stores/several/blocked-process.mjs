@@ -87,7 +87,7 @@ function job(lease) {
 const calls = {
   withLock: () => locker.withLock("job", { waitMs: 10_000 }, job),
   runOnce: () => locker.runOnce("job", { everyMs: 3_600_000 }, job),
-  lead: () => locker.runAsLeader("job", {}, job),
+  runAsLeader: () => locker.runAsLeader("job", {}, job),
 };
 const outcome = await calls[call]().then(
   () => ({ code: "ok" }),

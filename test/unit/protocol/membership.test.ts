@@ -9,7 +9,7 @@ import {
   formatMembership,
   witnessesNeeded,
   type Membership,
-  type Witness,
+  type InstallEvidence,
 } from "../../../src/protocol/membership.js";
 
 const MEMBERSHIP: Membership = {
@@ -77,7 +77,7 @@ it.each([
 });
 
 describe("a client installs the membership on an empty server", () => {
-  const installs = (id: string, witness: Partial<Witness>): boolean =>
+  const installs = (id: string, witness: Partial<InstallEvidence>): boolean =>
     mayInstall(MEMBERSHIP, id, { holdsLease: false, confirmedBy: [], hasWaited: false, ...witness });
 
   it("if another member has confirmed it since, or the client holds a lease", () => {
