@@ -339,7 +339,7 @@ export class NoQuorumError extends AcquireFailureError {
   /** `hint` says what to do if the backends have never been bootstrapped. */
   constructor(data: AcquireFailureData, hint?: string) {
     super(
-      `no quorum of backends responded for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
+      `too few backends responded for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
       data,
       remedyAgainst(data),
     );
@@ -445,7 +445,7 @@ export class StaleTokenError extends QuorumLockError {
     seen: { readonly token: bigint; readonly highest: bigint; readonly todo?: string },
   ) {
     super(
-      `write refused: token ${seen.token} of ${formatValue(key)} is stale, the resource has seen token ${seen.highest}` +
+      `write refused: token ${seen.token} for ${formatValue(key)} is stale, the resource has seen token ${seen.highest}` +
         (seen.todo === undefined ? "" : `; ${seen.todo}`),
     );
     this.key = key;
@@ -462,7 +462,7 @@ export class NoTransactionError extends QuorumLockError {
   constructor(guard: string) {
     super(
       `${guard} was called outside a transaction: it cannot protect the write. Send BEGIN on the same ` +
-        `connection first (a pool may give each query another one), then the guard, the write and COMMIT`,
+        `connection first (a pool may use a different one per query), then the guard, the write and COMMIT`,
     );
   }
 }
@@ -509,8 +509,10 @@ export class GuardBlockedError extends QuorumLockError {
     const who =
       connection === undefined
         ? "another transaction"
-        : `the transaction of connection ${connection} (${about})`;
-    super(`write refused: ${who} blocks ${formatValue(key)}. Roll back; ${todo}, then try again`, { cause });
+        : `the transaction on connection ${connection} (${about})`;
+    super(`write refused: ${who} is blocking ${formatValue(key)}. Roll back; ${todo}, then try again`, {
+      cause,
+    });
     this.key = key;
     this.connection = connection;
   }

@@ -37,16 +37,16 @@ export function heldText(reason: HeldReason): string {
     case "this-process": {
       const { isOuter, token } = reason.lease;
       return isOuter
-        ? `is held by the withLock around this call, with token ${token}: use its lease here, or pass reentrant: true here too`
+        ? `is held by the enclosing withLock call, with token ${token}: use its lease here, or pass reentrant: true here too`
         : `is already held by this process, with token ${token}: release that lease first, or use it here too; if the ` +
-            `holder is a withLock around this call, pass reentrant: true to both`;
+            `holder is an enclosing withLock call, pass reentrant: true to both`;
     }
     case "contended":
-      return "is contended: the votes are split between several owners, and possibly none of them holds it";
+      return "is contended: the votes are split between several owners, so it may have no holder";
     case "sibling-call":
       return "is in use by another call inside the same withLock";
     case "enclosing-call":
-      return "is in use by the withRead or withWrite around this call, which would wait for itself: move this call outside it";
+      return "is in use by the enclosing withRead or withWrite, so this would deadlock: move this call outside it";
     case "no-permit":
       return "has no free permit";
   }
@@ -63,13 +63,13 @@ export function quarantinedText(
   const when = retryAfterMs === undefined ? "after the quarantine" : `in ${durationText(retryAfterMs)}`;
   const advice =
     hint ??
-    'if no lock was in use, run quorum-lock init with the same options; in tests, use memory() or restartGuard: "off"';
+    'only if no client holds a lock, quorum-lock init with the same options ends the wait; in tests, use memory() or restartGuard: "off"';
   return `lock ${formatValue(key)} is unavailable: ${who} ${what}. Locking resumes ${when}; ${advice}`;
 }
 
 export function attemptsText({ attempts, waitedMs }: AcquireFailureData): string {
   if (attempts === 0) {
-    return waitedMs === 0 ? "" : ` (${durationText(waitedMs)} behind other waiters of this process)`;
+    return waitedMs === 0 ? "" : ` (${durationText(waitedMs)} behind other waiters in this process)`;
   }
 
   const text = attempts === 1 ? "one attempt" : `${attempts} attempts`;
@@ -109,7 +109,7 @@ export function leaseLostText(
   finishedJob: { readonly result: unknown } | undefined,
 ): string {
   const { why, nextStep } = blockedMs === undefined ? LOSS_TEXTS[reason] : blockedText(blockedMs);
-  const lost = `lease of ${formatValue(key)} with token ${token} is no longer valid: ${why}`;
+  const lost = `lease on ${formatValue(key)} with token ${token} is no longer valid: ${why}`;
   if (finishedJob === undefined) return `${lost}; ${nextStep}`;
 
   const where = finishedJob.result === undefined ? "" : ", and its result is in error.result";
@@ -131,14 +131,14 @@ const LOSS_TEXTS: Readonly<Record<Loss["reason"], LossText>> = {
   revoked: { why: "the lock was revoked (force-released, evicted or deleted)", nextStep: REACQUIRE },
   closed: { why: "its locker was closed", nextStep: "release leases before you close the locker" },
   released: { why: "it was released", nextStep: "acquire the lock again" },
-  "too-short": { why: "it has too little validity left", nextStep: "extend it first" },
+  "too-short": { why: "it has too little time left", nextStep: "extend it first" },
 };
 
 function blockedText(ms: number): LossText {
   return {
     why:
       `nothing ran in this process for ${(ms / 1_000).toFixed(1)} s, because a job blocked the event loop or the ` +
-      "process was stopped",
+      "process was suspended",
     nextStep:
       "stop the work, acquire the lock again, and move blocking code to a child process or a worker thread",
   };

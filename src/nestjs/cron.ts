@@ -70,7 +70,7 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof CronOptions>([
  * export class Reports {
  *   @Cron("0 3 * * *", { name: "nightly-report", timeZone: "Europe/Berlin", retries: 3 })
  *   write(run: ScheduledRun): void {
- *     console.log(`report of ${run.scheduledAt.toISOString()}`);
+ *     console.log(`report for ${run.scheduledAt.toISOString()}`);
  *   }
  * }
  * ```

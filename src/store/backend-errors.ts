@@ -43,8 +43,8 @@ export function metadataMismatch(
   // With the restart guard off, the quarantine command isn't available.
   const remedy =
     ours.durability === "off"
-      ? `delete ${description} there`
-      : `run quorum-lock quarantine ${backend} with the options of this client`;
+      ? `delete ${description} on that server`
+      : `run quorum-lock quarantine ${backend} with this client's options`;
 
   const what =
     `its metadata record was written by clients with ${theirSettings}; this client is configured with ${ourSettings}, so the backend does not vote. ` +
@@ -75,7 +75,7 @@ export function counterCorrupt(backend: string, key: string, found?: string): Ba
     found === undefined
       ? "has reached 2^53 - 2"
       : `is ${formatValue(found)}, which is not a number or exceeds 2^53 - 3`;
-  const what = `the counter of key ${formatValue(key)} ${state}, so no more fencing tokens can be issued for this key`;
+  const what = `the counter for key ${formatValue(key)} ${state}, so no more fencing tokens can be issued for this key`;
   return new BackendError("BACKEND_COUNTER_CORRUPT", { backend, what });
 }
 
@@ -86,7 +86,7 @@ export function notALockRecord(backend: string, key: string): BackendError {
 }
 
 export function newerJobFormat(backend: string, job: string): BackendError {
-  const what = `the record of job ${formatValue(job)} was written by a newer version of quorum-lock; upgrade this client`;
+  const what = `the record for job ${formatValue(job)} was written by a newer version of quorum-lock; upgrade this client`;
   return new BackendError("BACKEND_WRONG_TYPE", { backend, what });
 }
 
@@ -102,7 +102,7 @@ export function lostConnectionFault(
   error: unknown,
   why: string = messageOf(error),
 ): BackendError {
-  const what = `the connection was lost before the response arrived (it may still execute the request): ${why}`;
+  const what = `the connection was lost before the response arrived (the server may still execute the request): ${why}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }
 
@@ -145,7 +145,7 @@ export function withAccessAdvice(fault: BackendError, { resource, remedy }: Acce
 export function prefixAdvice(prefix: string): AccessAdvice {
   return {
     resource: `the keys under "${prefix}/"`,
-    remedy: 'If it is limited to "team/", set the option prefix to "team"',
+    remedy: 'If it is limited to "team/", set the prefix option to "team"',
   };
 }
 

@@ -201,7 +201,7 @@ const ON_REDIS: readonly Mistake[] = [
       const other = await started("redis-7");
       return { url: `${url},redis://localhost:${port}`, correct: `${url},${other.url}` };
     },
-    says: /are one and the same server; every backend must be an independent server/,
+    says: /are the same server; every backend must be an independent server/,
     codes: [64, 1],
   },
   {

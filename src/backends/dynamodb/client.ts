@@ -99,6 +99,6 @@ export function otherRegion(backend: string, theirs: string, ours: string): Back
  * written.
  */
 export function unconfirmed(backend: string, error: unknown): BackendError {
-  const what = `the write could not be confirmed (it may still execute the request): ${messageWithoutBackend(faultOf(backend, error))}`;
+  const what = `the write could not be confirmed (the server may still execute the request): ${messageWithoutBackend(faultOf(backend, error))}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }

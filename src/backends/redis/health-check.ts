@@ -170,7 +170,7 @@ function accessFinding({ prefix, keyPrefix, user, permissions: answers, rules }:
     const text = `user ${user} lacks permission for these commands on the lock's keys: ${denied.join(", ")}`;
     const own = ownPrefix(rules);
     if (own === undefined || own === prefix) return problem("access", text, remedy);
-    const place = `append ?prefix=${own} to its URL, or set the option prefix to "${own}"`;
+    const place = `append ?prefix=${own} to its URL, or set the prefix option to "${own}"`;
     return problem("access", text, place);
   }
 

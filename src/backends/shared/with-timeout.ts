@@ -13,7 +13,7 @@ export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T>
   const { backend, timeoutMs, onTimeout } = bound;
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
-      const what = `no response within ${timeoutMs} ms (it may still execute the request)`;
+      const what = `no response within ${timeoutMs} ms (the server may still execute the request)`;
       reject(new BackendError("BACKEND_TIMEOUT", { backend, what }));
       onTimeout?.();
     }, timeoutMs);

@@ -44,7 +44,7 @@ export class Ensemble {
     });
 
     const onTimeout = (): void => {
-      const what = `its connection was closed after ${timeoutMs} ms without a response (it may still execute the request)`;
+      const what = `its connection was closed after ${timeoutMs} ms without a response (the server may still execute the request)`;
       connection.giveUp(new BackendError("BACKEND_DISCONNECTED", { backend: name, what }));
     };
     return withTimeout({ backend: name, timeoutMs, onTimeout }, () =>

@@ -264,7 +264,7 @@ function nonMemberFinding({ backend, isForeign, isMember }: BackendHealth, isInU
   return warning(
     "state",
     "not voting: it is new, was removed or lost its data, while the others are in use",
-    `if it is new, ${RECONFIGURE} once they all list it; if it lost its data, wait for a running client to restore it`,
+    `if it is new, ${RECONFIGURE} once all clients list it; if it lost its data, wait for a running client to restore it`,
   );
 }
 
@@ -331,7 +331,7 @@ interface NamedClock extends ClockOffset {
 }
 
 function allowed({ clockSkewMs }: Deployment): string {
-  return `${formatMs(clockSkewMs)} is allowed (--clock-skew)`;
+  return `the limit is ${formatMs(clockSkewMs)} (--clock-skew)`;
 }
 
 function clockFindings(
@@ -377,11 +377,7 @@ function sameServerFindings({ backend, sameServerAs, state }: BackendReport): re
 function redundancyFindings(size: number, examined: readonly BackendHealth[]): readonly CheckFinding[] {
   if (size === 2) {
     return [
-      warning(
-        "quorum",
-        "with two backends, a failure of either one stops all locks",
-        "use 1, 3 or 5 backends",
-      ),
+      warning("quorum", "with two backends, a failure of either one halts locking", "use 1, 3 or 5 backends"),
     ];
   }
   if (size > 2) return [];
@@ -405,7 +401,7 @@ function quorumFinding({ states, votes, quorum, size }: Overview): CheckFinding 
   if (votes < quorum) return problem("quorum", `${counts}: locks cannot be granted or renewed`, remedy);
   if (votes === size) return good("quorum", counts);
 
-  const spare = votes === quorum ? "the next failure stops all locks" : `${votes - quorum} more can fail`;
+  const spare = votes === quorum ? "one more failure halts locking" : `${votes - quorum} more can fail`;
   return warning("quorum", `${counts}: ${spare}`, remedy);
 }
 

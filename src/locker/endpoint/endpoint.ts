@@ -251,7 +251,7 @@ export class Endpoint {
 
   /** Records that a request got no reply within `afterMs`, and returns the fault. */
   timedOut(afterMs: number): BackendError {
-    const what = `timed out after ${Math.round(afterMs)} ms (it may still execute the request)`;
+    const what = `timed out after ${Math.round(afterMs)} ms (the server may still execute the request)`;
     const fault = new BackendError("BACKEND_TIMEOUT", { backend: this.backend.name, what });
     this.lastFault = fault;
     this.#failedAt = this.#system.now();

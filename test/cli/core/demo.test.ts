@@ -21,7 +21,7 @@ test("prints all steps with the library's default settings, and exits 0", async 
   expect(BigInt(bens) > BigInt(adas)).toBe(true);
   // The text is wrapped.
   expect(text.replace(/\s+/g, " ")).toContain(
-    `token ${adas} of "stock:shoes" is stale, the resource has seen token ${bens}`,
+    `token ${adas} for "stock:shoes" is stale, the resource has seen token ${bens}`,
   );
   expect(text).toMatch(/Votes: red dead, green dead, blue yes, white yes, black yes\./);
   expect(text).toContain(`${DOCS}/guarantees`);

@@ -66,9 +66,9 @@ function bad(report: CheckReport): readonly string[] {
 
 test("clocks that are each near enough to ours may be too far from each other", () => {
   expect(bad(diagnosed(seen("a", { offsetMs: -800 }), seen("b"), seen("c", { offsetMs: 700 })))).toEqual([
-    "warning clock a: its clock is 800ms behind this host's; 1s is allowed (--clock-skew)",
-    "warning clock c: its clock is 700ms ahead of this host's; 1s is allowed (--clock-skew)",
-    "problem clock all: the clocks of a and c are 1.5s apart; 1s is allowed (--clock-skew)",
+    "warning clock a: its clock is 800ms behind this host's; the limit is 1s (--clock-skew)",
+    "warning clock c: its clock is 700ms ahead of this host's; the limit is 1s (--clock-skew)",
+    "problem clock all: the clocks of a and c are 1.5s apart; the limit is 1s (--clock-skew)",
   ]);
 });
 
@@ -89,7 +89,7 @@ test("this host's clock is blamed, once, when all backends agree", () => {
       ),
     ),
   ).toEqual([
-    "problem clock all: this host's clock is at least 5s ahead of most backends; 1s is allowed (--clock-skew)",
+    "problem clock all: this host's clock is at least 5s ahead of most backends; the limit is 1s (--clock-skew)",
   ]);
 });
 
@@ -127,7 +127,7 @@ test("a quorum that cannot lose another backend is a warning", () => {
   expect([report.votes, report.quorum]).toEqual([2, 2]);
   expect(bad(report)).toEqual([
     "warning state c: quarantined for 41s: it may have lost locks (restart, restore or first use)",
-    "warning quorum all: 2 of 3 voting, 2 needed: the next failure stops all locks",
+    "warning quorum all: 2 of 3 voting, 2 needed: one more failure halts locking",
   ]);
 });
 

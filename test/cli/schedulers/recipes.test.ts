@@ -30,7 +30,7 @@ test.each([
     });
   }
   await vi.waitFor(() => expect([ready, lines.length - runsBefore >= RUNS]).toEqual([HOSTS, true]), 25_000);
-  const times = lines.map((line) => /^report of (\S+Z)/.exec(line)?.[1]);
+  const times = lines.map((line) => /^report for (\S+Z)/.exec(line)?.[1]);
   expect(times).not.toContain(undefined);
   expect(new Set(times).size).toBe(times.length);
 });

@@ -13,7 +13,11 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
   async function send(path: string, init: RequestInit = {}): Promise<Response> {
     const signal = AbortSignal.timeout(DEADLINE_MS);
     const response = await fetch(`${bucket}/${path}`, { ...init, signal }).catch((error: unknown) => {
-      throw fault("BACKEND_TIMEOUT", `no response to ${path} (it may still execute the request)`, error);
+      throw fault(
+        "BACKEND_TIMEOUT",
+        `no response to ${path} (the server may still execute the request)`,
+        error,
+      );
     });
     if (response.ok || response.status === 404 || response.status === 412) return response;
     throw fault("BACKEND_REFUSED", `it responded with ${response.status} to ${path}`);

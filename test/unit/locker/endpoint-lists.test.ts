@@ -95,7 +95,7 @@ describe("a client that lists three servers while one votes", () => {
   it("warns once, and names change-servers", async () => {
     const { client } = await grown();
     expect(warningsOf(client)).toEqual([
-      expect.stringMatching(/b2 and b3 are not known as members.*change-servers/),
+      expect.stringMatching(/b2 and b3 are not known members.*change-servers/),
     ]);
   });
 
@@ -112,7 +112,7 @@ describe("a client that lists three servers while one votes", () => {
     const { locker, links } = stage.client(OPTIONS);
     links[2]?.kill();
     expect((await stage.error(locker.acquire("job"))).message).toMatch(
-      /b3 must respond once.*change-servers/,
+      /b3 must respond at least once.*change-servers/,
     );
   });
 
@@ -174,7 +174,7 @@ describe("a client with aliases that started while a member was dead", () => {
 
     for (const client of [running, later]) {
       await stage.wait(client.locker.withLock("job", () => undefined));
-      expect(warningsOf(client)).toEqual([expect.stringContaining("b3 is not known as a member")]);
+      expect(warningsOf(client)).toEqual([expect.stringContaining("b3 is not a known member")]);
     }
   });
 
@@ -211,7 +211,7 @@ describe("a new process that has to ask a non-member twice", () => {
     await stage.time.advance(5);
     links[1]?.kill();
 
-    const message: unknown = expect.stringContaining("b2 must respond once");
+    const message: unknown = expect.stringContaining("b2 must respond at least once");
     expect(await stage.wait(refused)).toMatchObject({ attempts: 2, message });
   });
 });
@@ -225,5 +225,5 @@ it("a client that still lists a dead server after its replacement is warned, alt
   const client = stage.client({ ...OPTIONS, of: [0, 1, 2] });
   client.links[2]?.kill();
   await stage.wait(client.locker.acquire("job"));
-  expect(warningsOf(client)).toEqual([expect.stringContaining("b3 is not known as a member")]);
+  expect(warningsOf(client)).toEqual([expect.stringContaining("b3 is not a known member")]);
 });

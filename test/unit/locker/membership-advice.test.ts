@@ -107,7 +107,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       client.links[2]?.kill();
       return client;
     },
-    says: "b3 must respond once",
+    says: "b3 must respond at least once",
     follow: (_, refused) => {
       refused.links[2]?.revive();
       return Promise.resolve(refused);
@@ -154,7 +154,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       await stage.wait(locker.changeServers({ without: ["b1"] }));
       return stage.client({ ...QUICK, of: [0] });
     },
-    says: "run quorum-lock quarantine on each remaining backend, with a list of only those, and restart the clients",
+    says: "run quorum-lock quarantine on each remaining backend, listing only those backends, and restart the clients",
     follow: async (stage, refused) => {
       await quarantine(stage, refused, "b1");
       return stage.client({ ...QUICK, of: [0] });
@@ -170,7 +170,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       await stage.time.advance(5_000);
       return client;
     },
-    says: "run quorum-lock quarantine on each remaining backend, with a list of only those, and restart the clients",
+    says: "run quorum-lock quarantine on each remaining backend, listing only those backends, and restart the clients",
     follow: async (stage, refused) => {
       for (const name of ["b1", "b2"]) await quarantine(stage, refused, name);
       return stage.client({ ...QUICK, of: [0, 1] });

@@ -32,7 +32,7 @@ it.each([
     for (const call of [() => locker.acquire("key"), () => locker.tryAcquire("key")]) {
       const error = await stage.error(call());
       expect(error.code).toBe("SAME_BACKEND");
-      expect(error.message).toContain("10.0.0.1 and redis.local are one and the same server");
+      expect(error.message).toContain("10.0.0.1 and redis.local are the same server");
     }
     await stage.time.advance(100);
     expect(await stage.owners("key")).toEqual([undefined, undefined]);

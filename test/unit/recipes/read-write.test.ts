@@ -80,7 +80,7 @@ describe("a read/write lock", () => {
     const [{ lock }, other] = await two(stage);
     const blocked = {
       code: "LOCK_HELD",
-      message: expect.stringMatching(/around this call, which would wait for itself/),
+      message: expect.stringMatching(/enclosing withRead or withWrite, so this would deadlock/),
     };
     const write = async (): Promise<unknown> =>
       lock.withWrite(() => "written").catch((error: unknown) => error);

@@ -36,7 +36,7 @@ it.each([
     of: "the inner call",
     outer: REENTRANT,
     inner: {},
-    text: /is held by the withLock around this call, with token (\d+)/,
+    text: /is held by the enclosing withLock call, with token (\d+)/,
   },
   {
     of: "the outer call",
