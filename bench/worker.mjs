@@ -10,6 +10,11 @@ import { measure } from "./measure.mjs";
 /** @type {Map<string, import("./libraries.mjs").Library>} */
 const opened = new Map();
 
+// This warning means that quorum-lock uses fewer servers than it was given, which would flatter it.
+process.on("warning", (warning) => {
+  if ("code" in warning && warning.code === "QUORUM_LOCK_MEMBERSHIP") throw warning;
+});
+
 const CALLS = {
   /** Opens `library` on the given ports and registers it under the name `as`. */
   async open({ as, library, ports, commandTimeout, enableAutoPipelining = false, ...options }) {

@@ -11,12 +11,13 @@ const WARM_UP_MS = 1_500;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function peers({ quick, startRedises, startWorker, progress }) {
-  const servers = await startRedises(Math.max(...SIZES));
   const workers = new Map([BARE, ...LIBRARIES, MUTEX].map((name) => [name, startWorker()]));
   const ms = quick ? 50 : 300;
   const rows = [];
   for (const size of SIZES) {
-    const quorum = servers.slice(0, size);
+    // New servers for each size. A server that was used alone would keep its membership of one, and quorum-lock would
+    // ignore the other two.
+    const quorum = await startRedises(size);
     const ports = quorum.map(({ port }) => port);
     const subjects = [...workers].filter(([name]) => size === 1 || name !== MUTEX);
     const clientsFor = (atOnce) => `${size} servers, ${atOnce} at once`;
