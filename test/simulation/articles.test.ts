@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { createPlayer, type Player } from "../../docs/.vitepress/simulator/player.js";
 import { readScenario } from "../../docs/.vitepress/simulator/scenario.js";
-import { telling } from "../../docs/.vitepress/simulator/telling.js";
+import { narrate } from "../../docs/.vitepress/simulator/narration.js";
 
 declare global {
   /** Of the browser. */
@@ -41,8 +41,8 @@ test.each(Object.entries(PAGES))("%s", async (page, endings) => {
     for (let atMs = STEP_MS; atMs <= END_MS; atMs += STEP_MS) {
       await player.skip(atMs);
       const { world } = player;
-      const views = await Promise.all(world.servers.map((server) => world.look(server)));
-      said.push(telling(world, views)?.text ?? "");
+      const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
+      said.push(narrate(world, views)?.text ?? "");
     }
     player.end();
     const ending = endings[i];

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createPlayer } from "../../docs/.vitepress/simulator/player.js";
 import { createDirector, SCENES, type Scene } from "../../docs/.vitepress/simulator/scenes.js";
-import { telling } from "../../docs/.vitepress/simulator/telling.js";
+import { narrate } from "../../docs/.vitepress/simulator/narration.js";
 
 const STEP_MS = 5;
 const END_MS = 10_000;
@@ -36,8 +36,8 @@ async function open({ scenario }: Scene) {
   const { world } = player;
   const next = async (): Promise<string> => {
     await player.skip(world.nowMs() + STEP_MS);
-    const views = await Promise.all(world.servers.map((server) => world.look(server)));
-    return telling(world, views)?.text ?? "";
+    const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
+    return narrate(world, views)?.text ?? "";
   };
   return { player, world, next };
 }
@@ -71,7 +71,7 @@ test.each(SCENES)("the first client with a majority gets the lock: $name", async
   while (world.leases().length === 0) {
     await next();
     expect(world.nowMs()).toBeLessThan(END_MS);
-    const keys = await Promise.all(world.servers.map((server) => world.look(server)));
+    const keys = await Promise.all(world.servers.map((server) => world.inspect(server)));
     const owners = keys.flatMap(({ key }) => key.lock?.owner.charAt(0) ?? []);
     first ??= owners.find((owner) => owners.filter((each) => each === owner).length >= world.quorum);
   }

@@ -4,7 +4,7 @@ import { missing } from "./account.js";
 import type { Client } from "./client.js";
 import { holders, letterOf, votes, type Breach, type ServerView, type World } from "./world.js";
 
-export interface Telling {
+export interface Narration {
   /** Equal for sentences that mean the same thing. Time pauses whenever the key changes, so the reader can keep up. */
   readonly key: string;
   readonly text: string;
@@ -17,7 +17,7 @@ const NEWS_MS = 300;
 const FREE_MS = 120;
 
 /** Undefined while nothing has changed that is worth a sentence. */
-export function telling(world: World, views: readonly ServerView[]): Telling | undefined {
+export function narrate(world: World, views: readonly ServerView[]): Narration | undefined {
   const breach = world.breach();
   if (breach !== undefined) return { key: "broken", mood: "broken", text: breachText(world, breach) };
   const [holder] = holders(world);
@@ -43,7 +43,7 @@ export function tokenNumber(world: World, token: bigint): number {
   return world.leases().filter((lease) => lease.token <= token).length;
 }
 
-function news(world: World): Telling | undefined {
+function news(world: World): Narration | undefined {
   const { account, skips, writes } = world;
   const isNew = (atMs: number): boolean => world.nowMs() - atMs < NEWS_MS;
   const write = writes.at(-1);
@@ -59,7 +59,7 @@ function news(world: World): Telling | undefined {
   return { key: "skipped", mood: "saved", text: `${skip.letter} skips the job, because it has already run.` };
 }
 
-function free(world: World, views: readonly ServerView[]): Telling | undefined {
+function free(world: World, views: readonly ServerView[]): Narration | undefined {
   const { clients, faults, nowMs } = world;
   const leases = world.leases();
   const voting = views.filter(votes).length;
@@ -89,7 +89,7 @@ function free(world: World, views: readonly ServerView[]): Telling | undefined {
   return { key: "asking", mood: "calm", text };
 }
 
-function held(world: World, views: readonly ServerView[], holder: LeaseRecord): Telling {
+function held(world: World, views: readonly ServerView[], holder: LeaseRecord): Narration {
   const nowMs = world.nowMs();
   const letter = letterOf(holder);
   const token = tokenNumber(world, holder.token);
@@ -127,7 +127,7 @@ function held(world: World, views: readonly ServerView[], holder: LeaseRecord): 
 }
 
 /** A worker that doesn't know that its lock expired while it was frozen or partitioned. */
-function awake({ faults }: World, { letter }: Client): Telling {
+function awake({ faults }: World, { letter }: Client): Narration {
   const hasSlept = faults.some(({ what, whom }) => what === "pause" && whom === letter);
   const text = hasSlept
     ? `${letter} wakes up and carries on as if no time had passed.`

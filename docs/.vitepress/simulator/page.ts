@@ -3,7 +3,7 @@ import { drawing, element, say } from "./dom.js";
 import type { Rule } from "./scenario.js";
 import { SCENES, type Scene } from "./scenes.js";
 import type { Line } from "./story.js";
-import type { Telling } from "./telling.js";
+import type { Narration } from "./narration.js";
 
 /**
  * - "scenes": plays the guided scenes automatically, without controls.
@@ -27,7 +27,7 @@ export interface Page {
   readonly tabs: Tabs;
   /** Shows another world, with an empty log. */
   begin(picture: HTMLElement, without: readonly Rule[]): void;
-  tell(telling: Telling): void;
+  showNarration(narration: Narration): void;
   /** Sets the label of the play/pause button. */
   play(text: string): void;
   log(line: Line): void;
@@ -89,7 +89,7 @@ export function createPage(kind: Kind, actions: Actions): Page {
       say(sentence, "");
       rules.mark(without);
     },
-    tell({ text, mood }): void {
+    showNarration({ text, mood }): void {
       say(sentence, text);
       sentence.dataset["mood"] = mood;
     },

@@ -5,7 +5,7 @@ import { createPlayer, type Player } from "./player.js";
 import { RULES, scenarioText, type FaultName, type Scenario } from "./scenario.js";
 import { createDirector, type Director, type Scene } from "./scenes.js";
 import { createStory } from "./story.js";
-import { telling, type Telling } from "./telling.js";
+import { narrate, type Narration } from "./narration.js";
 import { timelineSvg } from "./timeline.js";
 import type { World } from "./world.js";
 
@@ -49,7 +49,7 @@ export function startRun(options: RunOptions): Run {
   let hasEnded = false;
   /** After a new sentence appears, simulated time is paused until this moment. */
   let readUntil = 0;
-  const told = new Set<string>();
+  const shown = new Set<string>();
   let goingOn: ReturnType<typeof setTimeout> | undefined;
 
   page.tabs.choose(options.scene);
@@ -109,20 +109,20 @@ export function startRun(options: RunOptions): Run {
   }
 
   async function paint(world: World, picture: Picture): Promise<void> {
-    const views = await Promise.all(world.servers.map((server) => world.look(server)));
+    const views = await Promise.all(world.servers.map((server) => world.inspect(server)));
     picture.show(world, views);
-    const news = telling(world, views);
-    if (news !== undefined) tell(news);
+    const news = narrate(world, views);
+    if (news !== undefined) showNarration(news);
     page.timeline((width) => timelineSvg(world, width));
     page.link(`#${scenarioText(player?.scenario ?? scenario)}`);
   }
 
-  function tell(news: Telling): void {
+  function showNarration(news: Narration): void {
     const why = news.mood === "broken" ? scenario.without.map((rule) => ` ${RULES[rule]}`).join("") : "";
     const text = news.text + why;
-    page.tell({ ...news, text });
-    if (told.has(news.key)) return;
-    told.add(news.key);
+    page.showNarration({ ...news, text });
+    if (shown.has(news.key)) return;
+    shown.add(news.key);
     readUntil = performance.now() + readingMs(text);
   }
 

@@ -65,7 +65,7 @@ export interface World {
   advance(toMs: number, stop?: () => boolean): Promise<void>;
   /** Injects the fault now, regardless of its scheduled time. */
   strike(fault: Fault): Promise<void>;
-  look(server: Server): Promise<ServerView>;
+  inspect(server: Server): Promise<ServerView>;
 }
 
 export async function createWorld(scenario: Scenario): Promise<World> {
@@ -73,14 +73,14 @@ export async function createWorld(scenario: Scenario): Promise<World> {
   const kernel = createKernel(scenario.seed);
   const recorder = createRecorder(kernel);
   const account = createAccount({ checksTokens: !without.includes("fencing") });
-  let memories = 0;
+  let incarnations = 0;
   const servers = Array.from({ length: scenario.servers }, (_, index) =>
     createServer(kernel, {
       index,
       clocks: { ratePpm: 0, wallOffsetMs: 0 },
       leap: { chance: 0, leapMs: 0 },
       nature: { grainMs: 0, durable: true },
-      incarnation: () => `memory-${++memories}`,
+      incarnation: () => `memory-${++incarnations}`,
     }),
   );
   const settings = {
@@ -146,7 +146,7 @@ export async function createWorld(scenario: Scenario): Promise<World> {
       strike(fault);
       await turn();
     },
-    async look(server: Server): Promise<ServerView> {
+    async inspect(server: Server): Promise<ServerView> {
       const session = server.inspector(deployment);
       const [key, memory] = await Promise.all([session.inspect(KEY), session.peek()]);
       return { isUp: server.isUp(), key, memory };

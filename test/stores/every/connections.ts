@@ -38,7 +38,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
     "that was silently dropped is replaced by the second request",
     async ({ behindProxy: { proxy, session } }) => {
       if (store.connections === "kept") await crowd(session);
-      proxy.forget();
+      proxy.blackhole();
       await attempt(session);
       await grant(session, freshKey());
     },

@@ -35,7 +35,7 @@ export interface TcpProxy {
    * Loses every byte of the connections of this moment and notifies neither side, as a load balancer does. New
    * ones work.
    */
-  forget(): void;
+  blackhole(): void;
   /** {@link drop}, and the port is refused from now on. May be called again. */
   close(): Promise<void>;
 }
@@ -95,8 +95,8 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
       for (const link of links) link.pump();
     },
     drop,
-    forget: () => {
-      for (const link of links) link.forget();
+    blackhole: () => {
+      for (const link of links) link.blackhole();
     },
     close: () => {
       closing ??= new Promise((resolve) => server.close(() => resolve()));
@@ -130,7 +130,7 @@ interface Network {
 
 interface Link {
   pump(): void;
-  forget(): void;
+  blackhole(): void;
   destroy(): void;
 }
 
@@ -176,9 +176,9 @@ function openLink(
       toServer.pump();
       toClient.pump();
     },
-    forget: () => {
-      toServer.forget();
-      toClient.forget();
+    blackhole: () => {
+      toServer.blackhole();
+      toClient.blackhole();
     },
     destroy,
   };
@@ -209,7 +209,7 @@ interface Lane {
   pump(): void;
   discard(): void;
   /** {@link discard}, and what comes later too. */
-  forget(): void;
+  blackhole(): void;
 }
 
 /** One direction of one connection: what is under way in it, in order. */
@@ -245,7 +245,7 @@ function openLane(direction: Direction, network: Network, arrive: (item: Item) =
     },
     pump,
     discard,
-    forget: () => {
+    blackhole: () => {
       forgotten = true;
       discard();
     },

@@ -147,7 +147,7 @@ describe("bootstrap()", () => {
 describe("a backend that restarted without its data", () => {
   it("gets the membership installed, so that no client bootstraps it again", async () => {
     const { stage, locker } = await startedStage();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.wait(locker.acquire("key"));
     await stage.time.advance(100);
     expect(await stage.session(0).status()).toMatchObject({
@@ -158,7 +158,7 @@ describe("a backend that restarted without its data", () => {
 
   it("is sent the membership until it acknowledges", async () => {
     const { stage, locker, links } = await startedStage();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     await stage.wait(locker.acquire("key"));
     links[0]?.kill();
@@ -170,7 +170,7 @@ describe("a backend that restarted without its data", () => {
 
   it("is reported by a locker that hears of it before it hears of the others", async () => {
     const { stage } = await startedStage();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const late = stage.client();
     late.links[1]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     late.links[2]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -180,7 +180,7 @@ describe("a backend that restarted without its data", () => {
 
   it("is not bootstrapped by a new client during an operator's quarantine, even if all backends are quarantined", async () => {
     const { stage } = await startedStage();
-    for (const [i, backend] of stage.memories.entries()) {
+    for (const [i, backend] of stage.memoryBackends.entries()) {
       backend.restart("lost");
       await stage.session(i).quarantine();
     }
@@ -191,7 +191,7 @@ describe("a backend that restarted without its data", () => {
 
   it("lets four lockers that start during its quarantine win with the other backends, without bootstrapping", async () => {
     const { stage } = await startedStage();
-    stage.memories[1]?.restart("lost");
+    stage.memoryBackends[1]?.restart("lost");
     const clients = [1, 2, 3, 4].map(() => stage.client());
     await stage.wait(Promise.all(clients.map(({ locker }, i) => locker.acquire(`key-${i}`))));
     expect(clients.flatMap(({ events }) => events("backendBootstrapped"))).toEqual([]);
@@ -199,7 +199,7 @@ describe("a backend that restarted without its data", () => {
 
   it("causes at most 1,001 pages of keys to be read from another backend, where other applications may have millions", async () => {
     const stage = createStage();
-    const other = stage.memories[1] as MemoryBackend;
+    const other = stage.memoryBackends[1] as MemoryBackend;
     const open = other.open.bind(other);
     let pages = 0;
     const list = async (): Promise<object> => ({ keys: [], next: String(++pages) });
@@ -207,7 +207,7 @@ describe("a backend that restarted without its data", () => {
     const { locker, links } = await startedClient(stage, { ttlMs: 10_000, maxTtlMs: 30_000 });
     await stage.wait(locker.acquire("kept", { keepAlive: true }));
     for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.time.advance(9_000);
     expect(pages).toBe(1_001);
   });
@@ -219,7 +219,7 @@ describe("a backend that restarted without its data", () => {
       const { locker } = await startedClient(stage, figures);
       await stage.wait(locker.acquire("kept", { keepAlive: true }));
       await stage.time.advance(stage.time.random() * 1_000);
-      for (const [i, backend] of stage.memories.entries()) {
+      for (const [i, backend] of stage.memoryBackends.entries()) {
         if (i > 0) await stage.time.advance(5_000);
         backend.restart("lost");
       }
@@ -231,7 +231,7 @@ describe("a backend that restarted without its data", () => {
   it("keeps the lease of a holder whose lock survived a restart", async () => {
     const { stage, locker, events } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
-    for (const backend of stage.memories) backend.restart("kept");
+    for (const backend of stage.memoryBackends) backend.restart("kept");
     expect(await stage.wait(lease.extend())).toBeGreaterThan(900);
     expect(events("extended")[0]?.votes.map(({ vote }) => vote)).toContain("granted");
   });

@@ -21,7 +21,9 @@ const QUICK = { maxTtlMs: 2_000, clockSkewMs: 0 } as const;
 
 /** The membership that each server stores, as a string of server indexes. */
 async function memberships(stage: Stage): Promise<readonly (string | undefined)[]> {
-  const peeks = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
+  const peeks = stage.memoryBackends.map((memory) =>
+    openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek(),
+  );
   const stored = (await Promise.all(peeks)).map((reply) => {
     const text = "identity" in reply ? reply.identity.membership : undefined;
     return text === undefined ? undefined : parseMembership(text);
@@ -56,7 +58,7 @@ function named(stage: Stage, servers: Readonly<Record<string, number>>): Locker 
     ttlMs: 1_000,
     waitMs: 10_000,
     backends: Object.entries(servers).map(([name, i]) => ({
-      ...(stage.memories[i] as MemoryBackend),
+      ...(stage.memoryBackends[i] as MemoryBackend),
       name,
       client: {},
     })),
@@ -76,7 +78,7 @@ describe("a deployment with more servers", () => {
   it("is not bootstrapped again with a new durable server while the old one restarts empty", async () => {
     const stage = createStage({ n: 3 });
     makeVolatile(stage);
-    const [first, , last] = stage.memories as readonly [MemoryBackend, MemoryBackend, MemoryBackend];
+    const [first, , last] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend, MemoryBackend];
     Object.assign(last, { capabilities: { ...last.capabilities, durable: true } });
     const lease = await gets(stage, stage.client({ of: [0], ttlMs: 10_000 }).locker);
     first.restart("lost");
@@ -173,7 +175,7 @@ describe("changeServers()", () => {
     const changed = operator.locker.changeServers({ onProgress }).then(() => (isDone = true));
     while (leftMs === 0) await stage.time.advance(10);
     await stage.time.advance(leftMs - 300);
-    stage.memories[1]?.restart("lost");
+    stage.memoryBackends[1]?.restart("lost");
     const options = { waitMs: 500, ttlMs: 1_000 };
     while (!isDone) {
       await stage.wait(young.locker.withLock("job", options, () => undefined));
@@ -187,7 +189,7 @@ describe("changeServers()", () => {
     await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
     const changed = stage.client(QUICK).locker.changeServers({ without: ["b1"] });
     await stage.time.advance(1_500);
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.time.advance(QUICK.maxTtlMs);
     expect(await memberships(stage)).toEqual(["012", "012", "012"]);
     await stage.wait(changed);
@@ -231,7 +233,7 @@ describe("changeServers()", () => {
     const { locker } = stage.client(QUICK);
     await stage.wait(locker.withLock("job", () => undefined));
     await stage.wait(locker.close());
-    const leaving = stage.memories[2] as MemoryBackend;
+    const leaving = stage.memoryBackends[2] as MemoryBackend;
     const { open } = leaving;
     let refusals = 5;
     const withoutNews: MemoryBackend["open"] = (deployment) => {
@@ -261,7 +263,7 @@ describe("changeServers()", () => {
     await stage.wait(lease.release());
     const next = await gets(stage, young.locker);
     for (const i of [3, 0, 1]) {
-      stage.memories[i]?.restart("lost");
+      stage.memoryBackends[i]?.restart("lost");
       await stage.time.advance(10_000);
       expect(next.remainingMs).toBeGreaterThan(0);
       expect(await tried(stage, young.locker, `after ${i}`)).toBeDefined();
@@ -275,7 +277,7 @@ describe("changeServers()", () => {
     for (const { links } of [operator, young]) links[2]?.kill();
     await change(stage, operator, { without: ["b3"], othersAreStopped: true });
     await gets(stage, young.locker);
-    stage.memories[2]?.restart("lost");
+    stage.memoryBackends[2]?.restart("lost");
     await gets(stage, stage.client({ ...QUICK, of: [2] }).locker, "staging");
     young.links[2]?.revive();
     await stage.time.advance(1_000);
@@ -316,7 +318,7 @@ describe("changeServers()", () => {
     const holder = stage.client({ ...long, of: [0, 1, 2] });
     const lease = await stage.wait(holder.locker.acquire("job"));
     for (const link of holder.links) link.hang();
-    for (const i of [0, 1]) stage.memories[i]?.restart("lost");
+    for (const i of [0, 1]) stage.memoryBackends[i]?.restart("lost");
     expect((await stage.error(stage.client(old).locker.acquire("job"))).code).toBe("QUARANTINED");
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
@@ -329,14 +331,14 @@ describe("changeServers()", () => {
         ...QUICK,
         ttlMs: 1_000,
         waitMs: 10_000,
-        backends: stage.memories.map((each) => ({ ...each, name: `${each.name}.example`, client: {} })),
+        backends: stage.memoryBackends.map((each) => ({ ...each, name: `${each.name}.example`, client: {} })),
         system: stage.time.process(),
       });
     await stage.wait(renamed().withLock("job", () => undefined));
     const { steps } = await stage.wait(renamed().planServerChange());
     expect(steps).toMatchObject([{ servers: ["b1.example", "b2.example", "b3.example"] }]);
     await stage.wait(renamed().changeServers());
-    for (const memory of stage.memories) {
+    for (const memory of stage.memoryBackends) {
       memory.restart("lost");
       await stage.wait(renamed().withLock("job", () => undefined));
       await stage.time.advance(10_000);
@@ -424,8 +426,8 @@ async function interruptChange(stage: Stage, of: readonly number[], target: numb
 }
 
 /** True once the first two servers store a pending membership of only the first server. */
-async function isRevertPending({ memories }: Stage): Promise<boolean> {
-  const peeks = memories
+async function isRevertPending({ memoryBackends }: Stage): Promise<boolean> {
+  const peeks = memoryBackends
     .slice(0, 2)
     .map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }).peek());
   const pendings = (await Promise.all(peeks)).map((reply) => "identity" in reply && reply.identity.pending);
@@ -543,7 +545,7 @@ describe("a bootstrap", () => {
       const lockers = ["a", "b", "a", "b"].map((suffix) => {
         const link = (each: MemoryBackend): FaultyBackend =>
           faulty({ ...each, name: each.name + suffix, client: {} }, stage.time);
-        const backends = stage.memories.map(link);
+        const backends = stage.memoryBackends.map(link);
         for (const each of backends) each.setDelay({ toMs: [1, 20], backMs: [1, 20] });
         return createLocker({ ...QUICK, ttlMs: 1_000, backends, system: stage.time.process() });
       });
@@ -581,7 +583,7 @@ describe("a bootstrap", () => {
     expect(await memberships(stage)).toEqual(["0", "012", "012"]);
     const lease = await gets(stage, one.locker);
     three.links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     for (let i = 0; i < 50; i++) {
       const other = await tried(stage, three.locker);
       expect(other !== undefined && lease.remainingMs > 0).toBe(false);
@@ -594,7 +596,7 @@ describe("a bootstrap", () => {
     const { locker } = stage.client(QUICK);
     for (let i = 0; i < 3; i++) {
       expect(await stage.lasting(locker.withLock("job", () => undefined))).toBeLessThan(100);
-      stage.memories[0]?.restart("lost");
+      stage.memoryBackends[0]?.restart("lost");
     }
   });
 });
@@ -605,7 +607,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     const client = stage.client(QUICK);
     await gets(stage, client.locker);
     client.links[0]?.kill();
-    for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+    for (const i of [1, 2]) stage.memoryBackends[i]?.restart("lost");
     expect(await gets(stage, client.locker, "other")).toBeDefined();
   });
 
@@ -616,7 +618,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
       const client = stage.client(QUICK);
       await stage.wait(client.locker.withLock("job", () => undefined));
       for (const link of client.links) link.kill();
-      for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+      for (const i of [1, 2]) stage.memoryBackends[i]?.restart("lost");
       await stage.time.advance(outageMs);
       for (const i of [1, 2]) client.links[i]?.revive();
       const young = stage.client(QUICK);
@@ -640,7 +642,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
       await stage.time.advance(asleepAt);
       client.process.suspend(700_000);
       await stage.time.advance(1_000);
-      for (const i of [1, 2]) stage.memories[i]?.restart("lost");
+      for (const i of [1, 2]) stage.memoryBackends[i]?.restart("lost");
       client.links[0]?.kill();
       await stage.time.advance(699_000);
       const error = await stage.error(client.locker.acquire("other", { waitMs: 20_000 }));
@@ -656,7 +658,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     const present = stage.client({ ...QUICK, of: [0, 2, 3] });
     await change(stage, present);
     const lease = await gets(stage, present.locker);
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const old = stage.client({ ...QUICK, of: [0, 1] }).locker;
     for (let i = 0; i < 5; i++) {
       expect(await tried(stage, old)).toBeUndefined();

@@ -83,7 +83,7 @@ describe("list", () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("key"));
     links[0]?.refuse(new BackendError("BACKEND_UNSUPPORTED", { backend: "b1", what: "it cannot list" }));
-    stage.memories[1]?.restart("lost");
+    stage.memoryBackends[1]?.restart("lost");
     const listing = locker.list();
     await stage.wait(all(listing));
     expect(outcomes(listing)).toEqual(["failed", "unused", "listed"]);
@@ -97,8 +97,8 @@ describe("list", () => {
     const listing = locker.list();
     const keys = listing[Symbol.asyncIterator]();
     await stage.wait(keys.next());
-    stage.memories[0]?.restart("kept");
-    stage.memories[1]?.restart("kept");
+    stage.memoryBackends[0]?.restart("kept");
+    stage.memoryBackends[1]?.restart("kept");
     expect((await stage.wait(keys.next())).done).toBe(false);
     expect((await stage.wait(keys.next())).done).toBe(true);
     expect(outcomes(listing)).toEqual(["quarantined", "quarantined", "listed"]);
@@ -108,7 +108,7 @@ describe("list", () => {
   it("terminates even if a backend's listing never does", async () => {
     const { stage, ...client } = await startedStage();
     await stage.wait(client.locker.acquire("key"));
-    const [first] = stage.memories;
+    const [first] = stage.memoryBackends;
     const open = first?.open.bind(first);
     if (first === undefined || open === undefined) throw new TypeError("no backend");
     Object.assign(first, {

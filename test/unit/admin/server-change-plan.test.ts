@@ -8,7 +8,7 @@ it("reports a pending step, even if the members already match the endpoint list"
   const stage = createStage({ n: 3 });
   const { locker } = stage.client(QUICK);
   await stage.wait(locker.withLock("job", () => undefined));
-  const sessions = stage.memories.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }));
+  const sessions = stage.memoryBackends.map((memory) => openSession(memory, { ...ANY_DEPLOYMENT, ...QUICK }));
   const pendings = async (): Promise<readonly (string | undefined)[]> =>
     (await Promise.all(sessions.map((session) => session.peek()))).map((seen) =>
       "identity" in seen ? seen.identity.pending : undefined,

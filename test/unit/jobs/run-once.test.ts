@@ -33,7 +33,9 @@ function now(stage: Stage): Date {
 /** The claim that each backend stores. */
 function claims(stage: Stage): Promise<readonly (number | undefined)[]> {
   return Promise.all(
-    stage.memories.map(async (_, i) => (await stage.session(i).peekJob("nightly")).record.claim?.scheduledMs),
+    stage.memoryBackends.map(
+      async (_, i) => (await stage.session(i).peekJob("nightly")).record.claim?.scheduledMs,
+    ),
   );
 }
 
@@ -287,7 +289,7 @@ describe("a run that no backend can record because it is out of memory, while th
   const full = (): Stage => {
     isFull = true;
     const stage = createStage();
-    for (const memory of stage.memories) {
+    for (const memory of stage.memoryBackends) {
       const open = memory.open.bind(memory);
       const refusal = new BackendError("BACKEND_OUT_OF_MEMORY", { backend: memory.name, what: "it is full" });
       vi.spyOn(memory, "open").mockImplementation((deployment) => {

@@ -25,7 +25,7 @@ type Trouble = (stage: Stage, server: number, host: Client) => void;
 const TROUBLES: Readonly<Record<string, Trouble>> = {
   "all servers are well": () => undefined,
   "one server is dead": (_, server, { links }) => links[server]?.kill(),
-  "one server restarts empty": (stage, server) => stage.memories[server]?.restart("lost"),
+  "one server restarts empty": (stage, server) => stage.memoryBackends[server]?.restart("lost"),
 };
 
 describe.each(Object.entries(SCHEDULES))("%s runs once from one server to three, five and three", (_, at) => {

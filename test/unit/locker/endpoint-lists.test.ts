@@ -76,9 +76,9 @@ describe("a client that wrongly presumes a silent endpoint to be a member", () =
 
   it("goes on repairing its deployment for the lease that it holds", async () => {
     const { stage } = await presuming();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.time.advance(2_000);
-    const session = openSession(stage.memories[0] as MemoryBackend, { ...ANY_DEPLOYMENT, ...OPTIONS });
+    const session = openSession(stage.memoryBackends[0] as MemoryBackend, { ...ANY_DEPLOYMENT, ...OPTIONS });
     expect((await session.status()).identity.membership).toBeDefined();
   });
 });
@@ -194,7 +194,7 @@ describe("a new process that has to ask a non-member twice", () => {
     const stage = createForgetfulStage(4);
     await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
     await startedClient(stage, OPTIONS);
-    stage.memories[2]?.restart("lost");
+    stage.memoryBackends[2]?.restart("lost");
     await startedClient(stage, { ...OPTIONS, of: [2] });
 
     const { locker, links } = stage.client(OPTIONS);

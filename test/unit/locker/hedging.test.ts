@@ -150,7 +150,7 @@ describe("an attempt on nearby backends", () => {
   it("defers no backend while one is quarantined", async () => {
     const stage = createStage();
     const client = await thriftyClient(stage, options);
-    stage.memories[2]?.restart("lost");
+    stage.memoryBackends[2]?.restart("lost");
     for (const key of ["a", "b", "c"]) await stage.wait(client.locker.acquire(key));
     await stage.time.advance(50);
     const reads = (): number => client.links[2]?.calls.read ?? 0;

@@ -26,7 +26,7 @@ async function used(stage: Stage, of: readonly number[]): Promise<Client> {
 /** There are three members. The last one is dead, and the others have lost their data. */
 async function forgottenByTwo(stage: Stage): Promise<Client> {
   await used(stage, [0, 1, 2]);
-  for (const i of [0, 1]) stage.memories[i]?.restart("lost");
+  for (const i of [0, 1]) stage.memoryBackends[i]?.restart("lost");
   const client = stage.client(QUICK);
   client.links[2]?.kill();
   return client;
@@ -46,7 +46,7 @@ async function cutOff(stage: Stage): Promise<Client> {
 /** The first server was bootstrapped alone after a restart, and then the last one died. */
 async function triedAlone(stage: Stage): Promise<Client> {
   await used(stage, [0, 1, 2]);
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   await used(stage, [0]);
   const client = stage.client(QUICK);
   client.links[2]?.kill();
@@ -165,7 +165,7 @@ const REFUSALS: readonly AcquireFailure[] = [
     arrange: async (stage) => {
       const { locker } = await used(stage, [0, 1, 2]);
       await stage.wait(locker.changeServers({ without: ["b2"] }));
-      stage.memories[0]?.restart("lost");
+      stage.memoryBackends[0]?.restart("lost");
       const client = stage.client({ ...QUICK, of: [0, 1] });
       await stage.time.advance(5_000);
       return client;
@@ -183,7 +183,7 @@ const REFUSALS: readonly AcquireFailure[] = [
       await stage.wait(locker.close());
       const client = stage.client({ ...QUICK, of: [0, 1] });
       await stage.wait(client.locker.changeServers({ without: ["b1"] }));
-      stage.memories[1]?.restart("lost");
+      stage.memoryBackends[1]?.restart("lost");
       return client;
     },
     says: "run quorum-lock init",
@@ -215,7 +215,7 @@ const REFUSALS: readonly AcquireFailure[] = [
     name: "one of two servers that lost its data, while the other is dead",
     arrange: async (stage) => {
       await used(stage, [0, 1]);
-      stage.memories[1]?.restart("lost");
+      stage.memoryBackends[1]?.restart("lost");
       const client = stage.client({ ...QUICK, of: [0, 1] });
       client.links[0]?.kill();
       return client;
@@ -269,7 +269,7 @@ it.each([
   async (...of) => {
     const stage = createStage({ n: 5 });
     await used(stage, [0, 1, 2]);
-    stage.memories[2]?.restart("lost");
+    stage.memoryBackends[2]?.restart("lost");
     await used(stage, [2, 3, 4]);
     const client = stage.client({ ...QUICK, of });
     for (const [i, link] of client.links.entries()) link.setDelay({ toMs: [i, i], backMs: [0, 0] });

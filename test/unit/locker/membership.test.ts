@@ -13,7 +13,7 @@ it.each([
   "two backends that are one server are refused by name, though %s, and nothing stays locked",
   async (_, ms) => {
     const stage = createStage({ n: 2 });
-    const [one, two] = stage.memories as [MemoryBackend, MemoryBackend];
+    const [one, two] = stage.memoryBackends as [MemoryBackend, MemoryBackend];
     const wrap = (backend: MemoryBackend, name: string, delayMs: number) => {
       const link = faulty(backend, { sleep: stage.time.sleep });
       link.setDelay({ toMs: [delayMs, delayMs], backMs: [0, 0] });
@@ -71,7 +71,7 @@ describe("clients with different settings", () => {
     for (let i = 0; i < 3; i++) errors.push(await stage.error(locker.acquire("key")));
     expect(errors.map(({ code }) => code)).toEqual(["CONFIG_MISMATCH", "CONFIG_MISMATCH", "CONFIG_MISMATCH"]);
     expect(new Set(errors).size).toBe(3);
-    for (const memory of stage.memories) memory.restart("lost");
+    for (const memory of stage.memoryBackends) memory.restart("lost");
     expect((await stage.wait(locker.acquire("key", { waitMs: 5_000 }))).acquired).toBe(true);
   });
 
@@ -88,7 +88,7 @@ describe("one backend with another client's settings", () => {
   async function strayed() {
     const { stage, ...client } = await startedStage({ maxTtlMs: 2_000, clockSkewMs: 0, waitMs: 500 });
     client.links[0]?.kill();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.wait(client.locker.withLock("noticed", async () => undefined));
     await stage.wait(stage.client({ of: [0] }).locker.withLock("test", async () => undefined));
     client.links[0]?.revive();
@@ -127,7 +127,7 @@ describe("one backend with another client's settings", () => {
     const lease = await stage.wait(locker.acquire("key"));
     expect(await stage.wait(locker.tryAcquire("key"))).toMatchObject({ reason: "held" });
     await stage.wait(lease.release());
-    stage.memories[1]?.restart("lost");
+    stage.memoryBackends[1]?.restart("lost");
     expect(await stage.wait(locker.tryAcquire("key"))).toMatchObject({ reason: "quarantined" });
   });
 
@@ -167,7 +167,7 @@ describe("one backend with another client's settings", () => {
 describe("a read-only command", () => {
   it("leaves an empty backend unchanged, whichever client runs it", async () => {
     const { stage, locker } = await startedStage();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const newcomer = stage.client({ of: [0] }).locker;
     expect((await stage.wait(newcomer.inspect("key"))).views).toMatchObject([{ kind: "free", unused: true }]);
     for await (const report of newcomer.list()) expect(report).toBeUndefined();
@@ -180,7 +180,7 @@ describe("a read-only command", () => {
 
   it("installs the membership on no backend", async () => {
     const { stage, locker } = await startedStage();
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const session = stage.session(0);
     expect(await session.status()).toMatchObject({ identity: { membership: undefined } });
     const { links, locker: looking } = stage.client();
@@ -198,7 +198,7 @@ describe("a backend whose address starts to lead to another backend's server", (
     const { stage, locker: other } = await startedStage();
     let moved = false;
     const process = stage.time.process();
-    const [first, second, third] = stage.memories;
+    const [first, second, third] = stage.memoryBackends;
     if (first === undefined || second === undefined || third === undefined) throw new Error("three backends");
     const moving: Backend = {
       ...first,

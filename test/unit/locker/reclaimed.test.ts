@@ -20,7 +20,7 @@ it.each([false, true])(
   async (holds) => {
     const stage = createForgetfulStage();
     const { locker } = await startedClient(stage, OPTIONS);
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const old = stage.client({ ...OPTIONS, of: [0] });
     const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
     if (holds) await stage.wait(locker.acquire("other", { keepAlive: true }));
@@ -41,7 +41,7 @@ it.each([false, true])(
 it("a client that waits for that lock asks about once a second", async () => {
   const stage = createForgetfulStage();
   const { locker, links } = await startedClient(stage, OPTIONS);
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   const old = stage.client({ ...OPTIONS, of: [0] });
   await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
   // Without a backoff, it would ask every 2 ms.
@@ -53,11 +53,11 @@ it("a client that waits for that lock asks about once a second", async () => {
 it("a new client installs the membership on the server before it wins, even if that server replies first", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   const { locker, links } = stage.client(OPTIONS);
   for (const link of links.slice(1)) link.setDelay({ toMs: [2, 2], backMs: [2, 2] });
   await stage.wait(locker.acquire("job"));
-  const session = openSession(stage.memories[0] as MemoryBackend, { ...ANY_DEPLOYMENT, ...OPTIONS });
+  const session = openSession(stage.memoryBackends[0] as MemoryBackend, { ...ANY_DEPLOYMENT, ...OPTIONS });
   expect((await session.status()).identity.membership).toBeDefined();
 });
 
@@ -68,7 +68,7 @@ describe("a client that is far from that server", () => {
       const stage = createForgetfulStage();
       const { locker, links } = await startedClient(stage, OPTIONS);
       const near = await startedClient(stage, OPTIONS);
-      stage.memories[0]?.restart("lost");
+      stage.memoryBackends[0]?.restart("lost");
       const old = stage.client({ ...OPTIONS, of: [0] });
       const first = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
       if (isReclaimed) await stage.wait(near.locker.acquire("other"));
@@ -86,7 +86,7 @@ describe("a client that is far from that server", () => {
   it("keeps the lock if nobody holds it there", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const old = stage.client({ ...OPTIONS, of: [0] });
     await stage.wait(old.locker.acquire("another job", { waitMs: 60_000, keepAlive: true }));
     links[0]?.setDelay({ toMs: [100, 100], backMs: [100, 100] });
@@ -98,7 +98,7 @@ describe("a client that is far from that server", () => {
   it("keeps the lock if the other holder has released it since that reply", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const old = stage.client({ ...OPTIONS, of: [0] });
     const first = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
     links[0]?.setDelay({ toMs: [100, 100], backMs: [100, 100] });
@@ -119,7 +119,7 @@ it("a refused client gets no lock when the server in use restarts, and only the 
   await startedClient(stage, { ...OPTIONS, of: [1, 2] });
   const { locker } = stage.client(OPTIONS);
   expect((await stage.error(locker.acquire("job"))).message).toContain("bootstrapped separately");
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   expect((await stage.error(locker.acquire("job"))).message).toContain("bootstrapped separately");
   expect(lease.remainingMs).toBeGreaterThan(0);
 });
@@ -127,7 +127,7 @@ it("a refused client gets no lock when the server in use restarts, and only the 
 it("a removed server that was bootstrapped again revokes a lease by its late reply, and no other lease follows", async () => {
   const stage = createForgetfulStage();
   await stage.wait((await startedClient(stage, OPTIONS)).locker.changeServers({ without: ["b1"] }));
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   await stage.wait(stage.client({ ...OPTIONS, of: [0] }).locker.acquire("job", { keepAlive: true }));
   const { locker, links } = stage.client(OPTIONS);
   links[0]?.setDelay({ toMs: [20, 20], backMs: [20, 20] });
@@ -143,7 +143,7 @@ it("a holder stays with its only server when that restarts, although others have
   await stage.wait(stage.client(OPTIONS).locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1, 2] });
   await stage.time.advance(5_000);
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   expect((await stage.error(old.locker.acquire("job", { waitMs: 60_000 }))).code).toBe("LOCK_HELD");
 });
 
@@ -161,7 +161,7 @@ it.each([false, true])(
       expect.stringContaining("b2 belongs to another deployment"),
     );
 
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.error((isNew ? stage.client(both) : running).locker.acquire("job"));
     expect(lease.remainingMs).toBeGreaterThan(0);
   },
@@ -174,9 +174,9 @@ it("a holder that probes only after the pause stays with its only server", async
   await stage.wait(holder.locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1, 2] });
   holder.links[0]?.kill();
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   const deployment = { ...ANY_DEPLOYMENT, ...OPTIONS, quarantineMs: 30_000 };
-  const session = openSession(stage.memories[0] as MemoryBackend, deployment);
+  const session = openSession(stage.memoryBackends[0] as MemoryBackend, deployment);
   await session.status();
   await stage.time.advance(4_000);
   holder.links[0]?.revive();
@@ -188,7 +188,7 @@ it("a client does not join by what a server said long ago", async () => {
   const stage = createForgetfulStage();
   const both = { ...OPTIONS, of: [0, 1] };
   const idle = await startedClient(stage, both);
-  for (const i of [0, 1]) stage.memories[i]?.restart("lost");
+  for (const i of [0, 1]) stage.memoryBackends[i]?.restart("lost");
   await startedClient(stage, { ...OPTIONS, of: [0] });
   await stage.wait(stage.client(both).locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1] });
@@ -199,8 +199,8 @@ it("a client does not join by what a server said long ago", async () => {
 it("a server that was tried alone under another address is reclaimed, even if it replies first", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
-  stage.memories[0]?.restart("lost");
-  const backends = [{ ...(stage.memories[0] as MemoryBackend), name: "localhost", client: {} }];
+  stage.memoryBackends[0]?.restart("lost");
+  const backends = [{ ...(stage.memoryBackends[0] as MemoryBackend), name: "localhost", client: {} }];
   const alone = createLocker({ ...OPTIONS, backends, system: stage.time.process() });
   await stage.wait(alone.withLock("try", () => undefined));
   const { locker, links } = stage.client(OPTIONS);
@@ -216,7 +216,7 @@ it("an operator overrules the membership that an overlooked client brings back",
   const team = stage.client({ ...figures, of: [0] }).locker;
   const lock = (locker: Locker): Promise<void> => stage.wait(locker.withLock("job", () => undefined));
   await lock(overlooked);
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   await lock(team);
   await lock(overlooked);
   expect((await stage.error(team.acquire("job"))).message).toContain("the membership now has 3 backends");
@@ -242,7 +242,7 @@ it("the bootstrap of a restarted server by an operator overrules nobody, and wai
     const { locker } = await startedClient(stage, OPTIONS);
     const lease = await stage.wait(locker.acquire("job", { keepAlive: true }));
     if (!holds) await stage.wait(lease.release());
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const alone = stage.client({ ...OPTIONS, of: [0] }).locker;
     const start = stage.wait(alone.bootstrap());
     if (holds) await expect(start).rejects.toThrow("the membership now has 3 backends");
@@ -266,7 +266,7 @@ it.each([1, 5, 20, 60])(
       for (const link of idle.links) link.setDelay({ toMs: range, backMs: range });
       await stage.wait(idle.locker.withLock("warm", { waitMs: 15_000 }, () => undefined));
       await stage.time.advance(5_000);
-      stage.memories[at]?.restart("lost");
+      stage.memoryBackends[at]?.restart("lost");
       const old = stage.client({ ...figures, of: [at] });
       const lease = await stage.wait(old.locker.acquire("nightly", { keepAlive: true, waitMs: 8_000 }));
       for (let i = 0; i < 10; i++) {
@@ -284,7 +284,7 @@ it.each([false, true])(
     const stage = createForgetfulStage();
     const { locker } = await startedClient(stage, OPTIONS);
     await stage.wait(locker.acquire("job", { ttlMs: 2_000, keepAlive: true }));
-    const [first, ...others] = stage.memories.map((each) =>
+    const [first, ...others] = stage.memoryBackends.map((each) =>
       openSession(each, { ...ANY_DEPLOYMENT, ...OPTIONS }),
     );
     if (isNoted) {
@@ -298,7 +298,7 @@ it.each([false, true])(
         });
       }
     }
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     await stage.time.advance(10_000);
     expect((await first?.status())?.kind).toBe(isNoted ? "quarantined" : "in-service");
   },
@@ -307,7 +307,7 @@ it.each([false, true])(
 it("a client that repaired the server before its votes were counted sees that lock too", async () => {
   const stage = createForgetfulStage();
   const { locker, links } = await startedClient(stage, OPTIONS);
-  stage.memories[1]?.restart("lost");
+  stage.memoryBackends[1]?.restart("lost");
   const old = stage.client({ ...OPTIONS, of: [1] });
   const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
   // The restarted server replies first, and is repaired while the other replies are in flight.
@@ -342,7 +342,7 @@ it("running clients get locks after other listed servers were quarantined manual
     await stage.wait(locker.quarantine(name));
   }
   await stage.wait(locker.withLock("job", () => undefined));
-  stage.memories[0]?.restart("lost");
+  stage.memoryBackends[0]?.restart("lost");
   await stage.wait(locker.withLock("job", { waitMs: 10_000 }, () => undefined));
 });
 
@@ -350,7 +350,7 @@ it("a new client gets no lock that a stale client holds, in whatever order the r
   for (let seed = 0; seed < 60; seed++) {
     const stage = createForgetfulStage(seed);
     await startedClient(stage, OPTIONS);
-    stage.memories[0]?.restart("lost");
+    stage.memoryBackends[0]?.restart("lost");
     const old = stage.client({ ...OPTIONS, of: [0] });
     const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
     const { locker, links } = stage.client(OPTIONS);
@@ -372,7 +372,7 @@ it.each([0, 1_900])(
     links[2]?.hang();
     const winning = locker.acquire("job", { keepAlive: true });
     await stage.time.advance(20);
-    for (const each of stage.memories) each.restart("lost");
+    for (const each of stage.memoryBackends) each.restart("lost");
     const young = stage.client(OPTIONS).locker;
     const second = young.tryAcquire("job").catch(() => undefined);
     const first = await stage.wait(winning);

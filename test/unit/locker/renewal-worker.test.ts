@@ -14,7 +14,7 @@ const TTL_MS = 2_000;
 
 /** A locker with a renewal worker. `first.stall` blocks its main thread. */
 function withThread(
-  { time, memories }: Stage,
+  { time, memoryBackends }: Stage,
   options: Partial<LockerOptions> = {},
   startsInMs = 0,
 ): {
@@ -25,7 +25,7 @@ function withThread(
 } {
   const [first, second] = [time.process(), time.process()];
   const linksOf = (system: VirtualProcess): readonly FaultyBackend[] =>
-    memories.map((memory) =>
+    memoryBackends.map((memory) =>
       faulty(memory, { sleep: time.sleep, random: time.random, receive: system.awake }),
     );
   const links = linksOf(second);
@@ -155,7 +155,7 @@ it.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart em
   const lease = await stage.wait(jobOf(locker, "job"));
   first.stall(40_000);
   await stage.time.advance(1_500);
-  for (const memory of stage.memories) memory.restart("lost");
+  for (const memory of stage.memoryBackends) memory.restart("lost");
   const refused = await stage.error(stage.client().locker.acquire("job", { waitMs: 10_000 }));
   expect(refused.code).toBe("LOCK_HELD");
   await stage.time.advance(40_000);
@@ -171,7 +171,7 @@ it("a host that was suspended while a job blocked repairs no server on the stren
   await stage.time.advance(3_000);
   for (const process of [first, second]) process.suspend(30_000);
   await stage.time.advance(29_900);
-  for (const memory of stage.memories) memory.restart("lost");
+  for (const memory of stage.memoryBackends) memory.restart("lost");
   const next = await stage.wait(stage.client().locker.acquire("job", { waitMs: 10_000 }));
   expect(next.remainingMs).toBeGreaterThan(0);
 });

@@ -9,7 +9,7 @@ it.each([1_000, 10_000, 60_000])(
     const { stage, ...holder } = await startedStage({ ttlMs });
     const waiter = createLocker({
       maxTtlMs: 60_000,
-      backends: stage.memories,
+      backends: stage.memoryBackends,
       system: stage.time.process(),
       ttlMs,
     });

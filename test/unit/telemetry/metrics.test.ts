@@ -111,7 +111,7 @@ test("the gauges show waiters, leases and backends of this moment", async () => 
     'dlock_backend_latency_seconds{dlock_backend="b1"}': 0,
   });
   client.links[0]?.kill();
-  stage.memories[1]?.restart("lost");
+  stage.memoryBackends[1]?.restart("lost");
   await stage.wait(lease.release());
   await stage.wait(client.locker.tryAcquire("b"));
   expect(await scrape()).toMatchObject({
