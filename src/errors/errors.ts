@@ -378,7 +378,7 @@ export class AbortedError extends QuorumLockError {
   readonly key: string;
 
   constructor(key: string, reason: unknown) {
-    super(`waiting for lock ${formatValue(key)} was aborted`, { cause: reason });
+    super(`the wait for lock ${formatValue(key)} was aborted`, { cause: reason });
     this.key = key;
   }
 }

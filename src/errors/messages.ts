@@ -63,7 +63,7 @@ export function quarantinedText(
   const when = retryAfterMs === undefined ? "after the quarantine" : `in ${durationText(retryAfterMs)}`;
   const advice =
     hint ??
-    'only if no client holds a lock, quorum-lock init with the same options ends the wait; in tests, use memory() or restartGuard: "off"';
+    'to skip the wait, run quorum-lock init with the same options, but only if no client holds a lock; in tests, use memory() or restartGuard: "off"';
   return `lock ${formatValue(key)} is unavailable: ${who} ${what}. Locking resumes ${when}; ${advice}`;
 }
 
