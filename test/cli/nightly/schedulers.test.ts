@@ -15,9 +15,9 @@ const CLOCK = join(ROOT, "test/cli/schedulers/clock.mjs");
 /** Scheduled times that follow each other, in nights in which the clocks change. */
 const NIGHTS = [
   {
-    name: "at midnight, when daylight saving time begins",
+    name: "at three, when daylight saving time begins",
     zone: "Europe/London",
-    times: ["2026-03-29T00:00:00.000Z", "2026-03-29T23:00:00.000Z"],
+    times: ["2026-03-28T03:00:00.000Z", "2026-03-29T02:00:00.000Z"],
   },
   {
     name: "at three, when daylight saving time ends",

@@ -6,8 +6,9 @@ import { root } from "./installed.ts";
 const { exports: entries } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
   exports: Record<string, unknown>;
 };
+// The NestJS module can't load without NestJS, and has tests of its own: nightly/nestjs.test.ts.
 const names = Object.keys(entries)
-  .filter((entry) => entry !== "./package.json")
+  .filter((entry) => entry !== "./package.json" && entry !== "./nestjs")
   .map((entry) => entry.replace(/^\./, "quorum-lock"));
 
 /** JavaScript and strict TypeScript at the same time. */

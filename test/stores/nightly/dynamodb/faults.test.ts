@@ -96,6 +96,7 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
 await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
   test("an item that a throttled read omits is not mistaken for a missing one", async ({
     place,
+    client,
     meddled,
     session,
   }) => {
@@ -107,7 +108,8 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
     });
     const opened = session(backendOn(await meddled(place, partly.meddle), place, SLOW));
     await putInService(opened);
-    await grant(opened, "k");
+    // Granted through another session, because the one that holds a lock releases it without reading.
+    await grant(session(backendOn(client(place), place)), "k");
     partly.on = true;
     await expectFault(opened.release("k", ALICE), "BACKEND_BUSY", /throttled/);
     expect(await opened.release("k", ALICE)).toBe("released");
