@@ -4,7 +4,7 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -69,6 +69,9 @@ await describeWithServer("redis-7", "scheduled jobs", () => {
         while (scheduledTimes(entries()) < TIMES) {
           await sleep(500 + Math.random() * 5_000);
           if (Date.now() > rebootAt) {
+            // The judge needs this: a job with retries may start again after a data loss, as documented.
+            const dataLoss: Entry = { atMs: Date.now(), isDataLoss: true };
+            appendFileSync(log, `${JSON.stringify(dataLoss)}\n`);
             await Promise.all(servers.map((server) => server.restart("lost")));
             rebootAt = Date.now() + REBOOT_EVERY_MS;
           }
