@@ -18,7 +18,7 @@ async function fill(backend: Backend, keys: number): Promise<void> {
   const write = async (key: string): Promise<boolean> => {
     const seen = await store.read(key, intent);
     const record = { lock: undefined, counter: proposal(), retainUntil: seen.now.atMostMs + 3_600_000 };
-    return (await store.swap(key, record, { seen, underMetadata: false })) === "written";
+    return (await store.swap(key, record, { seen, underMetadata: false })) !== "conflict";
   };
   const writer = async (): Promise<void> => {
     while (next < keys) {
