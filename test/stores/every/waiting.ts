@@ -171,7 +171,7 @@ function observed(backend: Backend): Observed {
         return changed(store, {
           async swap(key, next, condition) {
             const written = await store.swap(key, next, condition);
-            if (written === "written") for (const { id } of next.queue?.waiting ?? []) tickets.add(id);
+            if (written !== "conflict") for (const { id } of next.queue?.waiting ?? []) tickets.add(id);
             return written;
           },
           ...(fast && {
