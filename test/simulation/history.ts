@@ -254,7 +254,7 @@ export type Promised =
 
 /** What a checker found, in one sentence. */
 export interface Violation {
-  readonly checker: string;
+  readonly checker: CheckerName;
   readonly promise: Promised;
   readonly what: string;
 }
@@ -286,3 +286,20 @@ export function isHeldAt(history: Pick<History, "forced">, lease: LeaseRecord, t
 export function leaseText({ id, client, token, wonAtMs }: LeaseRecord): string {
   return `lease ${id} of ${client} with token ${token}, won at ${wonAtMs.toFixed(3)} ms`;
 }
+
+/** The keys of `CHECKERS`. Mutants name the checkers that must find them, so a violation must carry the same name. */
+export type CheckerName =
+  | "exclusion"
+  | "tokens"
+  | "stale writes"
+  | "resurrection"
+  | "loss signal"
+  | "liveness"
+  | "leaks"
+  | "queue"
+  | "waking"
+  | "turns"
+  | "standstill"
+  | "runs"
+  | "calls"
+  | "sharing";

@@ -1,4 +1,4 @@
-import type { History, Violation } from "../history.js";
+import type { CheckerName, History, Violation } from "../history.js";
 import { checkCalls } from "./calls.js";
 import { checkExclusion } from "./exclusion.js";
 import { checkLeaks } from "./leaks.js";
@@ -15,7 +15,7 @@ import { checkTurns } from "./turns.js";
 import { checkWaking } from "./waking.js";
 
 /** Every checker by name. */
-export const CHECKERS: Readonly<Record<string, (history: History) => readonly Violation[]>> = {
+export const CHECKERS: Readonly<Record<CheckerName, (history: History) => readonly Violation[]>> = {
   exclusion: checkExclusion,
   tokens: checkTokens,
   "stale writes": checkStaleWrites,

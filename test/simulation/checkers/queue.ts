@@ -47,7 +47,7 @@ export function checkQueue(history: History): readonly Violation[] {
 
   function found(record: QueueRecord, what: string): void {
     violations.push({
-      checker: "line",
+      checker: "queue",
       promise: "wait queue",
       what: `${record.incarnation} at ${record.atMs.toFixed(3)} ms: ${what}`,
     });
