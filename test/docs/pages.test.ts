@@ -20,7 +20,9 @@ test("every page that a message names is there", () => {
 });
 
 test("every error has a heading with its code, its class and something to do", () => {
-  const source = readFileSync(join(ROOT, "src/errors/errors.ts"), "utf8");
+  const source = ["errors.ts", "details.ts"]
+    .map((file) => readFileSync(join(ROOT, "src/errors", file), "utf8"))
+    .join("\n");
   const page = readFileSync(join(ROOT, "docs/errors.md"), "utf8");
   const entries = new Map(page.split(/^### /m).map((entry) => [entry.split("\n", 1)[0], entry]));
   const codes = [...source.matchAll(/^ {2}\| "([A-Z_]+)"/gm)].map(([, code = ""]) => code);

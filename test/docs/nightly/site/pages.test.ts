@@ -14,11 +14,10 @@ const START_PAGE_BYTES = 180_000;
 const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
 
-const CODES = [
-  ...readFileSync(new URL("../../../../src/errors/errors.ts", import.meta.url), "utf8").matchAll(
-    /^ {2}\| "([A-Z_]+)"/gm,
-  ),
-].map(([, code = ""]) => code);
+const CODES = ["errors.ts", "details.ts"].flatMap((file) => {
+  const source = readFileSync(new URL(`../../../../src/errors/${file}`, import.meta.url), "utf8");
+  return [...source.matchAll(/^ {2}\| "([A-Z_]+)"/gm)].map(([, code = ""]) => code);
+});
 
 /** What people type, and the page that must come first. */
 const SEARCHES = {
