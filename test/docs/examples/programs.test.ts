@@ -82,7 +82,7 @@ await describeWithServer("postgres", "the payment service", () => {
     const server = await startServer("postgres");
     try {
       expect(await output(start("payment-service.mjs", { DATABASE_URL: server.url }))).toBe(
-        "paid, already paid\n",
+        "already paid, paid\n",
       );
     } finally {
       await server.stop();
