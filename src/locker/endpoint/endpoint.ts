@@ -18,7 +18,7 @@ import { orTimeout } from "../time/waiting.js";
 
 /** No reply counts as overdue before this. */
 const SUSPECT_MS = 100;
-/** The same for a backend that has never replied, since a new connection takes several round trips. */
+/** The same for a backend that hasn't replied yet, since a new connection takes several round trips. */
 const SUSPECT_UNKNOWN_MS = 1_000;
 /** How long `close` waits for the last requests, and then again for the session. */
 const CLOSE_WITHIN_MS = 1_000;
@@ -306,11 +306,11 @@ export class Endpoint {
   /**
    * The time until the pending reply is overdue, or at most 0 if it already is. A reply is overdue after
    * {@link SUSPECT_MS} or twice the peak latency, whichever is longer. A caller that won't retry allows
-   * {@link SUSPECT_UNKNOWN_MS} for a backend that has never replied. This is only a hint, since a stalled process
-   * may have unread replies.
+   * {@link SUSPECT_UNKNOWN_MS} for a backend that has neither replied nor failed yet. This is only a hint, since a
+   * stalled process may have unread replies.
    */
   suspectInMs(now: Instant, doesNotWait: boolean): number {
-    const isUnknown = this.peakLatencyMs === undefined && doesNotWait;
+    const isUnknown = doesNotWait && this.peakLatencyMs === undefined && this.#healthy !== false;
     const suspectMs = isUnknown ? SUSPECT_UNKNOWN_MS : Math.max(SUSPECT_MS, 2 * (this.peakLatencyMs ?? 0));
     return suspectMs - this.awaitedMs(now);
   }

@@ -14,13 +14,13 @@ export type NextStep =
 
 export interface Round {
   readonly startedAt: Instant;
+  readonly tookMs: number;
   readonly votes: readonly VoteReport[];
 }
 
 /** The attempt that was just lost. */
 export interface LostRound extends Round {
   readonly reason: AcquireFailureReason;
-  readonly tookMs: number;
   readonly deadlineMs: number;
 }
 
@@ -58,11 +58,7 @@ export function nextStep(call: CallState, lost: LostRound, random: () => number)
  * Suppose three hosts try a free lock at the same moment, and each gets one of three votes. If all of them gave up,
  * nobody would run the job. So even a call that doesn't wait retries after a random delay, as in a Raft election.
  */
-function afterSplitVote(
-  { splits, quorum, waitedMs }: CallState,
-  lost: LostRound,
-  random: () => number,
-): NextStep {
+function afterSplitVote({ splits, quorum }: CallState, lost: LostRound, random: () => number): NextStep {
   const previous = splits.at(-1);
   if (previous !== undefined && isHeldSteadily(previous, lost, quorum)) return GIVE_UP;
 
@@ -72,8 +68,18 @@ function afterSplitVote(
   const roundTripMs = Math.max(1, ...answered.map((vote) => vote.elapsedMs));
   const delayMs = roundTripMs * (0.5 + retries * random());
 
-  if (retries > MAX_SPLIT_RETRIES || waitedMs + delayMs + lost.tookMs > lost.deadlineMs) return GIVE_UP;
-  return { kind: "sleep-after-split", delayMs };
+  const hasTime = retryingMs(splits, lost) + delayMs + roundTripMs <= lost.deadlineMs;
+  return retries <= MAX_SPLIT_RETRIES && hasTime ? { kind: "sleep-after-split", delayMs } : GIVE_UP;
+}
+
+/**
+ * The time spent on retries so far. The first attempt doesn't count. Suppose A votes for us, B votes for a rival, and
+ * C hangs. A new process can't tell a hung backend from a slow connection, so both rivals may wait for C until their
+ * deadlines. If that left no time for a retry, neither would get the lock, although A and B are a quorum.
+ */
+function retryingMs([first]: readonly Round[], lost: Round): number {
+  if (first === undefined) return 0;
+  return elapsedMs(first.startedAt, lost.startedAt) + lost.tookMs - first.tookMs;
 }
 
 /**
