@@ -208,6 +208,8 @@ async function claimRun(run: Run, lease: HeldLease): Promise<RunTracker | NotRun
   const untilAt = after(core.system.now(), lock.ttlMs);
 
   const snapshot = await readUnderLock(run, lease, untilAt);
+  // Without the lock, the snapshot may already be stale. A claim would mark the run as started, although step 4 is
+  // certain to stop it, and other hosts would then skip it.
   const lossAfterRead = lossOf(lease);
   if (lossAfterRead !== undefined) return { ran: false, reason: "lock-lost", error: lossAfterRead };
   if (lock.signal?.aborted === true) throw interruptionError(run);

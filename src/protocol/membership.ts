@@ -15,7 +15,7 @@
  */
 import { broken } from "./assert.js";
 
-/** A group of servers, of which any `quorum` can grant a lock. */
+/** A group of servers; any `quorum` of them can grant a lock. */
 export interface Voters {
   /** The member ids, which are short hashes of the servers' addresses. */
   readonly ids: readonly string[];

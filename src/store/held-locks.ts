@@ -1,4 +1,7 @@
 /**
+ * Remembers the records that this session wrote for its own locks, so that a release can write without reading
+ * first. That saves a round trip.
+ *
  * An entry is only a guess at what the store has. If the record has changed, the write conflicts, and the release
  * falls back to reading it. `docs/internals/decisions.md` has the whole argument.
  */
