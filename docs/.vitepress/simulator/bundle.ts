@@ -1,7 +1,7 @@
 /**
- * A Vite plugin that bundles the package's source for the browser. It makes only two changes: `node.ts` replaces
- * Node's built-in modules, and two safety rules get an off switch, in the same way that `npm run sim:mutants`
- * plants bugs.
+ * A Vite plugin that bundles the package's source for the browser. It makes only three changes: `node.ts` replaces
+ * Node's built-in modules, features that the simulator never calls are omitted, and two safety rules get an off
+ * switch, in the same way that `npm run sim:mutants` plants bugs.
  */
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";
@@ -10,6 +10,8 @@ import { SIMULATOR_EDITS } from "./edits.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
+/** Methods of the locker refer to these modules, so the bundler can't tell that they are unused. */
+const UNUSED = /\/src\/(admin\/[\w-]+|recipes\/(leader|read-write|semaphore)|jobs\/(run-once|schedule))\.ts$/;
 
 export function simulatorBundle(): Plugin {
   return {
@@ -23,8 +25,17 @@ export function simulatorBundle(): Plugin {
       return source.endsWith("/time/system.js") ? NODE : undefined;
     },
     transform(code, id) {
+      if (UNUSED.test(id)) return withoutImplementation(code);
+
       const edits = SIMULATOR_EDITS.filter(({ file }) => id === `${ROOT}${file}.ts`);
       return edits.length === 0 ? undefined : edits.reduce(applyEdit, code);
     },
   };
+}
+
+/** A module with the same exports, each of which throws if it is called. */
+function withoutImplementation(code: string): string {
+  const exported = code.matchAll(/^export (?:async )?(?:function|class|const) (\w+)/gm);
+  const aliases = [...exported].map(([, name]) => `omitted as ${name}`);
+  return `function omitted() { throw new Error("not available in the simulator"); }\nexport { ${aliases.join(", ")} };`;
 }
