@@ -1,4 +1,4 @@
-/** `quorum-lock/opentelemetry`: metrics and spans of locks. Needs the package `@opentelemetry/api`. */
+/** OpenTelemetry metrics and spans for locks. Requires the `@opentelemetry/api` package. */
 import {
   createNoopMeter,
   metrics,
@@ -12,11 +12,11 @@ import { measureWith } from "./telemetry/measure-with.js";
 import { checkArguments } from "./telemetry/count-locks.js";
 import { traceWith } from "./telemetry/trace-with.js";
 
-/** Options of {@link instrumentLocker}. */
+/** Options for {@link instrumentLocker}. */
 export interface InstrumentationOptions {
   /**
-   * Maps a key to its group, such as `invoice:42` to `invoice`, for the metric attribute `dlock.group`. Groups
-   * beyond the first 100 count as "other". By default, all keys are counted together.
+   * Maps a key to its group, such as `invoice:42` to `invoice`, for the metric attribute `dlock.group`. Groups beyond
+   * the first 100 are reported as "other". By default, all keys are counted together.
    */
   readonly groupKey?: ((key: string) => string) | undefined;
   /** Default: the global provider. */
@@ -29,7 +29,7 @@ const SCOPE = "quorum-lock";
 
 /**
  * Reports the metrics and spans of one or more lockers to OpenTelemetry. Start the SDK first: without one, this does
- * nothing. `docs/metrics.md` lists the names. Returns a function that stops the reporting.
+ * nothing. `docs/metrics.md` lists the metric and span names. Returns a function that stops the reporting.
  *
  * @example
  * ```ts

@@ -1,4 +1,4 @@
-/** `quorum-lock/prometheus`: lock metrics in the Prometheus text format. Needs no other package. */
+/** Lock metrics in the Prometheus text format. No other package is required. */
 import type { Locker } from "./api/locker.js";
 import {
   BUCKETS,
@@ -12,28 +12,28 @@ import {
 } from "./telemetry/instruments.js";
 import { checkArguments, countLocks, readGauges, type Reading } from "./telemetry/count-locks.js";
 
-/** Options of {@link createMetricsExporter}. */
+/** Options for {@link createMetricsExporter}. */
 export interface MetricsExporterOptions {
   /**
-   * Maps a key to its group, such as `invoice:42` to `invoice`, for the label `dlock_group`. Groups beyond the
-   * first 100 count as "other". By default, all keys are counted together.
+   * Maps a key to its group, such as `invoice:42` to `invoice`, for the label `dlock_group`. Groups beyond the first
+   * 100 are reported as "other". By default, all keys are counted together.
    */
   readonly groupKey?: ((key: string) => string) | undefined;
 }
 
 /** The metrics of one or more lockers. */
 export interface MetricsExporter {
-  /** For the HTTP header `content-type`. */
+  /** The value for the HTTP `content-type` header. */
   readonly contentType: string;
   /** The current metrics. It sends no requests and never throws. */
   text(): string;
-  /** Stops counting. The counters keep their last values. */
+  /** Stops collecting metrics. The counters keep their last values. */
   stop(): void;
 }
 
 /**
- * Starts counting the locks of one or more lockers, and renders the metrics in the Prometheus text format.
- * `docs/metrics.md` lists them.
+ * Starts collecting metrics from one or more lockers, and renders them in the Prometheus text format. `docs/metrics.md`
+ * lists them.
  *
  * @example
  * ```ts

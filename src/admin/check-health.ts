@@ -19,11 +19,11 @@ export interface BackendHealth {
   readonly health: Answer<HealthCheck>;
   /** Undefined if the store doesn't report its clock. */
   readonly clock: ClockOffset | undefined;
-  /** The locker's other backends that are the same server. */
+  /** The locker's other backends that point to the same server. */
   readonly sameServerAs: readonly string[];
   /** The backend belongs to another deployment, so it has no vote in this one. */
   readonly isForeign: boolean;
-  /** The backend is in the membership. A foreign backend that isn't prevents new clients from taking any lock. */
+  /** The backend is a member. A foreign backend that is not a member prevents new clients from acquiring any lock. */
   readonly isMember: boolean;
 }
 

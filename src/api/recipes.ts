@@ -27,8 +27,8 @@ export interface Recipes {
    * leadership is lost, the call waits for `work` to settle and then campaigns again.
    *
    * Resolves when `work` finishes while this process is the leader, or when the signal aborts and `work` has settled.
-   * Rejects with the error of `work`, except that an error after losing leadership becomes a `warning` event. Also
-   * rejects with `CLOSED`, `CONFIG_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
+   * Rejects with any error thrown by `work`, except that an error thrown after leadership is lost is emitted as a
+   * `warning` event. Also rejects with `CLOSED`, `CONFIG_MISMATCH`, `SAME_BACKEND`, `INVALID_KEY` or `INVALID_OPTION`.
    *
    * @example
    * ```ts
@@ -52,8 +52,8 @@ export interface Recipes {
   runAsLeader(name: string, options: LeaderOptions, work: LeaderFunction): Promise<void>;
   /**
    * Creates a lock that admits many readers or one writer across all hosts. Its locks have the keys `name#slot-1` to
-   * `name#slot-16`. A writer must acquire all of them, so it suits data that is read far more often than it is
-   * written. Throws `INVALID_KEY`.
+   * `name#slot-16`. A writer must acquire all of them, so this lock is best for data that is read far more often than
+   * it is written. Throws `INVALID_KEY`.
    *
    * @example
    * ```ts

@@ -7,13 +7,13 @@ import type { Config } from "./read-config.js";
 import { SETTING_NAMES, SETTINGS, type SettingName } from "./schema.js";
 
 export interface DescribedValue {
-  /** Such as "ttl", "backends[0].url" or "backends[0].tls.ca". */
+  /** The setting's path, such as "ttl", "backends[0].url" or "backends[0].tls.ca". */
   readonly key: string;
   /** Null for a secret. */
   readonly value: string | null;
   /** "default" if no source sets it. */
   readonly source: "code" | "option" | "variable" | "file" | "default";
-  /** Such as "QUORUM_LOCK_TTL", "--ttl" or "quorum-lock.yaml:3:6"; null for a default. */
+  /** Where the value was set, such as "QUORUM_LOCK_TTL", "--ttl" or "quorum-lock.yaml:3:6"; null for a default. */
   readonly from: string | null;
 }
 

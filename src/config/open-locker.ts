@@ -5,7 +5,7 @@ import { rejectUnknownOptions } from "../errors/validate.js";
 import type { Logger } from "../options/locker.js";
 import { loadConfig, LOAD_CONFIG_OPTIONS, type LoadConfigOptions } from "./load-config.js";
 
-/** Options of {@link openLocker}. They override environment variables, which override the file. */
+/** Options for {@link openLocker}. They override environment variables, which override the file. */
 export interface OpenLockerOptions extends LoadConfigOptions {
   /** Receives the locker's events, as in `createLocker`. Default: none. */
   readonly logger?: Logger | undefined;
@@ -14,11 +14,11 @@ export interface OpenLockerOptions extends LoadConfigOptions {
 const OPTIONS: ReadonlySet<string> = new Set([...LOAD_CONFIG_OPTIONS, "logger"]);
 
 /**
- * Opens a locker on the backends in `QUORUM_LOCK_BACKENDS` or `quorum-lock.yaml` (docs/configuration.md). It
- * connects in the background, and its `close()` also closes the clients.
+ * Opens a locker that uses the backends configured in `QUORUM_LOCK_BACKENDS` or `quorum-lock.yaml`
+ * (docs/configuration.md). It connects in the background, and its `close()` also closes the clients.
  *
- * Rejects with `INVALID_CONFIG` if no backend is configured or a setting is wrong, with `INVALID_OPTION`, or with
- * `MISSING_PACKAGE` if a client is not installed.
+ * Rejects with `INVALID_CONFIG` if no backend is configured or a setting is invalid, with `INVALID_OPTION`, or with
+ * `MISSING_PACKAGE` if a client library is not installed.
  *
  * @example
  * ```ts

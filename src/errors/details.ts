@@ -98,14 +98,14 @@ export interface Holder {
   readonly since: Date | undefined;
 }
 
-/** A lease of this process that blocks another of its calls. */
+/** A lease held by this process that is blocking another call in the same process. */
 export interface LocalLease {
   readonly token: bigint;
   /** True if the lease belongs to a `withLock` that encloses the blocked call. */
   readonly isOuter: boolean;
 }
 
-/** What stands in the way of an acquire. It determines the message of a {@link LockHeldError}. */
+/** Why an acquire is blocked. It determines the message of a {@link LockHeldError}. */
 export type HeldReason =
   | { readonly kind: "another-owner"; readonly holder?: Holder | undefined }
   | { readonly kind: "this-process"; readonly lease: LocalLease; readonly holder?: Holder | undefined }

@@ -37,7 +37,7 @@ export { messageWithoutBackend, placeText } from "./messages.js";
 export { ALARM_OFF, CAN_RUN, DOCS } from "./remedies.js";
 export { formatForUncaught } from "./uncaught.js";
 
-/** Every code that an error of quorum-lock can carry. */
+/** All error codes used by quorum-lock. */
 export type ErrorCode =
   | "INVALID_OPTION"
   | "INVALID_KEY"
@@ -115,8 +115,9 @@ export abstract class QuorumLockError extends Error {
   }
 
   /**
-   * Compares codes, since a process may load several copies of this package, each with its own classes. From
-   * TypeScript 5.3 on, `error instanceof QuorumLockError` yields {@link AnyQuorumLockError}, which `code` narrows.
+   * Makes `instanceof` compare error codes, since a process may load several copies of this package, each with its own
+   * classes. In TypeScript 5.3 and later, `error instanceof QuorumLockError` narrows the type to
+   * {@link AnyQuorumLockError}, which you can narrow further by `code`.
    */
   static override [Symbol.hasInstance]<Class extends { readonly prototype: unknown }>(
     this: Class,
@@ -194,7 +195,7 @@ export class ConfigError extends QuorumLockError {
 export class MissingPackageError extends QuorumLockError {
   override readonly name: string = "MissingPackageError";
   readonly code = "MISSING_PACKAGE";
-  /** One of these packages is enough. */
+  /** Installing any one of these packages is sufficient. */
   readonly packages: readonly string[];
 
   /** `what` is the beginning of the message, such as "this backend needs". */
@@ -281,7 +282,7 @@ export class BackendError extends QuorumLockError {
     this.backend = where.backend;
   }
 
-  /** "none": the request was certainly not executed. "unknown": it may have been, or may be later. */
+  /** "none": the request was definitely not executed. "unknown": it may have been executed, or may still be. */
   get effect(): "none" | "unknown" {
     return WITHOUT_EFFECT.has(this.code) ? "none" : "unknown";
   }
@@ -400,7 +401,7 @@ export class LeaseLostError extends QuorumLockError {
   readonly key: string;
   readonly token: bigint;
   readonly reason: LossReason | "released" | "too-short";
-  /** True if the job ran to completion even though the lock was lost. Do not repeat it. */
+  /** True if the job ran to completion even though the lock was lost. In that case, do not rerun the job. */
   readonly finished: boolean;
   /** The job's return value, if it finished. */
   readonly result: unknown;
@@ -467,7 +468,7 @@ export class NoTransactionError extends QuorumLockError {
   }
 }
 
-/** `FENCE_TABLE_MISSING`: the table for the high-water marks of a guard does not exist. `statement` creates it. */
+/** `FENCE_TABLE_MISSING`: a guard's high-water mark table does not exist. Run the SQL in `statement` to create it. */
 export class FenceTableMissingError extends QuorumLockError {
   override readonly name: string = "FenceTableMissingError";
   readonly code = "FENCE_TABLE_MISSING";

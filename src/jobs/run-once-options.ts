@@ -7,28 +7,31 @@ import { oneOf } from "../options/checks.js";
 import { LIMITS } from "../options/limits.js";
 import type { RunIdentity, RunRequest } from "../protocol/last-run.js";
 
-/** Options of one `runOnce`: either `scheduledAt` or `everyMs`, and the rest as for `acquire`. */
+/**
+ * Options for `runOnce`. Set either `scheduledAt` or `everyMs`. The options for `acquire` also apply, except
+ * `keepAlive`.
+ */
 export interface RunOnceOptions extends Omit<AcquireOptions, "keepAlive"> {
   /**
-   * The scheduled time of this run, in whole seconds and the same on every host. The run is skipped if a run for this
-   * or a later time has started. At most 40 days ago.
+   * The scheduled time of this run. It must be a whole second, the same on every host, and at most 40 days in the past.
+   * The run is skipped if a run for this time or a later one has already started.
    */
   readonly scheduledAt?: Date | undefined;
   /**
-   * The period of the job in milliseconds, if the scheduled time is not known. The run is skipped if another one started
-   * less than 0.9 periods ago. If daylight saving time has begun in this host's zone since then, the period counts as
-   * an hour shorter, unless it is under two hours. At most 40 days.
+   * The period of the job in milliseconds, if the scheduled time is not known. The run is skipped if less than 90% of
+   * the period has elapsed since the previous run started. If daylight saving time began in this host's time zone
+   * during the last period, the period is shortened by an hour, unless it is under two hours. At most 40 days.
    */
   readonly everyMs?: number | undefined;
   /**
-   * What to do with a run that failed, or whose host died. "skip", the default, never starts it again. "rerun" starts it
-   * again until it has succeeded, on a host that is still waiting or calls later.
+   * What to do with a run that failed, or whose host died. "skip", the default, never starts it again. "rerun" retries
+   * it until it succeeds, on any host that is still waiting for the lock or calls `runOnce` later.
    */
   readonly ifInterrupted?: "skip" | "rerun" | undefined;
   /**
-   * What to do if the servers cannot know whether this run has started: they lost data, were changed or were first used
-   * after its scheduled time, or within its period. "run", the default, accepts a rare repeated run. "skip" accepts a
-   * rare lost one.
+   * What to do if the backends cannot determine whether this run has already started. That happens if they lost data,
+   * were reconfigured or were first used after the scheduled time (with `everyMs`, within the last period). "run", the
+   * default, risks an occasional duplicate run. "skip" risks an occasional missed run.
    */
   readonly ifUnknown?: "run" | "skip" | undefined;
 }

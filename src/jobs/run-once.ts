@@ -41,11 +41,11 @@ export type RunOutcome<T> =
       readonly ran: false;
       /**
        * - "already-ran": the run has started, here or on another host.
-       * - "superseded": a run for a later time has started, and the history has none for this time. If this time is
-       *   recent, check the clocks of the hosts.
+       * - "superseded": a run with a later scheduled time has started, and the history has no record of this run. If
+       *   the scheduled time is recent, check the hosts' clocks.
        */
       readonly reason: "already-ran" | "superseded";
-      /** The scheduled time of the latest run, or its start under `everyMs`. */
+      /** The scheduled time of the latest run, or its start time if the job uses `everyMs`. */
       readonly lastRunAt: Date;
     }
   | {
@@ -54,12 +54,12 @@ export type RunOutcome<T> =
        * - "paused": an operator has paused the job.
        * - "still-running": the job's lock was held for the whole wait.
        * - "no-quorum": too few backends responded, or too many are quarantined.
-       * - "unknown": the servers cannot know whether the run has started, and `ifUnknown` is "skip".
-       * - "clock-ahead": by the servers' clocks, the scheduled time has not come yet.
+       * - "unknown": the backends cannot determine whether the run has started, and `ifUnknown` is "skip".
+       * - "clock-ahead": according to the backends' clocks, the scheduled time is still in the future.
        * - "lock-lost": this process was frozen or lost the quorum just before it would have started the job.
        */
       readonly reason: Exclude<SkipReason, "already-ran" | "superseded">;
-      /** The error of the lock, if the lock was the obstacle. */
+      /** The underlying error, if the run was skipped because the lock could not be acquired or was lost. */
       readonly error?: LockHeldError | NoQuorumError | QuarantinedError | LeaseLostError;
     };
 

@@ -8,35 +8,35 @@ import { LIMITS } from "../options/limits.js";
 import type { RetryPolicy } from "../protocol/last-run.js";
 import { parseCron, type CronSchedule } from "./cron.js";
 
-/** Options of `Locker.schedule`. */
+/** Options for `Locker.schedule`. */
 export interface ScheduleOptions extends Pick<AcquireOptions, "ttlMs" | "label"> {
   /**
-   * A cron expression such as "0 3 * * *". An optional sixth field at the front gives the seconds. EventBridge and Quartz
+   * A cron expression such as "0 3 * * *". With six fields, the first specifies the seconds. EventBridge and Quartz
    * expressions that would mean something else here are rejected. Requires the croner package.
    */
   readonly cron: string;
-  /** An IANA time zone such as "Europe/Berlin". Default: "UTC", whatever the zone of the host is. */
+  /** An IANA time zone such as "Europe/Berlin". Default: "UTC", regardless of the host's time zone. */
   readonly timeZone?: string | undefined;
   /**
-   * How late a run may still start, in milliseconds, as long as the next one is not due. Default: one hour. From 10
-   * seconds to 40 days.
+   * How long after its scheduled time a run may still start, in milliseconds, provided that the next run is not yet
+   * due. Default: one hour. From 10 seconds to 40 days.
    */
   readonly catchUpMs?: number | undefined;
   /**
-   * How many times a run is retried after it failed, timed out or lost its host; at most 100. Default 0, because a payment
-   * must not be repeated. With retries, a run that has succeeded may also start again if its host dies right afterwards,
-   * or if the servers lose their data.
+   * How many times a run is retried after it failed, timed out or lost its host; at most 100. Default 0, because some
+   * jobs, such as payments, are not safe to repeat. With retries, a run that has succeeded may also start again if its
+   * host dies right afterwards, or if the servers lose their data.
    */
   readonly retries?: number | undefined;
   /**
-   * How long one attempt may take, in milliseconds. Then its `signal` aborts, and it is recorded as timed out. The lock
-   * is kept until the job returns, so a job that ignores its signal blocks later runs but never overlaps with them.
-   * Default: no limit.
+   * How long one attempt may take, in milliseconds. After that, its `signal` aborts and the attempt is recorded as
+   * timed out. The lock is kept until the job returns, so a job that ignores its signal blocks later runs but never
+   * overlaps with them. Default: no limit.
    */
   readonly timeoutMs?: number | undefined;
 }
 
-/** What a scheduled job is called with. */
+/** The argument passed to a scheduled job. */
 export interface ScheduledRun {
   /** The scheduled time, which is the same on every host. */
   readonly scheduledAt: Date;
@@ -54,16 +54,17 @@ export type ScheduledFunction = (run: ScheduledRun) => unknown;
 /** A job that this process schedules. */
 export interface ScheduledJob {
   readonly name: string;
-  /** The next time in the schedule, even while the job is paused. Undefined if there is none, and after `stop`. */
+  /** The next scheduled time, even while the job is paused. Undefined if there is none, and after `stop`. */
   readonly nextRunAt: Date | undefined;
   /**
-   * Runs the job here and now, under its lock and without retries, even while it is paused. The history lists it as a
-   * manual run, which does not replace a scheduled one. Rejects with the job's error, or as `withLock` does.
+   * Runs the job immediately in this process, under its lock and without retries, even while it is paused. The history
+   * lists it as a manual run, which does not replace a scheduled one. Rejects with the job's error, or as `withLock`
+   * does.
    */
   trigger(scheduledAt?: Date): Promise<void>;
   /**
-   * Starts no more runs or retries in this process. Resolves once the run in progress here, if any, has ended and
-   * released its lock. Called from within that run, it resolves at once.
+   * Stops this process from starting further runs or retries. Resolves once this process's current run, if any, has
+   * ended and released its lock. If called from within that run, it resolves immediately.
    */
   stop(): Promise<void>;
 }

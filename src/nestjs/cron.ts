@@ -3,7 +3,7 @@ import { InvalidOptionError } from "../errors/errors.js";
 import { rejectUnknownOptions } from "../errors/validate.js";
 import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule-options.js";
 
-/** Options of {@link Cron}. */
+/** Options for {@link Cron}. */
 export interface CronOptions extends Omit<ScheduleOptions, "cron" | "timeZone"> {
   /**
    * Identifies the job on all instances, and in `quorum-lock jobs`. Default: "Class.method". Set it if a bundler
@@ -52,10 +52,10 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof CronOptions>([
 
 /**
  * Runs a method of a provider or controller on one instance of the application at each scheduled time. It replaces
- * `@Cron` of `@nestjs/schedule`, and needs `LockModule` and the package croner.
+ * `@Cron` from `@nestjs/schedule`, and requires `LockModule` and the `croner` package.
  *
- * `cron` has five fields, or six with the second first; the values of `CronExpression` work. The method is called with
- * a `ScheduledRun`. If it throws, the error is logged and the run is recorded as failed.
+ * `cron` has five fields, or six with a leading seconds field. `CronExpression` values are supported. The method is
+ * called with a `ScheduledRun`. If it throws, the error is logged and the run is recorded as failed.
  *
  * Throws `INVALID_OPTION` for an unknown option or a static method. The application fails to start with
  * `INVALID_OPTION` if a value is invalid, if two jobs have the same name, or if the class is not a singleton.

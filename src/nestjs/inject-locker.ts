@@ -5,7 +5,7 @@ import { Inject } from "@nestjs/common";
 export const LOCKER: unique symbol = Symbol.for("quorum-lock.nestjs.locker");
 
 /**
- * Injects the `Locker` of `LockModule` into a constructor parameter or a property.
+ * Injects the `Locker` provided by `LockModule` into a constructor parameter or a property.
  *
  * @example
  * ```ts

@@ -5,17 +5,17 @@ import { InvalidOptionError } from "../errors/errors.js";
 import { checkInteger } from "../errors/validate.js";
 import { LIMITS } from "../options/limits.js";
 
-/** Options of `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
+/** Options for `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
 export interface LockModuleOptions extends Omit<OpenLockerOptions, "allowLocalFallback"> {
-  /** The IANA time zone of every `@Cron` job that has none of its own. Default: "UTC", whatever the host's zone is. */
+  /** The IANA time zone for `@Cron` jobs that don't specify one. Default: "UTC", regardless of the host's time zone. */
   readonly timeZone?: string | undefined;
-  /** If false, this instance schedules no `@Cron` jobs, which suits tests and scripts. Default: true. */
+  /** If false, this instance schedules no `@Cron` jobs, which is useful for tests and scripts. Default: true. */
   readonly cronJobs?: boolean | undefined;
-  /** How long a shutdown waits for running jobs and held locks in total, in milliseconds. Default: 20,000. */
+  /** The total time that a shutdown waits for running jobs and held locks, in milliseconds. Default: 20,000. */
   readonly drainMs?: number | undefined;
 }
 
-/** Options of `LockModule.forRootAsync`. */
+/** Options for `LockModule.forRootAsync`. */
 export interface LockModuleAsyncOptions {
   /** The modules that export the providers in `inject`. */
   readonly imports?: ModuleMetadata["imports"] | undefined;

@@ -14,10 +14,10 @@ import {
 } from "./job-record.js";
 
 /**
- * - "failed": the last run that finished has failed, timed out or was left unfinished.
+ * - "failed": the last run (not counting one in progress) failed, timed out or was left unfinished.
  * - "hung": the last run has timed out, and still holds the lock.
- * - "skipped": a scheduled time was skipped after the last run that finished.
- * - "overdue": a scheduled time has passed, and no host has dealt with it.
+ * - "skipped": a scheduled run has been skipped since the last run ended.
+ * - "overdue": a scheduled time has passed, and no host has started or skipped the run.
  * - "blocked": a run is recorded in the future, so no earlier one can start.
  * - "corrupt": a server has an unreadable copy of the record.
  */

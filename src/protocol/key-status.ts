@@ -21,9 +21,10 @@ export type KeySighting =
  * The state of a key.
  * - "held": one owner has the lock on a quorum.
  * - "contended": two or more owners have locks, and none of them can have a quorum.
- * - "orphan": one owner has locks, but can't have a quorum. They remain from a failed attempt or a lost lease.
- * - "free": nobody has a lock, and nobody can have a quorum.
- * - "unknown": an owner may have a quorum, if unreachable or quarantined backends had its lock.
+ * - "orphan": one owner has locks, but can't have a quorum. The locks are left over from a failed attempt or a lost
+ *   lease.
+ * - "free": no backend reports a lock, and too few are unreachable or quarantined for anyone to have a quorum.
+ * - "unknown": an owner may have a quorum, depending on the state of unreachable or quarantined backends.
  */
 export type KeyState = "held" | "contended" | "orphan" | "free" | "unknown";
 
@@ -31,7 +32,7 @@ export type KeyState = "held" | "contended" | "orphan" | "free" | "unknown";
  * The role of the lock on one backend.
  * - "holder": its owner has a quorum.
  * - "possible-holder": its owner may have a quorum, and the key's state is "unknown".
- * - "rival": its owner is one of several in a "contended" key.
+ * - "rival": its owner is one of several competing for a "contended" key.
  * - "orphan": its owner can't have a quorum.
  */
 export type LockRole = "holder" | "possible-holder" | "rival" | "orphan";

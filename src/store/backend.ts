@@ -29,7 +29,7 @@ export type RestartGuard = "auto" | "strict" | "off";
 export interface Deployment {
   /** How many backends this client is configured with. */
   readonly backends: number;
-  /** The quorum of the membership, if this client bootstraps it. */
+  /** The quorum size to use if this client bootstraps the membership. */
   readonly quorum: number;
   /** The longest TTL that any client may request, in milliseconds. */
   readonly maxTtlMs: number;
@@ -44,9 +44,9 @@ export interface Deployment {
 
 /** What a backend can and can't do. The protocol, the conformance suite and the docs all read this. */
 export interface Capabilities {
-  /** How much too early a lock may expire, in milliseconds on the backend's clock. */
+  /** The maximum time by which a lock may expire early, in milliseconds on the backend's clock. */
   readonly earlyByMs: number;
-  /** How much too late a lock may expire, in milliseconds on the backend's clock. */
+  /** The maximum time by which a lock may expire late, in milliseconds on the backend's clock. */
   readonly lateByMs: number;
   /** The clock that expires locks. A wall clock can be stepped; a monotonic clock can't. */
   readonly expiryClock: "wall" | "monotonic";
@@ -60,12 +60,13 @@ export interface Capabilities {
   readonly durable: boolean;
   /**
    * How long the backend may be unavailable while it elects a new leader, in milliseconds. If the quorum depends on
-   * this backend, the default `ttlMs` is twice as long, so that leases survive the election. Default 0.
+   * this backend, the default `ttlMs` is raised to twice this value, up to `maxTtlMs`, so that leases survive the
+   * election. Default 0.
    */
   readonly failoverMs?: number | undefined;
   /**
-   * True when {@link BackendSession.quarantine} rewrites every record, so that its duration grows with the number
-   * of keys. The store must then bound each of its requests itself. Default false.
+   * True when {@link BackendSession.quarantine} rewrites every record, so that its duration grows with the number of
+   * keys. The store must then enforce its own timeout on each request. Default false.
    */
   readonly quarantineRewritesKeys?: boolean | undefined;
   /** True if {@link BackendSession.list} is supported. */
@@ -74,13 +75,16 @@ export interface Capabilities {
   readonly wakes?: boolean | undefined;
   /** True only for `noop()`. It provides no mutual exclusion, so it must be the only backend. Default false. */
   readonly grantsEverything?: boolean | undefined;
-  /** True if the store can't hold a membership, so it must be the only backend. Default false. */
+  /** True if the backend can't store the membership, so it must be the only backend. Default false. */
   readonly decidesAlone?: boolean | undefined;
-  /** The round trips that it takes to acquire a free key on a warm connection. */
+  /** The number of round trips needed to acquire a free key on a warm connection. */
   readonly acquireRoundTrips: number;
 }
 
-/** Who sent a reply. The session reuses the object until a field changes, so it can be compared by identity. */
+/**
+ * Identifies the backend that sent a reply. The session reuses the object until a field changes, so it can be compared
+ * by identity.
+ */
 export interface BackendIdentity {
   /** Identifies the server process or the store. Two backends with the same id are the same server. */
   readonly serverId: string;
@@ -135,8 +139,8 @@ export type ExtendReply =
 /** One backend's record of one key. */
 export interface KeyRecord {
   /**
-   * The live lock, if any. It expires at most {@link Capabilities.earlyByMs} before `remainingMs` has passed on the
-   * backend's clock.
+   * The live lock, if any. It expires after `remainingMs` on the backend's clock, or up to
+   * {@link Capabilities.earlyByMs} sooner.
    */
   readonly lock: { readonly owner: string; readonly fence: bigint; readonly remainingMs: number } | undefined;
   /** The fencing counter, or 0 if there is none. */
@@ -149,7 +153,7 @@ export interface KeyRecord {
 
 /** A summary of a key's wait queue. */
 export interface Waiting {
-  /** Each locker has one ticket, however many of its callers are waiting. */
+  /** The number of tickets. Each locker has one, no matter how many of its callers are waiting. */
   readonly tickets: number;
   /** The start of the longest wait, in microseconds of hybrid time. */
   readonly since: bigint;
@@ -177,33 +181,37 @@ export interface BackendSession {
   acquire(request: AcquireRequest): Promise<AcquireReply>;
   extend(request: ExtendRequest): Promise<ExtendReply>;
   /**
-   * Releases a lock. An attempt that lost and goes on waiting passes its `ticket`. If the release frees a lock, the
-   * ticket joins the wait queue before the backend chooses the next waiter. A backend without wake-ups ignores it.
+   * Releases a lock. A caller that keeps waiting after a failed attempt passes its `ticket`. If the release frees a
+   * lock, the ticket joins the wait queue before the backend chooses the next waiter. A backend without wake-ups
+   * ignores the ticket.
    */
   release(key: string, owner: string, ticket?: Ticket): Promise<ReleaseReply>;
   /** Deletes the lock regardless of its owner, and keeps the counter. Resolves to true if there was a lock. */
   forceRelease(key: string): Promise<boolean>;
   inspect(key: string): Promise<KeyRecord>;
-  /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` unless {@link Capabilities.lists}. */
+  /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` unless {@link Capabilities.lists} is true. */
   list(request: ListRequest): Promise<ListPage>;
-  /** Raises the counter of a key to at least `token`, and resolves to the counter. It never decreases. */
+  /** Raises the counter of a key to at least `token`, and resolves to its new value. The counter never decreases. */
   raiseCounter(key: string, token: bigint): Promise<bigint>;
-  /** Reads this backend's copy of a job record. Writes a missing metadata record, which dates a data loss. */
+  /**
+   * Reads this backend's copy of a job record. Also writes the metadata record if it is missing, which records when the
+   * data loss was detected.
+   */
   readJob(name: string): Promise<JobCopy>;
   /** Like `readJob`, but writes nothing. The copy can't prove that a run hasn't started. */
   peekJob(name: string): Promise<JobCopy>;
   /** Merges an update into this backend's copy of a job record, and resolves to the result. */
   mergeJob(name: string, update: JobUpdate): Promise<JobRecord>;
-  /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store cannot. */
+  /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store can't list them. */
   listJobs(request: PageRequest): Promise<ListPage>;
   /** Reports whether the backend votes. Writes the metadata record if it is missing. */
   status(): Promise<StatusReply>;
   /** Like `status`, but read-only: it creates no metadata record, table or directory. */
   peek(): Promise<PeekReply>;
   /**
-   * Ends the quarantine in `inMs` milliseconds (default 0), unless the incarnation has changed or the quarantine
-   * ends sooner anyway. Also stores `membership`, a text without spaces, if the backend has none yet. Resolves to
-   * the resulting status.
+   * Ends the quarantine in `inMs` milliseconds (default 0), unless the incarnation has changed or the quarantine ends
+   * sooner anyway. Also stores `membership`, a string without spaces, if the backend has none yet. Resolves to the
+   * resulting status.
    */
   endQuarantine(
     incarnation: string,
@@ -217,7 +225,7 @@ export interface BackendSession {
   /** Applies one step of a reconfiguration; see `protocol/reconfiguration.ts`. */
   updateMembership(update: MembershipUpdate): Promise<MembershipUpdateReply>;
   /**
-   * Persists the backend's data. Resolves to false while it is being written, and to true once a restart can no
+   * Persists the backend's data. Resolves to false while the write is in progress, and to true once a restart can no
    * longer bring back data from before the first call. Rejects with the reason if that is impossible. Absent if a
    * restart never brings back old data.
    */
@@ -261,10 +269,10 @@ export interface Backend {
   readonly kind: string;
   /** The name in messages and logs. It must be unique within a locker. */
   readonly name: string;
-  /** The server's address, which doesn't depend on the name that the user chose. Default: the name. */
+  /** The server's address, independent of the user-assigned `name`. Default: `name`. */
   readonly address?: string | undefined;
   readonly capabilities: Capabilities;
-  /** The user's client or store. Two backends of one locker never share one. */
+  /** The user's client or store. Two backends of the same locker can't share a client. */
   readonly client: object;
   /**
    * Describes the backend as plain data, so that the renewal worker can open it with a client of its own

@@ -28,10 +28,10 @@ export interface ListPage {
 
 /** One result of a backend's health check. */
 export interface Finding {
-  /** "problem": a guarantee of the lock doesn't hold. "warning": it may not hold. "good": nothing to do. */
+  /** "problem": a locking guarantee doesn't hold. "warning": it may not hold. "good": nothing to do. */
   readonly level: "good" | "warning" | "problem";
   readonly topic: "version" | "role" | "durability" | "eviction" | "access" | "clock" | "storage";
-  /** One sentence without a full stop. */
+  /** One sentence, without trailing punctuation. */
   readonly text: string;
   /** How to fix it. Undefined if there is nothing to do. */
   readonly remedy?: string | undefined;

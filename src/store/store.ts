@@ -44,7 +44,10 @@ export interface Read<Version> {
   readonly origin: string;
   /** Counts partial data losses, such as evictions. */
   readonly losses?: number | undefined;
-  /** True for a store that lives and dies with its only process, so that it cannot have lost an earlier job run. */
+  /**
+   * True for a store that exists only within a single process, and so cannot have lost the record of an earlier job
+   * run.
+   */
   readonly hasNoPast?: boolean | undefined;
   /**
    * Identifies the server, so that the locker notices if it is configured twice. Use "" if the store has no such
@@ -61,15 +64,17 @@ export interface Read<Version> {
 export interface Intent {
   /** The TTL of the lock that the session may write next, or undefined if it will write none. */
   readonly mayLockForMs: number | undefined;
-  /** The read must not create anything, such as a table. With a key, only its record and the clock are needed. */
+  /**
+   * The read must not create anything, such as a table. If a key is given, only its record and the clock are needed.
+   */
   readonly readOnly?: true | undefined;
 }
 
 /** What must be unchanged for a swap to succeed. */
 export interface Condition<Version> {
   /**
-   * The read on which the write was decided. After a swap that returned {@link Written}, it may be a shallow copy of
-   * that swap's read, whose `key` is the record that was written.
+   * The read that the write is based on. After a swap that returned {@link Written}, this may be a shallow copy of that
+   * swap's read, with `key` set to the record that was written.
    */
   readonly seen: Read<Version>;
   /** True if the metadata record must also be unchanged since that read. */
@@ -82,9 +87,10 @@ export type Swapped = "written" | "conflict";
 /**
  * Like "written", with the record's new version, so that the session can release the lock without reading it first.
  *
- * The session keeps the version for as long as the lock lasts. So a swap on it must conflict with every other write,
- * even after a restart, a wipe, or the deletion of the record. If versions start over, A's release could otherwise free
- * the lock that B has taken since. A store that can't promise this returns "written".
+ * The session keeps the version for as long as the lock lasts. A swap that is conditional on this version must
+ * therefore fail after any other write, and even after a restart, a wipe, or the deletion of the record. Otherwise, if
+ * versions were reused, client A's release could free a lock that client B has since acquired. A store that can't
+ * guarantee this returns "written".
  */
 export interface Written<Version> {
   readonly version: Version;
@@ -94,7 +100,7 @@ export interface Written<Version> {
 export interface MetadataLocation {
   /** A noun phrase, such as "the key ql:meta". */
   readonly description: string;
-  /** The adapter option that keeps two applications on one server apart, such as "prefix" or "table". */
+  /** The adapter option that isolates applications sharing a server, such as "prefix" or "table". */
   readonly namespaceOption?: string | undefined;
 }
 
@@ -121,21 +127,22 @@ export interface Store<Version> {
    * record.
    */
   swapMetadata(text: string, seen: Version | undefined): Promise<Swapped>;
-  /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` if the store cannot. */
+  /** Lists keys with a live lock. Rejects with `BACKEND_UNSUPPORTED` if the store can't list keys. */
   list(request: ListRequest): Promise<ListPage>;
   /**
-   * Reads the clock, the metadata record and the record of a job. Read the job record first, or both atomically. In the
-   * other order, a wipe between the two would pair a missing job record with a metadata record that says that nothing
-   * was lost, and the job would run twice.
+   * Reads the clock, the metadata record and the record of a job. Read the job record before the metadata record, or
+   * read both atomically. Otherwise, a wipe between the two reads would pair a missing job record with a metadata
+   * record that says that nothing was lost, and the job would run twice.
    */
   readJob(name: string, intent: Intent): Promise<Read<Version>>;
   /**
-   * Replaces the record of a job if it is still the one of `seen`, or still missing. The text is at most 8,000 ASCII
-   * characters, and the name at most 500 bytes. Job records never expire, and no lock key may lead to one. If
-   * versions start over after a wipe, the swap must also check the metadata record.
+   * Replaces a job's record if it is unchanged since `seen`, or creates it if it was missing then and still is. The
+   * text is at most 8,000 ASCII characters, and the name at most 500 bytes. Job records never expire, and must not
+   * collide with the record of any lock key. If versions are reset by a wipe, the swap must also check the metadata
+   * record.
    */
   swapJob(name: string, text: string, seen: Read<Version>): Promise<Swapped>;
-  /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store cannot. */
+  /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store can't list them. */
   listJobs(request: PageRequest): Promise<ListPage>;
   /** Reports on the server's configuration, for `quorum-lock check`. Must not change anything. */
   checkHealth(): Promise<HealthCheck>;
@@ -155,7 +162,8 @@ export interface Store<Version> {
   purge?(now: ClockReading): Promise<void>;
   /**
    * For a client that reconnects by itself: call `read` after each reconnect. The first request after a restart starts
-   * the quarantine and dates the data loss, so an early request shortens both.
+   * the quarantine and timestamps the data loss. The sooner it is sent, the sooner the quarantine ends, and the fewer
+   * job runs are left in doubt.
    */
   onReconnect?(read: () => Promise<unknown>): void;
   /** For a store that can notify waiters. Without it, waiters poll. */
@@ -170,9 +178,10 @@ export interface Store<Version> {
  * 1. Resolving to undefined means that nothing was done, and hands the operation back to the session. Any other
  *    result is final, and so is an error: the session never repeats an operation whose effect is unknown.
  * 2. `metadata` is the text of the metadata record that the session last read. If the stored record differs, or the
- *    server is no longer the incarnation that it names, `acquire` and `extend` must do nothing and resolve to
- *    undefined.
- * 3. Follow the rules of `protocol/lock-record.ts`, and hand back any case that the store can't decide by them.
+ *    server's incarnation no longer matches the one in the record, `acquire` and `extend` must do nothing and resolve
+ *    to undefined.
+ * 3. Follow the rules of `protocol/lock-record.ts`, and resolve to undefined in any case where the store can't apply
+ *    them.
  */
 export interface FastPath {
   acquire(request: AcquireRequest, metadata: string): Promise<AcquireAnswer | undefined>;

@@ -22,7 +22,8 @@ export type { ConformanceCase, ConformanceContext, Need, Restarts } from "./conf
 export { ConformanceFailure } from "./conformance/check.js";
 
 /**
- * All cases. Run each one in a fresh context, and skip those for which {@link missingNeeds} reports something.
+ * All conformance test cases. Run each one in a fresh context, and skip those for which {@link missingNeeds} returns a
+ * non-empty list.
  *
  * @example
  * ```ts

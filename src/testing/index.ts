@@ -1,4 +1,4 @@
-/** `quorum-lock/testing`: virtual time, faulty backends and the conformance suite. Needs no test runner. */
+/** Virtual time, fault injection and the conformance suite. Works with any test runner, or none. */
 export { createVirtualTime } from "./virtual-time.js";
 export type { VirtualClock, VirtualTime, VirtualTimeOptions } from "./virtual-time.js";
 export type { VirtualProcess } from "./virtual-process.js";

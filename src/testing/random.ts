@@ -5,7 +5,10 @@ export type Random = () => number;
 
 const WARM_UP = 12;
 
-/** An sfc32 generator with an integer seed. It is for simulations, never for the owners of real locks. */
+/**
+ * Creates an sfc32 pseudorandom generator from an integer seed. Use it for simulations, never to generate owner ids for
+ * real locks.
+ */
 export function seededRandom(seed: number): Random {
   let a = seed | 0;
   let b = Math.floor(seed / 2 ** 32) | 0;

@@ -5,7 +5,7 @@ import type { Happening } from "./event-queue.js";
 import { randomHex } from "./random.js";
 import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } from "./virtual-clock.js";
 
-/** A simulated process, for a locker's option `system`. Its clocks and timers run at its own rate. */
+/** A simulated process, for a locker's `system` option. Its clocks and timers run at its own rate. */
 export interface VirtualProcess extends System {
   /**
    * Suspends the host for `ms` of true time, which stops its monotonic clock and its timers. `preciseNow()`
@@ -14,11 +14,11 @@ export interface VirtualProcess extends System {
   suspend(ms: number): void;
   /** Blocks the event loop for `ms` of true time. Timers that were due fire at the end. */
   stall(ms: number): void;
-  /** Sets the wall clock forward or back. Proposals never go back. */
+  /** Sets the wall clock forward or back. Proposals never decrease. */
   jumpWall(ms: number): void;
   /** Kills the process like `kill -9`: no timer fires, and {@link VirtualProcess.awake} never resolves again. */
   crash(): void;
-  /** Resolves when the process runs. Pass it to `faulty` as `receive`. */
+  /** Resolves once the process is running, that is, neither stalled nor suspended. Pass it to `faulty` as `receive`. */
   awake(): Promise<void>;
 }
 

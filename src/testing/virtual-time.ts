@@ -4,7 +4,7 @@ import { seededRandom } from "./random.js";
 import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } from "./virtual-clock.js";
 import { createProcess, type VirtualProcess } from "./virtual-process.js";
 
-/** Options of {@link createVirtualTime}. */
+/** Options for {@link createVirtualTime}. */
 export interface VirtualTimeOptions {
   /** An integer. */
   readonly seed: number;
@@ -16,22 +16,22 @@ export interface VirtualTimeOptions {
   readonly drain?: (() => Promise<void>) | undefined;
 }
 
-/** The clocks of one simulated backend, for the option `clock` of `memory()`. */
+/** The clocks of one simulated backend, for the `clock` option of `memory()`. */
 export interface VirtualClock {
-  /** Monotonic, from an arbitrary zero. */
+  /** Monotonic time in milliseconds, from an arbitrary origin. */
   nowMs(): number;
   wallMicros(): bigint;
   /** Sets the wall clock forward or back. */
   jumpWall(ms: number): void;
 }
 
-/** The time of a simulated world. */
+/** Controls the passage of time in a simulation. */
 export interface VirtualTime {
   /** True time in milliseconds, from 0. No process can see it. */
   trueMs(): number;
   /** Uniform in [0, 1). Every process has a generator of its own. */
   random(): number;
-  /** A process that starts now. */
+  /** Creates a simulated process that starts at the current time. */
   process(options?: VirtualClockOptions): VirtualProcess;
   backendClock(options?: VirtualClockOptions): VirtualClock;
   /** Resolves after `ms` of true time. Time only passes in `advance` and `until`. */
@@ -39,8 +39,8 @@ export interface VirtualTime {
   /** Lets `ms` of true time pass. Events run in order, and promises settle in between. */
   advance(ms: number): Promise<void>;
   /**
-   * Lets time pass until `promise` settles, and settles like it. Rejects with a {@link VirtualTimeError}
-   * after `limitMs`, or if no event is left that could settle the promise.
+   * Lets time pass until `promise` settles, and then settles with the same result. Rejects with a
+   * {@link VirtualTimeError} after `limitMs`, or if no event is left that could settle the promise.
    */
   until<T>(promise: Promise<T>, limit: { readonly limitMs: number }): Promise<T>;
 }
@@ -54,7 +54,7 @@ const QUIET_TURNS_AT_THE_END = 10_000;
 const MAX_TURNS = 10_000_000;
 
 /**
- * A new world at true time 0.
+ * Creates a simulation whose true time starts at 0.
  *
  * @example
  * ```ts

@@ -8,7 +8,7 @@ import {
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 
-/** A `DynamoDB` from @aws-sdk/client-dynamodb. The type is structural, so that no client is imported. */
+/** A `DynamoDB` client from @aws-sdk/client-dynamodb. The type is structural, so that no client is imported. */
 export interface DynamoLike {
   readonly config: { region(): Promise<string> };
   readonly middlewareStack: object;

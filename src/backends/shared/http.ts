@@ -22,7 +22,7 @@ export function clockIn(backend: string, date: unknown): ClockReading {
 }
 
 /**
- * Converts a network error: to `BACKEND_NOT_CONNECTED` if the request was certainly not sent, otherwise to
+ * Converts a network error to `BACKEND_NOT_CONNECTED` if the request was definitely not sent, and otherwise to
  * `BACKEND_DISCONNECTED`.
  */
 export function unanswered(name: string, error: unknown): BackendError {

@@ -2,12 +2,12 @@
 import type { Socket } from "node:net";
 import { fieldOf } from "../shared/field-of.js";
 
-/** An `ACL` object of node-zookeeper-client. */
+/** An `ACL` object from node-zookeeper-client. */
 export interface ZooKeeperAcl {
   readonly id: object;
 }
 
-/** A client of node-zookeeper-client. The type is structural, so that no client is imported. */
+/** A client from node-zookeeper-client. The type is structural, so that no client is imported. */
 export interface ZooKeeperLike {
   connect(): void;
   close(): void;

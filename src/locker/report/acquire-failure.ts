@@ -14,7 +14,7 @@ export interface AcquireFailure extends AcquireFailureData {
    * - "held": another owner holds the lock.
    * - "contended": several clients tried at once, and perhaps none of them got it.
    * - "no-quorum": too few backends responded.
-   * - "quarantined": too many backends have restarted, and may not vote yet.
+   * - "quarantined": too many backends have restarted, and can't vote yet.
    */
   readonly reason: AcquireFailureReason;
   /** The error that `acquire` would have thrown. */

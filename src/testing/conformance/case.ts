@@ -24,33 +24,36 @@ export type Need =
 
 /** Restarts the backend's server. Each method resolves when the server responds again. */
 export interface Restarts {
-  /** Without any data, as after a flush. The metadata record is gone too. */
+  /** Restarts the server without any data, as after a flush. The metadata record is gone too. */
   readonly lost?: (() => Promise<void>) | undefined;
-  /** With all of its data. */
+  /** Restarts the server with all of its data intact. */
   readonly kept?: (() => Promise<void>) | undefined;
 }
 
-/** One store, its clock, and unused keys. A case leaves only locks, counters and job records behind. */
+/**
+ * The environment of a test case: one store, its clock, and a supply of unused keys. A case leaves only locks, counters
+ * and job records behind.
+ */
 export interface ConformanceContext {
-  /** The backend of the sessions, for the cases that test the methods of its store. */
+  /** The backend that the sessions connect to, for cases that call its store's methods directly. */
   readonly backend?: Backend | undefined;
   readonly capabilities: Capabilities;
   /** The default settings for {@link ConformanceContext.open}. */
   readonly deployment: Deployment;
-  /** The time by which a reply or an expiry may be late, in milliseconds. 0 under virtual time. */
+  /** How late a reply or an expiry may be, in milliseconds. 0 under virtual time. */
   readonly toleranceMs: number;
-  /** False for a store without a clock, which takes proposals as they are. Default true. */
+  /** False for a store without a clock, which accepts proposals without clamping them. Default true. */
   readonly clampsProposals?: boolean | undefined;
   readonly restart?: Restarts | undefined;
-  /** Opens a session. All sessions of a context use the same store; the caller of the cases closes them. */
+  /** Opens a session. All sessions of a context use the same store; the code that runs the cases must close them. */
   open(overrides?: Partial<Deployment>): BackendSession | Promise<BackendSession>;
-  /** Puts the backend into service. Default: a bootstrap if the backend is quarantined. */
+  /** Puts the backend into service. By default, a quarantined backend is bootstrapped. */
   inService?(session: BackendSession): Promise<void>;
   /** An unused key of at most 64 ASCII letters, digits and "-". */
   freshKey(): string;
-  /** Microseconds of wall time, strictly increasing, within `clockSkewMs` of the backend's clock. */
+  /** Wall-clock time in microseconds, strictly increasing, and within `clockSkewMs` of the backend's clock. */
   proposal(): bigint;
-  /** Milliseconds of the clock by which {@link ConformanceContext.waitMs} waits. */
+  /** The current time in milliseconds, on the clock that {@link ConformanceContext.waitMs} uses. */
   nowMs(): number;
   waitMs(ms: number): Promise<void>;
 }
@@ -84,7 +87,7 @@ export function casesWith<On>(
 
 export const casesOf: Cases<ConformanceContext> = casesWith((context, test) => test(context));
 
-/** The needs of a case that the context does not meet. The case can run if there are none. */
+/** Returns the prerequisites of a test case that the context does not meet. The case can run if there are none. */
 export function missingNeeds(oneCase: ConformanceCase, context: ConformanceContext): readonly Need[] {
   const { restart, capabilities } = context;
   const offers: Readonly<Record<Need, boolean>> = {
