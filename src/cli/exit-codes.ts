@@ -14,19 +14,19 @@ export const EXIT = {
     code: 1,
     brief: "a problem",
     meaning:
-      "check found a problem, a job failed, timed out, was skipped or is overdue, a step of demo failed, or you did not confirm a change",
+      "check found a problem; a job failed, timed out, was skipped or is overdue; a demo step failed; or you did not confirm a change",
   },
   usage: {
     code: 64,
     brief: "usage",
-    meaning: "invalid options, a missing package, or run on Windows; nothing was locked",
+    meaning: "invalid options, a missing package, or the run command on Windows; nothing was locked",
   },
   unavailable: {
     code: 69,
     brief: "no quorum",
     meaning: "too few backends responded, or they are quarantined; the command was not started",
   },
-  internal: { code: 70, brief: "failure", meaning: "quorum-lock itself or its watchdog failed" },
+  internal: { code: 70, brief: "internal", meaning: "quorum-lock itself or its watchdog failed" },
   held: {
     code: 75,
     brief: "held",
@@ -34,8 +34,8 @@ export const EXIT = {
   },
   lost: {
     code: 76,
-    brief: "lock lost",
-    meaning: "the lock could not be renewed, so the command was terminated before it expired",
+    brief: "lost",
+    meaning: "the lock could not be renewed, so the command was terminated before the lock expired",
   },
   superseded: {
     code: 79,
@@ -58,10 +58,6 @@ export const EXIT_RULES: readonly { readonly codes: string; readonly meaning: st
     meaning: "signal n terminated the command, or quorum-lock while it was waiting (130: Ctrl-C)",
   },
 ];
-
-export function listCodes(codes: readonly ExitCode[]): string {
-  return codes.map(({ code, brief }) => `${code} ${brief}`).join(", ");
-}
 
 /** Follows the shell convention. */
 export function signalExitCode(signal: NodeJS.Signals): number {

@@ -446,7 +446,7 @@ export class StaleTokenError extends QuorumLockError {
     seen: { readonly token: bigint; readonly highest: bigint; readonly todo?: string },
   ) {
     super(
-      `write refused: token ${seen.token} for ${formatValue(key)} is stale, the resource has seen token ${seen.highest}` +
+      `write refused: token ${seen.token} for ${formatValue(key)} is stale; the resource has seen token ${seen.highest}` +
         (seen.todo === undefined ? "" : `; ${seen.todo}`),
     );
     this.key = key;
@@ -476,7 +476,7 @@ export class FenceTableMissingError extends QuorumLockError {
   readonly statement: string;
 
   constructor(table: string, statement: string, cause: unknown) {
-    super(`the guard's table ${table} does not exist; run once: ${statement}`, { cause });
+    super(`the guard's table ${table} does not exist; create it with: ${statement}`, { cause });
     this.table = table;
     this.statement = statement;
   }

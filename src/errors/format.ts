@@ -73,3 +73,8 @@ export function describeStack(error: unknown): string | undefined {
     return undefined;
   }
 }
+
+/** Joins names for a sentence: "a", "a and b", "a, b and c". */
+export function formatList(names: readonly string[]): string {
+  return names.length <= 2 ? names.join(" and ") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+}

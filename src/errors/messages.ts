@@ -1,6 +1,6 @@
 /** The parts of error messages that depend on an error's data. */
 import type { AcquireFailureData, ConfigPlace, HeldReason, LossReason, VoteReport } from "./details.js";
-import { formatValue } from "./format.js";
+import { formatList, formatValue } from "./format.js";
 import { CAN_RUN } from "./remedies.js";
 
 /** For example, "variable QUORUM_LOCK_TTL" or "quorum-lock.yaml:3:7: ttl". */
@@ -58,12 +58,10 @@ export function quarantinedText(
   hint: string | undefined,
 ): string {
   const names = votes.filter(({ vote }) => vote === "quarantined").map(({ backend }) => backend);
-  const who = names.length === 0 ? "a backend" : names.join(" and ");
-  const what = hint === undefined ? "restarted and may have lost locks" : "may have lost locks";
+  const who = names.length === 0 ? "a backend" : formatList(names);
+  const what = hint === undefined ? "may have lost locks, probably in a restart" : "may have lost locks";
   const when = retryAfterMs === undefined ? "after the quarantine" : `in ${durationText(retryAfterMs)}`;
-  const advice =
-    hint ??
-    'to skip the wait, run quorum-lock init with the same options, but only if no client holds a lock; in tests, use memory() or restartGuard: "off"';
+  const advice = hint ?? 'retry then, or in tests use memory() or restartGuard: "off"';
   return `lock ${formatValue(key)} is unavailable: ${who} ${what}. Locking resumes ${when}; ${advice}`;
 }
 
@@ -85,7 +83,7 @@ export function voteText({ backend, vote, remainingMs, error }: VoteReport): str
     case "confirmed":
       return `${backend} ${vote}${remaining}`;
     case "quarantined":
-      return `${backend} in quarantine${remaining}`;
+      return `${backend} quarantined${remaining}`;
     case "no-answer":
       return `${backend} had not responded yet`;
     case "not-asked":
@@ -137,7 +135,7 @@ const LOSS_TEXTS: Readonly<Record<Loss["reason"], LossText>> = {
 function blockedText(ms: number): LossText {
   return {
     why:
-      `nothing ran in this process for ${(ms / 1_000).toFixed(1)} s, because a job blocked the event loop or the ` +
+      `this process was stalled for ${(ms / 1_000).toFixed(1)} s, because a job blocked the event loop or the ` +
       "process was suspended",
     nextStep:
       "stop the work, acquire the lock again, and move blocking code to a child process or a worker thread",

@@ -63,10 +63,13 @@ const ADVICE_BY_MESSAGE: readonly (readonly [words: RegExp, advice: string])[] =
   [/too few of its replicas/, "start its replicas, or lower min-replicas-to-write"],
   [/row-level security policy "/, "drop that policy, or exempt the lock's user from it"],
   [/belongs to a Redis Cluster/, "use standalone servers"],
-  [/does not support scripts/, "connect to the server directly, not a Sentinel or a proxy, and allow EVAL"],
+  [
+    /does not support scripts/,
+    "connect to the server directly, not to a Sentinel or a proxy, and allow EVAL",
+  ],
   // SQLite.
   [
-    /its file (is read-only|cannot be opened|may not be used)/,
+    /its file (is read-only|cannot be opened|is not accessible)/,
     "give this user write access to the file and its directory",
   ],
   [/its file is not a database/, "choose a different file"],
@@ -76,7 +79,7 @@ const ADVICE_BY_MESSAGE: readonly (readonly [words: RegExp, advice: string])[] =
 /** Introduces the statement that fixes a fault. It is always the last part of the message. */
 export const CAN_RUN = ". An administrator can run: ";
 /** Matches messages that already say what to do. */
-const ADVISED = new RegExp(`set the option|${CAN_RUN}`);
+const ADVISED = new RegExp(`set the (prefix|database) option|${CAN_RUN}`);
 
 export function adviceFor(message: string): string | undefined {
   return ADVICE_BY_MESSAGE.find(([words]) => words.test(message))?.[1];

@@ -38,8 +38,8 @@ export async function attemptRun(
     const willRetry = attempt < maxAttempts;
     const onFailure = (error: unknown): void => {
       if (core.reporter.hasListeners("jobFailed")) return;
-      const which = maxAttempts > 1 ? ` in attempt ${attempt} of ${maxAttempts}` : "";
-      warnAboutJob(core, key, `failed for ${formatTime(scheduledMs)}${which}`, error);
+      const which = maxAttempts > 1 ? ` (attempt ${attempt} of ${maxAttempts})` : "";
+      warnAboutJob(core, key, `failed in its run scheduled for ${formatTime(scheduledMs)}${which}`, error);
     };
 
     const { hasFailed } = await attemptOnce(schedule, tracker, { scheduledMs, willRetry, onFailure });

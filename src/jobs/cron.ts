@@ -111,7 +111,7 @@ export class CronSchedule implements CronText {
     if (dialectProblem !== undefined) return dialectProblem;
     try {
       // A date in the past is fine, because its job may have to be caught up.
-      return this.next(0) === Infinity ? "there is no such day" : undefined;
+      return this.next(0) === Infinity ? "it never matches any date" : undefined;
     } catch (error) {
       return messageOf(error);
     }
@@ -133,7 +133,7 @@ export class CronSchedule implements CronText {
 
 /** Finds the expressions of Amazon EventBridge and Quartz that would silently mean something else here. */
 function dialectProblemOf(cron: string): string | undefined {
-  if (/^(cron|rate|at)\(/i.test(cron)) return "this is the syntax of EventBridge; write only the five fields";
+  if (/^(cron|rate|at)\(/i.test(cron)) return "this is EventBridge syntax; write only the five fields";
 
   const fields = cron.split(" ");
   if (fields.length < 6) return undefined;
@@ -141,14 +141,14 @@ function dialectProblemOf(cron: string): string | undefined {
   // EventBridge has the minute first and the year last, and always a "?" for one of its two day fields.
   const [, , hour = "", day = "", month = "", weekday = ""] = fields;
   if (hour === "?" || month === "?") {
-    return "it looks like EventBridge, but here six fields start with the seconds; remove the year, and name the weekdays";
+    return "it looks like EventBridge, but a six-field expression starts with seconds here; remove the year, and use weekday names";
   }
 
   // Quartz requires the "?" whenever a weekday is given, and only Quartz has a seventh field.
   const mayBeQuartz = day === "?" || fields.length === 7;
   const hasWeekdayNumber = /(^|[,-])\d/.test(weekday);
   if (mayBeQuartz && (hasWeekdayNumber || weekday.toUpperCase() === "L")) {
-    return "Quartz counts Sunday as 1, but here Monday is 1; name the weekdays, as in MON-FRI";
+    return "Quartz counts Sunday as 1, but here Monday is 1; use weekday names, as in MON-FRI";
   }
   return undefined;
 }

@@ -167,7 +167,7 @@ export async function writeBack(
 export function reportCorruption(core: LockerCore, name: string, { corruption }: JobSnapshot): void {
   if (corruption === undefined) return;
   core.reporter.alert(
-    `job ${formatValue(name)}: ${corruption}. It is being replaced, so a pause or some history may be lost`,
+    `job ${formatValue(name)}: ${corruption}. It is being replaced, so the job's paused state or some history may be lost`,
   );
 }
 

@@ -89,7 +89,7 @@ export class JobView {
 
     if (isPaused(snapshot.record) && !snapshot.copies.some(({ record }) => isPaused(record))) {
       const what =
-        "is paused again, because the servers lost its pause. If it had been resumed, resume it once more";
+        "was paused again because the backends lost its paused state. If you had resumed it, resume it again";
       warnAboutJob(this.#core, this.#name, what);
     }
 

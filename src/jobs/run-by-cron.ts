@@ -30,7 +30,7 @@ export function runByCron<T>(
       warnAboutJob(
         core,
         name,
-        `${otherScheduleText(record.schedule, times)}. Ignore this if you have just changed it`,
+        `${otherScheduleText(record.schedule, times)}. Ignore this if you have just changed the schedule`,
       );
     }
     return withNextRun(withSchedule(record, times, { sinceMs: scheduledMs - 1, nowMs, label }), times, nowMs);

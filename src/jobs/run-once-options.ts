@@ -82,7 +82,11 @@ function identityOf(
     checkInteger("everyMs", everyMs, { min: 1, max: LIMITS.maxLookbackMs }, " (40 days)");
     return { kind: "period", apartMs: apartMsOf(everyMs, nowMs) };
   }
-  throw new InvalidOptionError("scheduledAt", "given, or everyMs, but not both", scheduledAt);
+  throw new InvalidOptionError(
+    "scheduledAt",
+    "set unless everyMs is set (pass exactly one of them)",
+    scheduledAt,
+  );
 }
 
 function checkScheduledAt(scheduledAt: Date, nowMs: number, clockSkewMs: number): number {
@@ -93,8 +97,8 @@ function checkScheduledAt(scheduledAt: Date, nowMs: number, clockSkewMs: number)
 
   if (Number.isNaN(ms)) refuse("a valid Date");
   // A claim in the future would block every run until then.
-  if (ms > nowMs + clockSkewMs) refuse(`at most ${clockSkewMs} ms (clockSkewMs) ahead of now`);
-  if (ms < nowMs - LIMITS.maxLookbackMs) refuse("at most 40 days ago");
+  if (ms > nowMs + clockSkewMs) refuse(`at most ${clockSkewMs} ms (clockSkewMs) in the future`);
+  if (ms < nowMs - LIMITS.maxLookbackMs) refuse("at most 40 days in the past");
   if (ms % 1000 !== 0)
     refuse("the scheduled time, in whole seconds and the same on every host, not the current time");
   return ms;

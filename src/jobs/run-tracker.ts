@@ -184,9 +184,9 @@ export class RunTracker {
 
     const untilAt = after(core.system.now(), timeoutMs);
     if (await this.#writeUntil(untilAt, undefined, () => this.#writeResult())) return;
-    const consequence = timeoutMs > 0 ? "it may be run again" : "quorum-lock jobs may show it as unfinished";
+    const consequence = timeoutMs > 0 ? "it may be run again" : "quorum-lock jobs may show it as interrupted";
     core.reporter.warn(
-      `job ${formatValue(key)} succeeded, but too few backends recorded that: ${consequence}`,
+      `job ${formatValue(key)} succeeded, but too few backends recorded the result: ${consequence}`,
     );
   }
 

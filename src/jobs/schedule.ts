@@ -298,8 +298,8 @@ export class Schedule implements ScheduledJob {
 
   #warnOfFutureClaim(scheduledMs: number, claimedMs: number): void {
     this.#warn(
-      `did not run for ${formatTime(scheduledMs)}: a run for ${formatTime(claimedMs)} is recorded, so a clock is ` +
-        "or was wrong. Fix the clock. If that time is still in the future, also run quorum-lock jobs --forget",
+      `skipped its run scheduled for ${formatTime(scheduledMs)}: a run for ${formatTime(claimedMs)} is recorded, so a clock is ` +
+        "or was wrong. Fix the clock. If the recorded time is still in the future, also run quorum-lock jobs --forget NAME",
     );
   }
 
@@ -312,9 +312,9 @@ export class Schedule implements ScheduledJob {
   }
 
   #explainNoCatchUp(scheduledMs: number, { copies }: JobSnapshot): void {
-    const what = `is not caught up for ${formatTime(scheduledMs)}`;
+    const what = `will not catch up on the run scheduled for ${formatTime(scheduledMs)}`;
     if (this.#view.record.claim !== undefined) {
-      this.#warn(`${what}: it had another schedule at that time`);
+      this.#warn(`${what}: it had a different schedule at that time`);
       return;
     }
 
@@ -325,7 +325,7 @@ export class Schedule implements ScheduledJob {
     const isNew =
       copies.filter(({ intactForMs }) => intactForMs >= neededMs).length >= this.#core.membership.quorum;
     if (!isNew && !this.#isFrequent(scheduledMs)) {
-      this.#warn(`${what}: the servers are new, or have lost their data. Ignore this if the job is new`);
+      this.#warn(`${what}: the backends are new, or have lost their data. Ignore this if the job is new`);
     }
   }
 
@@ -392,8 +392,8 @@ export class Schedule implements ScheduledJob {
     if (isIrrelevant || this.#hasStarted(scheduledMs) || !this.#isExpected(scheduledMs)) return;
 
     // Without a quorum, this host cannot know what the others did.
-    const where = this.#view.syncedAt === undefined ? " here" : "";
-    this.#warn(`did not run${where} for ${formatTime(scheduledMs)}: ${reason}`);
+    const where = this.#view.syncedAt === undefined ? " on this host" : "";
+    this.#warn(`skipped its run scheduled for ${formatTime(scheduledMs)}${where}: ${reason}`);
     this.#view.addSkip(scheduledMs, reason);
     await sync();
   }
@@ -438,7 +438,7 @@ export class Schedule implements ScheduledJob {
     if (run.revision === this.#reportedRevision) return;
     this.#reportedRevision = run.revision;
     this.#warn(
-      `did not finish its run for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
+      `did not finish its run scheduled for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
     );
   }
 
@@ -450,7 +450,7 @@ export class Schedule implements ScheduledJob {
       );
     } catch (error) {
       if (!(error instanceof LeaseLostError)) throw error;
-      this.#warn(`lost its lock while it ran for ${formatTime(scheduledMs)}`, error);
+      this.#warn(`lost its lock during its run scheduled for ${formatTime(scheduledMs)}`, error);
       return error.result as RunEnd;
     } finally {
       this.#view.onLocalRunEnded(lease.token);

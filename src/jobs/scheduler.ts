@@ -34,7 +34,7 @@ export class Scheduler {
   async add(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<ScheduledJob> {
     const { core } = this.#context;
     if (this.#schedules.has(checkJobName(name))) {
-      throw new InvalidOptionError("name", "a name that this locker does not schedule already", name);
+      throw new InvalidOptionError("name", "a name that is not already scheduled on this locker", name);
     }
 
     this.#schedules.set(name, undefined);

@@ -55,8 +55,8 @@ export function countMissed(record: JobRecord, times: CronSchedule, scheduledMs:
 export function otherScheduleText(stored: CronText & { readonly label: string }, own: CronText): string {
   const textOf = ({ cron, timeZone }: CronText): string => `${formatValue(cron)} (${timeZone})`;
   return (
-    `has another schedule on ${stored.label}: ${textOf(stored)} there, and ${textOf(own)} here. ` +
-    "It runs at the times of both until all hosts agree"
+    `has a different schedule on ${stored.label}: ${textOf(stored)} there, and ${textOf(own)} here. ` +
+    "It runs on both schedules until all hosts agree"
   );
 }
 

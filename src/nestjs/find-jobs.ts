@@ -52,7 +52,7 @@ function toJob({ instance, moduleName, isSingleton }: Owner, declaration: CronDe
 
   // For any other scope, NestJS only keeps a placeholder whose constructor has never run.
   if (!isSingleton) {
-    const rule = `the default scope for @Cron on ${location}, which must not inject a request-scoped provider either`;
+    const rule = `the default (singleton) scope for @Cron on ${location}, with no request-scoped dependencies`;
     throw new InvalidOptionError("scope", rule, "request or transient");
   }
 

@@ -87,7 +87,7 @@ async function provideLocker(
   if (length > 1) {
     throw new InvalidOptionError(
       "imports",
-      "limited to one LockModule, which is global, per application",
+      "limited to one LockModule per application, because the module is global",
       length,
     );
   }

@@ -16,7 +16,7 @@ export function assert(condition: boolean, invariant: string): asserts condition
 }
 
 export function broken(invariant: string): never {
-  throw new InvariantError(`quorum-lock broke its own invariant: ${invariant}`);
+  throw new InvariantError(`quorum-lock violated an internal invariant: ${invariant}`);
 }
 
 /** The facts about a lease that was just won or extended. */
@@ -44,5 +44,5 @@ export function brokenBy(lease: Promised): string | undefined {
 
 /** The default branch of an exhaustive `switch`. The compiler checks that it is unreachable. */
 export function unreachable(value: never): never {
-  throw new InvariantError(`quorum-lock met a value outside its own union: ${String(value)}`);
+  throw new InvariantError(`quorum-lock encountered an unexpected value: ${String(value)}`);
 }

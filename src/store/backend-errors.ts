@@ -14,6 +14,9 @@ import {
 } from "../errors/errors.js";
 import type { MetadataLocation } from "./store.js";
 
+/** Goes into the message of a fault that leaves the request's outcome unknown. */
+export const MAY_STILL_EXECUTE = "(the server may still execute the request)";
+
 const DURABILITY_SETTINGS: Readonly<Record<Durability, string>> = {
   volatile: "volatile",
   durable: "durable: true",
@@ -102,7 +105,7 @@ export function lostConnectionFault(
   error: unknown,
   why: string = messageOf(error),
 ): BackendError {
-  const what = `the connection was lost before the response arrived (the server may still execute the request): ${why}`;
+  const what = `the connection was lost before the response arrived ${MAY_STILL_EXECUTE}: ${why}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }
 
@@ -145,7 +148,7 @@ export function withAccessAdvice(fault: BackendError, { resource, remedy }: Acce
 export function prefixAdvice(prefix: string): AccessAdvice {
   return {
     resource: `the keys under "${prefix}/"`,
-    remedy: 'If it is limited to "team/", set the prefix option to "team"',
+    remedy: 'For example, if the user is limited to "team/", set the prefix option to "team"',
   };
 }
 

@@ -149,10 +149,12 @@ class TimeLine {
   /** Runs the events up to `endMs`, or until `stop` returns true. */
   async #run(endMs: number, stop: () => boolean): Promise<void> {
     if (this.#isRunning) {
-      throw new VirtualTimeError("time is advancing already: await one advance() or until() before the next");
+      throw new VirtualTimeError("time is already advancing: await one advance() or until() before the next");
     }
     if (!(endMs >= this.nowMs) || endMs === Number.POSITIVE_INFINITY) {
-      throw new VirtualTimeError(`time advances by a finite number from 0; got ${endMs - this.nowMs} ms`);
+      throw new VirtualTimeError(
+        `time must advance by a finite number of ms, 0 or more; got ${endMs - this.nowMs} ms`,
+      );
     }
     this.#isRunning = true;
     try {

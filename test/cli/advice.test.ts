@@ -50,7 +50,7 @@ const ON_POSTGRES: readonly Obstacle[] = [
     before: "CREATE ROLE app LOGIN",
     user: "app",
     level: "problem",
-    says: /is missing, and its user may not create it/,
+    says: /is missing, and the database user lacks permission to create it/,
   },
   {
     name: "a role without privileges on the table",

@@ -87,7 +87,7 @@ test("--require-quorum refuses it, also as a variable or in a file, and nothing 
     const run = cli(["run", ...args, "--key", "k", "--", "true"], { env: { ...env, ...extra }, cwd });
     expect(await run.exited).toBe(64);
     expect(run.stderr()).toMatch(/^quorum-lock: [^\n]+; got true, but none is configured\n$/);
-    expect(run.stderr()).toContain(`${place} must be omitted unless a shared backend is configured`);
+    expect(run.stderr()).toContain(`${place} must be used with a shared backend`);
   }
   expect(() => statSync(join(folder, ".local"))).toThrow("ENOENT");
 });

@@ -61,7 +61,7 @@ test("--cron rejects a schedule that does not match the crontab, and warns of a 
   });
 
   await run("--cron", dueAgo(5), "--", "true");
-  expect((await run("--cron", dueAgo(1), "--", "true")).stderr).toContain("has another schedule on");
+  expect((await run("--cron", dueAgo(1), "--", "true")).stderr).toContain("has a different schedule on");
 });
 
 test("a superseded run has an exit code of its own, unlike one that ran", async ({ cli, folder }) => {

@@ -32,7 +32,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
         const all = `--key ${key} --ttl 20s --kill-grace 0s ${options}`.trim();
         return { key, run: cli(runArgs(servers, all, ["sh", "-c", stays]), { through: WITHOUT_KILL }) };
       });
-      const left = /could not be killed.*stays locked until its TTL of 20s has passed/;
+      const left = /could not be killed.*stays locked until its 20s TTL expires/;
       for (const { key, run } of runs) {
         await waitUntil({ what: `the end of ${key}`, timeoutMs: 60_000 }, async () =>
           left.test(run.stderr()),
@@ -69,7 +69,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expectGoneInTime("three of five servers killed", run, beats);
     const [early, line] = run.lines().slice(-2);
     expect(early).toMatch(
-      /2 of 5 left, 3 needed: the lock cannot be renewed, and will be lost unless they recover$/,
+      /2 of 5 left, 3 needed: the lock cannot be renewed, and will be lost unless the backends recover$/,
     );
     expect(line).toMatch(/too few backends responded for lock "k"/);
     for (const each of servers.slice(0, 3)) expect(line).toContain(`127.0.0.1:${each.port} failed`);
@@ -84,7 +84,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expectGoneInTime("quorum-lock killed with -9", run, beats);
     expect(await run.exited).toBe(-1);
     expect(run.lines().join()).toMatch(
-      /quorum-lock itself was killed.*key "k" stays locked until its TTL of 3s has passed/,
+      /quorum-lock itself was killed.*key "k" stays locked until its 3s TTL expires/,
     );
     expect(Number(await servers[0]?.cli("PTTL", "{ql:k}:l"))).toBeGreaterThan(0);
   });
@@ -112,14 +112,14 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expectGoneInTime("quorum-lock stopped", run, beats);
     run.signal("SIGCONT");
     expect(await run.exited).toBe(76);
-    expect(run.lines().join()).toMatch(/could not be renewed in time: quorum-lock did not run/);
+    expect(run.lines().join()).toMatch(/could not be renewed in time: quorum-lock was stalled/);
   });
 
   test("ends the command when the lock is released by force", async ({ startJob }) => {
     const { run, servers } = await startJob({ server, words: [] });
     await Promise.all(servers.map((each) => each.cli("DEL", "{ql:k}:l")));
     expect(await run.exited).toBe(76);
-    expect(run.stderr()).toMatch(/lock "k" was revoked: most backends no longer have it/);
+    expect(run.stderr()).toMatch(/lock "k" was revoked: it is gone from a majority of backends/);
   });
 });
 

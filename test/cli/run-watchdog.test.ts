@@ -82,7 +82,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
       const main = join(copy, "dist", "cli", "main.js");
       const run = cli(["run", "--backend", redis?.url ?? "", "--key", "k", "--", "touch", ran], { main });
       expect(await run.exited).toBe(70);
-      expect(run.stderr()).toMatch(/^quorum-lock: the watchdog cannot be kept running[^\n]*\n$/);
+      expect(run.stderr()).toMatch(/^quorum-lock: the watchdog could not be restarted[^\n]*\n$/);
       expect(existsSync(ran)).toBe(false);
       expect(await redis?.cli("EXISTS", "{ql:k}:l")).toBe(0);
     } finally {
@@ -102,7 +102,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
       return killed.add(watchdog).size === 4;
     });
     expect(await run.exited).toBe(70);
-    expect(run.stderr()).toMatch(/^quorum-lock: the watchdog cannot be kept running.*\n$/);
+    expect(run.stderr()).toMatch(/^quorum-lock: the watchdog could not be restarted.*\n$/);
     expect(beatsIn(beats).some(({ pid }) => isAlive(pid))).toBe(false);
     expect(await servers[0]?.cli("EXISTS", "{ql:k}:l")).toBe(0);
   });

@@ -28,7 +28,7 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     await terminal.shows(/\[y\/N\] $/);
     terminal.type("y\n");
     expect(await terminal.exited).toBe(0);
-    expect(terminal.text()).toMatch(/asked was force-released, 3 of 3 backends confirmed/);
+    expect(terminal.text()).toMatch(/asked was force-released; 3 of 3 backends confirmed/);
     expect(await stored("asked")).toBe(0);
   });
 

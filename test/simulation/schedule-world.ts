@@ -248,7 +248,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
     world.cron = ODD_MINUTES_CRON;
     await world.restartHosts([2]);
     await world.advanceTo(dueMs + 30_000);
-    world.requireWarning(/has another schedule/, dueMs);
+    world.requireWarning(/has a different schedule/, dueMs);
     world.cron = cron;
     await world.restartHosts([2]);
     return "runs";

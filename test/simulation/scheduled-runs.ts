@@ -85,7 +85,7 @@ export function reportedTimes(entries: readonly Entry[], { name, everyMs }: Judg
     if (warning?.startsWith(`job "${name}" `) !== true) continue;
 
     const [, named] =
-      /(?:did not run(?: here)?|did not finish its run|not caught up) for (\S+Z)/.exec(warning) ?? [];
+      /(?:skipped its|did not finish its|not catch up on the) run scheduled for (\S+Z)/.exec(warning) ?? [];
     if (named !== undefined) times.add(Date.parse(named));
 
     const [, count = "0", before = ""] = /missed (\d+) scheduled times? before (\S+Z)/.exec(warning) ?? [];

@@ -5,6 +5,7 @@ import {
   messageWithoutBackend,
   type BackendErrorCode,
 } from "../../errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 
@@ -99,6 +100,6 @@ export function otherRegion(backend: string, theirs: string, ours: string): Back
  * written.
  */
 export function unconfirmed(backend: string, error: unknown): BackendError {
-  const what = `the write could not be confirmed (the server may still execute the request): ${messageWithoutBackend(faultOf(backend, error))}`;
+  const what = `the write could not be confirmed ${MAY_STILL_EXECUTE}: ${messageWithoutBackend(faultOf(backend, error))}`;
   return new BackendError("BACKEND_DISCONNECTED", { backend, what }, error);
 }

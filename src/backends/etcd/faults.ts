@@ -1,6 +1,6 @@
 /** Converts the errors of etcd3 and etcd to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE, lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 import { isNotSent } from "./policies.js";
 
 /** etcd rejects a JSON Web Token as soon as any user or role has changed. */
@@ -29,7 +29,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
     if (says.test(message)) return fault(code, `${what} (${message})`);
   if (isNotSent(error)) return notConnectedFault(backend, error);
   if (/4 DEADLINE_EXCEEDED|request timed out|leader changed|no leader/.test(message)) {
-    return fault("BACKEND_TIMEOUT", `timed out (the server may still execute the request): ${message}`);
+    return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}: ${message}`);
   }
   if (/14 UNAVAILABLE|13 INTERNAL|1 CANCELLED/.test(message)) return lostConnectionFault(backend, error);
   return fault("BACKEND_REFUSED", `request failed: ${message}`);

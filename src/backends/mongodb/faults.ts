@@ -1,6 +1,6 @@
 /** Converts the errors of the MongoDB driver and server to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { lostConnectionFault } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE, lostConnectionFault } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];
@@ -59,7 +59,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
   if (reply !== undefined) return fault(reply[0], `${reply[1]} (${messageOf(error)})`);
   if (NOT_SENT.has(name) || neverConnected(error)) return notConnected(backend, error);
   if (name === "MongoOperationTimeoutError" || name === "TimeoutError") {
-    return fault("BACKEND_TIMEOUT", "timed out (the server may still execute the request)");
+    return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}`);
   }
   // The driver passes on Node's own error when a write to a socket fails.
   const isOfNode = !name.startsWith("Mongo") && typeof fieldOf(error, "code") === "string";

@@ -54,5 +54,5 @@ function arbitersOf({ arbiters }: Fields): readonly Finding[] {
 function durabilityOf(status: Fields | undefined): readonly Finding[] {
   if (fieldOf(status, "storageEngine", "persistent") !== false) return [];
   const text = "keeps nothing on disk: it is quarantined after every restart";
-  return [warning("durability", text, "use the storage engine wiredTiger")];
+  return [warning("durability", text, "use the WiredTiger storage engine")];
 }

@@ -72,7 +72,7 @@ function sharedDatabase(
   { table, name, user }: Readonly<Record<"table" | "name" | "user", string>>,
   engine: string | undefined,
 ): Finding {
-  const text = `the table ${table} is next to an application's tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
+  const text = `the table ${table} shares a database with application tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
   const place = `quorum_lock.${name}`;
   const move = engine === undefined ? "" : `${moveTable(table, ["quorum_lock", name], user)}; then `;
   return warning("storage", text, `${move}append ?table=${place} to its URL in all clients`);

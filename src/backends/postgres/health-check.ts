@@ -42,7 +42,13 @@ function tableFindings(row: Row, table: LockTable): readonly Finding[] {
     if (allowed === "1") return [good("storage", `the table ${first} will be created on first use`)];
     const [own] = table.schemas;
     const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE, CREATE ON SCHEMA "${own}" TO ${user}`;
-    return [problem("access", `the table ${first} is missing, and its user may not create it`, remedy)];
+    return [
+      problem(
+        "access",
+        `the table ${first} is missing, and the database user lacks permission to create it`,
+        remedy,
+      ),
+    ];
   }
 
   return [
@@ -63,7 +69,7 @@ function persistenceFinding(isLogged: boolean, name: string): Finding {
 
 /** The remedy moves the table together with its locks, and is safe while clients are using it. */
 function sharedSchemaFinding(name: string, { schemas: [own] }: LockTable, user: string): Finding {
-  const text = `the table ${name} is next to an application's tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
+  const text = `the table ${name} shares a schema with application tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
   const remedy = `CREATE SCHEMA IF NOT EXISTS "${own}"; GRANT USAGE ON SCHEMA "${own}" TO ${user}; ALTER TABLE ${name} SET SCHEMA "${own}"`;
   return warning("storage", text, remedy);
 }
@@ -81,7 +87,7 @@ function accessFinding(found: {
     return problem("access", `its user lacks permissions on the table ${name}`, remedy);
   }
   if (!isHidden) return good("access", "permissions OK");
-  const text = `row-level security hides the table ${name} from its user`;
+  const text = `row-level security hides the table ${name} from the database user`;
   return problem("access", text, `CREATE POLICY quorum_lock ON ${name} TO ${user} USING (true)`);
 }
 

@@ -93,7 +93,7 @@ function durability(field: Field, { appendfsync, durable }: Observed): Finding {
 
 type Kind = "needed" | "useful";
 
-const NO_WAKE_UPS = `waiters get no wake-ups when a lock is released, and poll instead (${DOCS}/adapters/redis)`;
+const NO_WAKE_UPS = `waiters are not notified when a lock is released, and poll instead (${DOCS}/adapters/redis)`;
 
 const JOB_COMMANDS = "+hget +hset +hscan";
 const NO_JOBS = `scheduled jobs need ${JOB_COMMANDS}`;

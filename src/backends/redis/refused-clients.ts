@@ -16,16 +16,16 @@ const BULL = "pass the ioredis client that it uses as its connection";
 
 /** The first match wins. An object matches if it has all the properties in `has`, and not the one in `lacks`. */
 const MISTAKES: readonly (readonly [what: string, remedy: string, has: string, lacks?: string])[] = [
-  ["a client of redis 3", UPGRADE, "evalsha internal_send_command"],
-  ["a client of redis 4 with legacyMode", UPGRADE, "evalsha evalSha isOpen"],
-  ["a client of ioredis-mock", MOCK, "evalsha duplicate", "status"],
-  ["client.legacy() of redis", "pass the client itself", "sendCommand evalSha", "isOpen"],
+  ["a redis 3 client", UPGRADE, "evalsha internal_send_command"],
+  ["a redis 4 client with legacyMode", UPGRADE, "evalsha evalSha isOpen"],
+  ["an ioredis-mock client", MOCK, "evalsha duplicate", "status"],
+  ["client.legacy() from redis", "pass the client itself", "sendCommand evalSha", "isOpen"],
   ["createCluster()", `createCluster() ${GROUPS}`, "sendCommand slots isOpen"],
   ["createSentinel()", `createSentinel() ${GROUPS}`, "sendCommand getMasterNode"],
   ["createClientPool()", POOL, "sendCommand totalClients"],
-  ["a client of redis 4", UPGRADE, "sendCommand evalSha isOpen", "destroy"],
-  ["a client of @upstash/redis", HTTP, "evalsha opts", "duplicate"],
-  ["a client of Valkey GLIDE", GLIDE, "customCommand invokeScript"],
+  ["a redis 4 client", UPGRADE, "sendCommand evalSha isOpen", "destroy"],
+  ["an @upstash/redis client", HTTP, "evalsha opts", "duplicate"],
+  ["a Valkey GLIDE client", GLIDE, "customCommand invokeScript"],
   ["a BullMQ object", BULL, "opts client on", "evalsha"],
   ["options", "pass new Redis(options)", "host", "on"],
   ["options", "pass new Redis(options)", "port", "on"],

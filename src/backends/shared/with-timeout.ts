@@ -1,5 +1,6 @@
 /** A timeout for client libraries that have none. */
 import { BackendError } from "../../errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../../store/backend-errors.js";
 
 export interface Bound {
   readonly backend: string;
@@ -13,7 +14,7 @@ export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T>
   const { backend, timeoutMs, onTimeout } = bound;
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
-      const what = `no response within ${timeoutMs} ms (the server may still execute the request)`;
+      const what = `no response within ${timeoutMs} ms ${MAY_STILL_EXECUTE}`;
       reject(new BackendError("BACKEND_TIMEOUT", { backend, what }));
       onTimeout?.();
     }, timeoutMs);

@@ -5,14 +5,14 @@ type Meaning = readonly [code: BackendErrorCode, what: string];
 
 /** Indexed by result code and by its name. SQLite has rolled the transaction back. */
 const RESULTS: readonly (readonly [result: number, name: string, ...meaning: Meaning])[] = [
-  [3, "PERM", "BACKEND_NO_PERMISSION", "its file may not be used"],
+  [3, "PERM", "BACKEND_NO_PERMISSION", "its file is not accessible"],
   [5, "BUSY", "BACKEND_BUSY", "other processes are keeping its file locked"],
   [6, "LOCKED", "BACKEND_BUSY", "its table is locked"],
   [7, "NOMEM", "BACKEND_OUT_OF_MEMORY", "out of memory"],
   [8, "READONLY", "BACKEND_READONLY", "its file is read-only"],
   [13, "FULL", "BACKEND_OUT_OF_MEMORY", "its disk is full"],
   [14, "CANTOPEN", "BACKEND_NOT_CONNECTED", "its file cannot be opened"],
-  [23, "AUTH", "BACKEND_NO_PERMISSION", "its file may not be used"],
+  [23, "AUTH", "BACKEND_NO_PERMISSION", "its file is not accessible"],
   [26, "NOTADB", "BACKEND_WRONG_TYPE", "its file is not a database"],
 ];
 

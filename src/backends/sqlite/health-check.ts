@@ -25,7 +25,7 @@ export function health(on: Table, target: Target): HealthCheck {
 }
 
 function storage({ file, host }: Target): readonly Finding[] {
-  const text = "a local file only excludes processes on this host, and is lost if its disk fails";
+  const text = "a local file only provides mutual exclusion on this host, and is lost if its disk fails";
   const one = warning("storage", text, "use independent servers to lock across hosts");
   const kind = PERHAPS_SHARED.get(host.fileSystem(dirname(file.path)) ?? 0);
   if (kind === undefined) return [one];

@@ -1,6 +1,6 @@
 /** Connects to the servers of the user's client. All lockers in the process share one connection at a time. */
 import { BackendError } from "../../errors/errors.js";
-import { closedFault, withBackendName } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE, closedFault, withBackendName } from "../../store/backend-errors.js";
 import { SharedByClient } from "../shared/shared-by-client.js";
 import { withTimeout } from "../shared/with-timeout.js";
 import { Calls } from "./calls.js";
@@ -44,7 +44,7 @@ export class Ensemble {
     });
 
     const onTimeout = (): void => {
-      const what = `its connection was closed after ${timeoutMs} ms without a response (the server may still execute the request)`;
+      const what = `its connection was closed after ${timeoutMs} ms without a response ${MAY_STILL_EXECUTE}`;
       connection.giveUp(new BackendError("BACKEND_DISCONNECTED", { backend: name, what }));
     };
     return withTimeout({ backend: name, timeoutMs, onTimeout }, () =>

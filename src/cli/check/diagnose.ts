@@ -1,5 +1,6 @@
 /** Turns the health of each backend into the findings that `check` reports. Pure functions. */
 import type { BackendIdentity, Deployment, Finding } from "../../store/backend.js";
+import { formatList } from "../../errors/format.js";
 import { majority } from "../../protocol/quorum.js";
 import { isVoter, parseMembership, quorumOf, type StoredMembership } from "../../protocol/membership.js";
 import { wasInterrupted } from "../../protocol/reconfiguration.js";
@@ -22,7 +23,7 @@ export const TOPICS = [
   "state",
   "restart",
   "duplicate",
-  "trial",
+  "test-lock",
   "quorum",
   "membership",
 ] as const;
@@ -60,8 +61,8 @@ export interface CheckReport {
 /** `ttlMs` is the default TTL of a lock. */
 export type CheckedDeployment = Deployment & { readonly ttlMs?: number };
 
-/** The error of each backend's trial lock, by backend name. */
-export type TrialErrors = ReadonlyMap<string, BackendError | undefined>;
+/** The error of each backend's test lock, by backend name. */
+export type TestLockErrors = ReadonlyMap<string, BackendError | undefined>;
 
 /** What is true of all backends together. The findings about a single backend depend on it too. */
 interface Overview {
@@ -85,10 +86,10 @@ const SLOW_MS = 100;
 export function diagnose(
   examined: readonly BackendHealth[],
   deployment: CheckedDeployment,
-  trialErrors: TrialErrors,
+  testLockErrors: TestLockErrors,
 ): CheckReport {
-  const overview = overviewOf(examined, deployment, trialErrors);
-  const backends = examined.map((each) => diagnoseBackend(each, trialErrors.get(each.backend), overview));
+  const overview = overviewOf(examined, deployment, testLockErrors);
+  const backends = examined.map((each) => diagnoseBackend(each, testLockErrors.get(each.backend), overview));
   const overall = diagnoseDeployment(backends, overview);
   return { backends, overall, votes: overview.votes, quorum: overview.quorum };
 }
@@ -108,16 +109,16 @@ export function findingsOf(
 function overviewOf(
   examined: readonly BackendHealth[],
   deployment: CheckedDeployment,
-  trialErrors: TrialErrors,
+  testLockErrors: TestLockErrors,
 ): Overview {
   const membership = newestMembership(examined);
   const quorum = membership === undefined ? deployment.quorum : quorumOf(membership);
   const size = membership?.ids.length ?? examined.length;
 
-  // A member that failed its trial lock cannot contribute to a quorum.
+  // A member that failed its test lock cannot contribute to a quorum.
   const states = examined.map((each) => stateOf(each, examined, membership));
   const votes = examined.filter(
-    ({ backend }, i) => states[i] === "voting" && !trialErrors.get(backend),
+    ({ backend }, i) => states[i] === "voting" && !testLockErrors.get(backend),
   ).length;
 
   const clocks = examined
@@ -133,25 +134,26 @@ function overviewOf(
 
 function diagnoseBackend(
   each: BackendHealth,
-  trialError: BackendError | undefined,
+  testLockError: BackendError | undefined,
   overview: Overview,
 ): BackendReport {
   const { examined, deployment, membership, states, votes, quorum, hostOffsetMs } = overview;
   const state = stateOf(each, examined, membership);
   const isInUse = states.includes("voting") || states.includes("quarantined");
   const reply = each.health.kind === "reply" ? each.health.reply : undefined;
-  const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, trialError));
+  const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, testLockError));
   const findings: CheckFinding[] = [];
 
-  // A member that failed its trial lock must not be described as voting.
-  if (state !== "voting" || trialError === undefined) findings.push(...stateFindings(each, state, isInUse));
+  // A member that failed its test lock must not be described as voting.
+  if (state !== "voting" || testLockError === undefined)
+    findings.push(...stateFindings(each, state, isInUse));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
   findings.push(...latencyFindings(each));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
   if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
-  findings.push(...trialFindings(trialError, reported, each.kind));
+  findings.push(...testLockFindings(testLockError, reported, each.kind));
 
   return { ...each, server: reply?.server, state, findings: bySeverity(findings) };
 }
@@ -171,12 +173,12 @@ function diagnoseDeployment(backends: readonly BackendReport[], overview: Overvi
 }
 
 /** Filters the findings that an adapter reports. */
-function isWorthShowing({ level, topic }: Finding, trialError: BackendError | undefined): boolean {
+function isWorthShowing({ level, topic }: Finding, testLockError: BackendError | undefined): boolean {
   if (level !== "good") return true;
   // The backend's heading already shows the version.
   if (topic === "version") return false;
-  // A trial lock that was denied outweighs a list of permissions that seemed sufficient.
-  return !(topic === "access" && trialError?.code === "BACKEND_NO_PERMISSION");
+  // A test lock that was denied outweighs a list of permissions that seemed sufficient.
+  return !(topic === "access" && testLockError?.code === "BACKEND_NO_PERMISSION");
 }
 
 function latencyFindings({ latencyMs }: BackendHealth): readonly CheckFinding[] {
@@ -283,13 +285,13 @@ function electionFindings(
   return [warning("restart", text, remedy)];
 }
 
-function trialFindings(
+function testLockFindings(
   error: BackendError | undefined,
   findings: readonly Finding[],
   kind: string,
 ): CheckFinding[] {
   if (error === undefined || isExplained(error, findings)) return [];
-  return [problem("trial", `cannot grant locks: ${whatOf(error)}`, remedyOf(error, kind))];
+  return [problem("test-lock", `cannot grant locks: ${whatOf(error)}`, remedyOf(error, kind))];
 }
 
 function remedyOf(error: BackendError, kind: string): string | undefined {
@@ -366,7 +368,7 @@ function clockSpreadFindings(clocks: readonly NamedClock[], deployment: Deployme
 /** Reported once per server, for the first backend that points to it. */
 function sameServerFindings({ backend, sameServerAs, state }: BackendReport): readonly CheckFinding[] {
   if (sameServerAs.length === 0 || state === "duplicate") return [];
-  const text = `${[backend, ...sameServerAs].join(" and ")} are the same server: one failure would count ${sameServerAs.length + 1} times`;
+  const text = `${formatList([backend, ...sameServerAs])} are the same server: one failure would count ${sameServerAs.length + 1} times`;
   return [problem("duplicate", text, "point each backend to a separate server")];
 }
 
@@ -383,7 +385,7 @@ function redundancyFindings(size: number, examined: readonly BackendHealth[]): r
   if (size > 2) return [];
 
   if (examined.every(({ capabilities }) => capabilities.durable)) {
-    return [good("quorum", "one durable backend: locks are available whenever it is")];
+    return [good("quorum", "one durable backend: locking works as long as it is up")];
   }
   const text =
     "single point of failure: the only backend is not durable, so every restart loses its locks and pauses locking";

@@ -93,8 +93,8 @@ function todoText(report: CheckReport): readonly string[] {
 
 function whomText(abouts: readonly string[], { backends }: CheckReport): string {
   const named = abouts.filter((about) => about !== "all");
-  if (named.length === 0) return "all";
-  return named.length > 1 && named.length === backends.length ? "each" : named.join(", ");
+  if (named.length === 0) return "deployment";
+  return named.length > 1 && named.length === backends.length ? "all backends" : named.join(", ");
 }
 
 function summary(report: CheckReport): string {

@@ -37,24 +37,26 @@ export async function quarantine(args: Arguments): Promise<number> {
       ? `${name} has other clients' settings, which will be replaced with this command's (max TTL ` +
         `${formatMs(deployment.maxTtlMs)}). Stop all clients with the old settings first. `
       : "";
-    const effect = effectText(examined, name, deployment.quorum);
+    const others = votingWithout(examined, name);
+    const keepsQuorum = others >= deployment.quorum;
+    const effect =
+      `Without ${name}, ${others} of ${examined.length} backends are voting, ${deployment.quorum} needed: ` +
+      (keepsQuorum
+        ? "locks are granted and renewed as usual."
+        : "no lock can be granted during the quarantine, and held locks may be lost.");
     await confirm("quarantine", args, `${wrapped(`${foreign}${effect}`)}\nQuarantine ${name}?`);
 
     const { remainingMs } = await locker.quarantine(name);
-    const text = `${name} is quarantined for ${formatMs(remainingMs)}, and then resumes voting automatically. Existing locks can still be renewed.`;
-    print(wrapped(text));
+    const text = `${name} is quarantined for ${formatMs(remainingMs)}, and then resumes voting automatically.`;
+    print(wrapped(keepsQuorum ? `${text} Existing locks can still be renewed.` : text));
     return EXIT.ok.code;
   });
 }
 
-function effectText(examined: readonly BackendHealth[], name: string, quorum: number): string {
-  const others = examined.filter(
+/** The number of other backends that are voting. */
+function votingWithout(examined: readonly BackendHealth[], name: string): number {
+  return examined.filter(
     ({ backend, status }) =>
       backend !== name && status.kind === "reply" && status.reply.kind === "in-service",
-  );
-  const effect =
-    others.length < quorum
-      ? "no lock can be granted during the quarantine, and held locks may be lost"
-      : "locks are granted and renewed as usual";
-  return `Without ${name}, ${others.length} of ${examined.length} backends are voting, ${quorum} needed: ${effect}.`;
+  ).length;
 }

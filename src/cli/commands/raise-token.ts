@@ -1,5 +1,6 @@
 /** `quorum-lock raise-token`: raises the counter of a key, so that guards accept its next holder. */
 import { readCommonOptions, readKey } from "../common-options.js";
+import { formatList } from "../../errors/format.js";
 import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
 import { withLocker } from "../open-locker.js";
@@ -16,19 +17,19 @@ export async function raiseToken(args: Arguments): Promise<number> {
   return withLocker(await readCommonOptions(args), async (locker) => {
     if (token > nowMicros + MAX_AHEAD_MICROS) {
       const what =
-        `Tokens are roughly microseconds since 1970, currently ${nowMicros}. ${token} is far higher, and cannot be lowered again. ` +
-        `Compare it with "highest" in the StaleTokenError.`;
+        `Tokens are roughly microseconds since 1970, currently ${nowMicros}. ${token} is far higher, and the counter can never be lowered. ` +
+        `Compare your value with "highest" in the StaleTokenError.`;
       await confirm("raise-token", args, `${wrapped(what)}\nUse it anyway?`);
     }
 
     const { backends } = await locker.raiseToken(key, token);
     const missed = backends.flatMap((each) => (each.outcome === "fault" ? [each.backend] : []));
     const rest =
-      missed.length === 0 ? "" : `; ${missed.join(" and ")} did not respond, so run this command again later`;
+      missed.length === 0 ? "" : `; ${formatList(missed)} did not respond, so run this command again later`;
     print(
       wrapped(
-        `The next token of ${keyText(key)} will be larger than ${token}: ${backends.length - missed.length} of ` +
-          `${backends.length} backends stored it${rest}. The current holder keeps its old token: restart it, ` +
+        `The next token for ${keyText(key)} will be higher than ${token}: ${backends.length - missed.length} of ` +
+          `${backends.length} backends stored it${rest}. The current holder keeps its old token; restart the holder ` +
           `so that it acquires the lock again.`,
       ),
     );

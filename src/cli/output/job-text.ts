@@ -61,7 +61,7 @@ export function jobText(job: JobReport): string {
   }
   if (problems.includes("blocked")) {
     parts.push(
-      `${bad("blocked")} until ${timeText(job.scheduledAt)} by a wrong clock: fix it, then use --forget`,
+      `${bad("blocked")} until ${timeText(job.scheduledAt)} by an incorrect clock: fix the clock, then run jobs --forget NAME`,
     );
   }
   if (corruption !== undefined) parts.push(`${bad("unreadable")}: ${corruption}; the next run replaces it`);

@@ -122,14 +122,14 @@ export class Redundancy {
   }
 
   #outlook(left: number, all: number): string {
-    if (left === all) return `all ${all} hold the lock again`;
+    if (left === all) return `all ${all} backends hold the lock again`;
     const counts = `${left} of ${all} left, ${this.#needed} needed`;
     // A quarantined backend accepts the lock back from its holder after two seconds.
     const reachable = this.#locker.status().backends.filter(({ state }) => state !== "faulty").length;
     if (left < this.#needed && reachable >= this.#needed)
       return `${counts} for new locks; this lock can still be renewed`;
     if (left < this.#needed)
-      return `${counts}: the lock cannot be renewed, and will be lost unless they recover`;
+      return `${counts}: the lock cannot be renewed, and will be lost unless the backends recover`;
     return left === this.#needed ? `${counts}: one more failure would lose the lock` : counts;
   }
 }

@@ -10,6 +10,7 @@
  * 4. Finished: all processes are gone, or have survived SIGKILL for too long.
  */
 import { NoQuorumError, formatValue, type LossReason, type VoteReport } from "../../errors/errors.js";
+import { formatList } from "../../errors/format.js";
 import type { Locker } from "../../api/locker.js";
 import type { MultiLease } from "../../recipes/several-keys.js";
 import { formatMs } from "../../config/duration.js";
@@ -167,7 +168,7 @@ export class Supervisor implements WatchdogEvents {
       terminated: this.#termination !== undefined,
       exitMessage:
         `quorum-lock itself was killed, so its watchdog terminated the command. The lock was not released: key ` +
-        `${keysText(lease.keys)} stays locked until its TTL of ${formatMs(ttlMs)} has passed`,
+        `${keysText(lease.keys)} stays locked until its ${formatMs(ttlMs)} TTL expires`,
     });
   }
 
@@ -252,25 +253,25 @@ export class Supervisor implements WatchdogEvents {
       case "interrupted":
         return "interrupted again; killing the command";
       case "watchdog":
-        return `the watchdog cannot be kept running, and the command must not run without it; terminating the command: ${how}`;
+        return `the watchdog could not be restarted, and the command must not run without it; terminating the command: ${how}`;
     }
   }
 
   #lossText(): string {
     const keys = keysText(this.#parts.lease.keys);
     if (this.#lost === "revoked") {
-      return `lock ${keys} was revoked: most backends no longer have it (force-released, evicted or deleted)`;
+      return `lock ${keys} was revoked: it is gone from a majority of backends (force-released, evicted or deleted)`;
     }
     if (this.#failed !== undefined) {
       const { key, votes } = this.#failed;
       return new NoQuorumError({ key, votes, attempts: 1, waitedMs: 0, retryAfterMs: undefined }).message;
     }
-    return `lock ${keys} could not be renewed in time: quorum-lock did not run (it was stopped, or the host was suspended or overloaded)`;
+    return `lock ${keys} could not be renewed in time: quorum-lock was stalled (its process was stopped, or the host was suspended or overloaded)`;
   }
 }
 
 export function keysText(keys: readonly string[]): string {
-  return keys.map(formatValue).join(" and ");
+  return formatList(keys.map(formatValue));
 }
 
 /** Reads the clocks before the lease, so that a stall in between makes the deadline early, never late. */

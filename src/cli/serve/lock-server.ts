@@ -79,17 +79,20 @@ function checkSender({ headers, socket }: IncomingMessage, path: string, server:
   const isLocal = [socket.remoteAddress, socket.localAddress].every((end) => LOOPBACK.test(end ?? ""));
   // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header.
   if (isLocal && !LOCAL_NAME.test(headers.host ?? "")) {
-    throw new RequestError(403, "use the address 127.0.0.1");
+    throw new RequestError(403, "the Host header is not allowed; use the address 127.0.0.1");
   }
   // The address of a Unix socket is its path.
   if (!isLocal && path === "/lock" && typeof server.address() !== "string") {
-    throw new RequestError(403, "only processes on this host can lock: run quorum-lock serve on each host");
+    throw new RequestError(
+      403,
+      "only processes on this host can acquire locks: run quorum-lock serve on each host",
+    );
   }
   // A body of known length was written before the job ran, so it cannot be the job's outcome.
   if (Number(headers["content-length"] ?? 0) > 0) {
     throw new RequestError(
       400,
-      "options belong in the URL; the body must be chunked, and holds only the outcome",
+      "options belong in the URL; the body must be chunked, and may contain only the outcome",
     );
   }
 }

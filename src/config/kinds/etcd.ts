@@ -20,10 +20,10 @@ export const etcdKind: Kind = {
       throw invalidValue("requestTimeout", "at least 100ms");
     // etcd3 cannot turn verification off.
     if (tls?.rejectUnauthorized === false)
-      throw invalidValue("tls.rejectUnauthorized", "omitted: etcd3 always verifies");
+      throw invalidValue("tls.rejectUnauthorized", "omitted, because etcd3 always verifies certificates");
     if ((tls?.cert === undefined) !== (tls?.key === undefined)) {
       const alone = tls?.cert === undefined ? "tls.key" : "tls.cert";
-      throw invalidValue(alone, "set only if both tls.cert and tls.key are");
+      throw invalidValue(alone, "set as part of a pair (tls.cert and tls.key)");
     }
   },
   async open({ hosts, fields, tls }) {

@@ -3,6 +3,7 @@
  * and latency, and retries what must arrive. Whether it is a member is up to `membership/`.
  */
 import type { Backend, BackendIdentity, BackendSession } from "../../store/backend.js";
+import { MAY_STILL_EXECUTE } from "../../store/backend-errors.js";
 import { openSession } from "../../store/session.js";
 import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import { adaptiveDeadlineMs, requestDeadlineMs } from "../../protocol/timing.js";
@@ -251,7 +252,7 @@ export class Endpoint {
 
   /** Records that a request got no reply within `afterMs`, and returns the fault. */
   timedOut(afterMs: number): BackendError {
-    const what = `timed out after ${Math.round(afterMs)} ms (the server may still execute the request)`;
+    const what = `timed out after ${Math.round(afterMs)} ms ${MAY_STILL_EXECUTE}`;
     const fault = new BackendError("BACKEND_TIMEOUT", { backend: this.backend.name, what });
     this.lastFault = fault;
     this.#failedAt = this.#system.now();

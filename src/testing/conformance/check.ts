@@ -28,7 +28,7 @@ export function checkBetween<T extends number | bigint>(
 /** Fails unless it rejects with that code. */
 export async function checkRejects(what: string, code: string, promise: Promise<unknown>): Promise<void> {
   const outcome = await promise.then(
-    (reply) => `came back with ${text(reply)}`,
+    (reply) => `returned ${text(reply)}`,
     (error: unknown) => (codeOf(error) === code ? undefined : `failed with ${String(error)}`),
   );
   if (outcome !== undefined) throw new ConformanceFailure(`${what} ${outcome}, and should fail with ${code}`);

@@ -79,7 +79,7 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply to a raise", await stage.raise({ owner: ALICE, fence, token }), "refused");
     checkSame("the reply to an extend", await stage.extend(ALICE, { token }), "not-owner");
     checkSame("the reply to a release", await stage.release(ALICE), "not-owner");
-    checkSame("the reply to a forced one", await stage.session.forceRelease(stage.key), false);
+    checkSame("the reply to a forced release", await stage.session.forceRelease(stage.key), false);
     await stage.shows({ owner: undefined, counter: fence });
     checkSame("the reply to a heal", await stage.extend(BOB, { token, mayHeal: true }), "recreated");
     await stage.release(BOB);
@@ -106,7 +106,7 @@ async function tellsTimeLeft(
   const askedAt = context.nowMs();
   const is = await of.left();
   if (is === undefined) return;
-  checkBetween("the time that is left of the lock", {
+  checkBetween("the lock's remaining time", {
     is,
     min: of.ttlMs - (context.nowMs() - sentAt) - earlyByMs - of.lessByMs - 1,
     max: of.ttlMs - (askedAt - begunAt) + lateByMs + 1,
@@ -135,13 +135,13 @@ export async function endsAfter(context: ConformanceContext, lasting: Lasting): 
     if (gone) {
       check(
         atMost >= earliest,
-        `of ${lasting.ttlMs} ms it lasted ${atMost} ms at most: it expired too early`,
+        `a ${lasting.ttlMs} ms lock lasted at most ${atMost} ms: it expired too early`,
       );
       return;
     }
     const atLeast = askedAt - begunAt;
     const latest = lasting.ttlMs + lateByMs + context.toleranceMs + ROUNDING_MS;
-    check(atLeast <= latest, `of ${lasting.ttlMs} ms it lasted ${atLeast} ms at least: it expires too late`);
+    check(atLeast <= latest, `a ${lasting.ttlMs} ms lock lasted at least ${atLeast} ms: it expires too late`);
     await context.waitMs(atMost < earliest ? 1 : LATER_EVERY_MS);
   }
 }

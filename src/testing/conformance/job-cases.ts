@@ -42,7 +42,7 @@ export const jobCases: readonly ConformanceCase[] = [
         (await store.read(undefined, INTENT)).metadata?.value,
       );
     },
-    async "a corrupt job record is reported, and says nothing about the time before its replacement"(
+    async "a corrupt job record is reported, and proves nothing about runs before its replacement"(
       stage,
       context,
     ) {
@@ -126,7 +126,7 @@ export const jobCases: readonly ConformanceCase[] = [
     },
   }),
   ...casesOnStage(["restart-lost"], {
-    async "after a data loss, a missing job record says nothing about the time before"(stage, context) {
+    async "after a data loss, a missing job record proves nothing about earlier runs"(stage, context) {
       await claim(stage.session, stage.key, 1_000);
       await context.waitMs(stage.shortMs);
 

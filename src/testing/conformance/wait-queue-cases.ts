@@ -98,7 +98,7 @@ export const waitQueueCases: readonly ConformanceCase[] = [
     },
   }),
   ...casesOf(["wakes"], {
-    async "of tickets with the same time the smaller id goes first, in any session"(context) {
+    async "among tickets with the same time, the smaller id goes first, in any session"(context) {
       const [smaller, larger] = [FIRST, { ...SECOND, since: FIRST.since }];
       for (const isFirstHere of [true, false]) {
         await withQueue(context, async ({ other, release, ...here }) => {

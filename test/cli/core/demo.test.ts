@@ -14,14 +14,14 @@ test("prints all steps with the library's default settings, and exits 0", async 
     "2. Two of the five backends are killed: red and green",
     "3. Ada's process is paused",
     "4. Ben gets the lock from the remaining three, after …",
-    "5. Ada wakes up in the middle of her work and writes: rejected",
+    "5. Ada wakes up and tries to write, but is rejected",
   ]);
   const [, adas = ""] = /Her token is (\d+)/.exec(text) ?? [];
   const [, bens = ""] = /His token is (\d+)/.exec(text) ?? [];
   expect(BigInt(bens) > BigInt(adas)).toBe(true);
   // The text is wrapped.
   expect(text.replace(/\s+/g, " ")).toContain(
-    `token ${adas} for "stock:shoes" is stale, the resource has seen token ${bens}`,
+    `token ${adas} for "stock:shoes" is stale; the resource has seen token ${bens}`,
   );
   expect(text).toMatch(/Votes: red dead, green dead, blue yes, white yes, black yes\./);
   expect(text).toContain(`${DOCS}/guarantees`);

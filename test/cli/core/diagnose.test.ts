@@ -93,14 +93,14 @@ test("this host's clock is blamed, once, when all backends agree", () => {
   ]);
 });
 
-test("a failed trial lock is a problem whatever its cause, and that backend has no vote", () => {
+test("a failed test lock is a problem whatever its cause, and that backend has no vote", () => {
   const refused = (["BACKEND_REFUSED", "BACKEND_TIMEOUT"] as const).map(
     (code, i) =>
       ["bc"[i] ?? "", new BackendError(code, { backend: "bc"[i] ?? "", what: "it says no" })] as const,
   );
   expect(bad(diagnose([seen("a"), seen("b"), seen("c")], DEPLOYMENT, new Map(refused)))).toEqual([
-    "problem trial b: cannot grant locks: it says no",
-    "problem trial c: cannot grant locks: it says no",
+    "problem test-lock b: cannot grant locks: it says no",
+    "problem test-lock c: cannot grant locks: it says no",
     "problem quorum all: 1 of 3 voting, 2 needed: locks cannot be granted or renewed",
   ]);
 });

@@ -107,7 +107,7 @@ test("says that a backend is back, but not more often than every ten seconds", (
   set("a", "voting");
   expect(reported).toHaveLength(1);
   vi.advanceTimersByTime(2_000);
-  expect(reported.slice(1)).toEqual(["backend a is back; all 5 hold the lock again"]);
+  expect(reported.slice(1)).toEqual(["backend a is back; all 5 backends hold the lock again"]);
 });
 
 test("says at once when too few are left, however little time has passed since the last line", () => {
@@ -122,7 +122,7 @@ test("says at once when too few are left, however little time has passed since t
   vi.advanceTimersByTime(SETTLED_MS);
   expect(reported.slice(1)).toEqual([
     "backend b failed (not connected); backend c failed (not connected); 2 of 5 left, 3 needed: " +
-      "the lock cannot be renewed, and will be lost unless they recover",
+      "the lock cannot be renewed, and will be lost unless the backends recover",
   ]);
 });
 
@@ -134,7 +134,7 @@ test("counts a backend that does not vote after a restart as missing, until it v
   expect(reported).toEqual(["backend d may have lost its data and is quarantined; 4 of 5 left, 3 needed"]);
   set("d", "voting");
   vi.advanceTimersByTime(60_000);
-  expect(reported.slice(1)).toEqual(["backend d is back; all 5 hold the lock again"]);
+  expect(reported.slice(1)).toEqual(["backend d is back; all 5 backends hold the lock again"]);
 });
 
 test("gives a reason for a backend whose address now resolves to another backend's server", () => {

@@ -103,9 +103,9 @@ describe("noop:", () => {
     for (const [args, message] of [
       [
         ["--backend", "noop:", "--backend", "redis://127.0.0.1:1"],
-        /the only backend: noop grants every request/,
+        /the only backend in the list: noop grants every request/,
       ],
-      [["--backend", "noop:", "--require-quorum"], /but noop: locks nothing/],
+      [["--backend", "noop:", "--require-quorum"], /but the noop: backend locks nothing/],
     ] as const) {
       const run = cli(["run", ...args, "--key", "k", "--", "true"]);
       expect(await run.exited).toBe(64);

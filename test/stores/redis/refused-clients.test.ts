@@ -26,17 +26,17 @@ const CASES: Readonly<Record<string, readonly [make: () => unknown, words: RegEx
       client.on("error", () => undefined);
       return client;
     },
-    /upgrade the redis package to version 5 or 6.*got "a client of redis 3"/,
+    /upgrade the redis package to version 5 or 6.*got "a redis 3 client"/,
   ],
-  "redis 4": [() => createClient4(), /version 5 or 6.*got "a client of redis 4"$/],
+  "redis 4": [() => createClient4(), /version 5 or 6.*got "a redis 4 client"$/],
   "redis 4 with legacyMode": [
     () => createClient4({ legacyMode: true }),
-    /version 5 or 6.*got "a client of redis 4 with legacyMode"/,
+    /version 5 or 6.*got "a redis 4 client with legacyMode"/,
   ],
   "the legacy() of redis 5 and 6": [() => createClient().legacy(), /pass the client itself/],
   "ioredis-mock": [
     () => ({ ...withMethods("evalsha", "duplicate", "on"), data: new Map(), expires: new Map() }),
-    /memory\(\) from quorum-lock\/memory.*got "a client of ioredis-mock"/,
+    /memory\(\) from quorum-lock\/memory.*got "an ioredis-mock client"/,
   ],
   "@upstash/redis": [
     () => ({ ...withMethods("evalsha", "eval"), opts: {}, client: {} }),
@@ -47,7 +47,7 @@ const CASES: Readonly<Record<string, readonly [make: () => unknown, words: RegEx
       ...withMethods("customCommand", "invokeScript", "exec", "close"),
       config: { password: "secret" },
     }),
-    /use ioredis .*got "a client of Valkey GLIDE"/,
+    /use ioredis .*got "a Valkey GLIDE client"/,
   ],
   "a queue of BullMQ": [
     () => ({ ...withMethods("on", "waitUntilReady"), opts: {}, client: Promise.resolve() }),

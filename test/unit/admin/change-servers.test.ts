@@ -92,7 +92,7 @@ describe("a deployment with more servers", () => {
     young.links[2]?.kill();
     const error = await stage.error(young.locker.acquire("job", { waitMs: 5_000 }));
     expect(error.message).toMatch(
-      /must respond at least once, because other clients may hold locks there; or remove it from the list/,
+      /must respond at least once, because other clients may hold locks there; remove any backend that is permanently gone/,
     );
     young.links[2]?.revive();
     await gets(stage, young.locker);

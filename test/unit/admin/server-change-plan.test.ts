@@ -33,7 +33,7 @@ it("names a server that must answer, and an unknown option", async () => {
   const { locker, links } = stage.client(QUICK);
   links[3]?.kill();
   expect((await stage.error(locker.planServerChange())).message).toContain(
-    "backend b4: it must respond before the membership can change, or be removed (--without b4)",
+    "backend b4: it must respond before the membership can change; otherwise remove it (--without b4)",
   );
   const misspelt = { witout: ["b4"] } as object;
   expect((await stage.error(locker.planServerChange(misspelt))).code).toBe("INVALID_OPTION");

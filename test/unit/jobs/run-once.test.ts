@@ -403,12 +403,15 @@ describe("a key of which no backend remembers a run", () => {
 describe("what runOnce refuses", () => {
   const at = createStage().time.process().wallMs();
   it.each([
-    [{}, "scheduledAt must be given, or everyMs, but not both"],
-    [{ scheduledAt: new Date(at), everyMs: 1 }, "scheduledAt must be given, or everyMs, but not both"],
+    [{}, "scheduledAt must be set unless everyMs is set"],
+    [{ scheduledAt: new Date(at), everyMs: 1 }, "scheduledAt must be set unless everyMs is set"],
     [{ scheduledAt: new Date(Number.NaN) }, "scheduledAt must be a valid Date"],
     [{ scheduledAt: "now" }, "scheduledAt must be a valid Date"],
-    [{ scheduledAt: new Date(at + 5_000) }, "scheduledAt must be at most 1000 ms (clockSkewMs) ahead of now"],
-    [{ scheduledAt: new Date(at - 41 * DAY) }, "scheduledAt must be at most 40 days ago"],
+    [
+      { scheduledAt: new Date(at + 5_000) },
+      "scheduledAt must be at most 1000 ms (clockSkewMs) in the future",
+    ],
+    [{ scheduledAt: new Date(at - 41 * DAY) }, "scheduledAt must be at most 40 days in the past"],
     [{ scheduledAt: new Date(at - 41 * DAY) }, `; got ${new Date(at - 41 * DAY).toISOString()}`],
     [{ everyMs: 41 * DAY }, "everyMs must be a whole number from 1 to 3456000000 (40 days)"],
     [{ everyMs: 0 }, "everyMs must be a whole number from 1"],

@@ -235,7 +235,9 @@ describe("a scheduled job", () => {
     await only.schedule({ cron: "* * * * *" }, () => new Promise(() => undefined));
     await time.advance(3.8 * 60_000);
     expect(only.warnings).toEqual([
-      expect.stringContaining("did not run for 2027-01-20T03:01:00Z: the previous run was still in progress"),
+      expect.stringContaining(
+        "skipped its run scheduled for 2027-01-20T03:01:00Z: the previous run was still in progress",
+      ),
       expect.stringContaining("for 2027-01-20T03:02:00Z"),
     ]);
   });
@@ -316,7 +318,7 @@ describe("a scheduled job", () => {
   });
 
   it.each([
-    [{ cron: "0 3 31 4 *" }, "there is no such day"],
+    [{ cron: "0 3 31 4 *" }, "it never matches any date"],
     [{ cron: new Date(START) as unknown as string }, "must be a string"],
     [{ cron: "0 3 * * *", timeZone: "" }, "option timeZone must be"],
   ])("is refused if it would never run, or by the zone of each machine: %j", async (options, text) => {
@@ -396,7 +398,7 @@ describe("a scheduled job", () => {
     await often.schedule({ cron: "*/5 * * * *" });
     await rarely.schedule({ cron: "*/10 * * * *" });
     await time.advance(HOUR / 2);
-    expect([...often.warnings, ...rarely.warnings].join()).toContain("has another schedule on web-");
+    expect([...often.warnings, ...rarely.warnings].join()).toContain("has a different schedule on web-");
   });
 
   it("shows the next time of the new version, although a host with the old version ran it last", async () => {
@@ -437,7 +439,9 @@ describe("a scheduled job", () => {
     expect(text((await time.until(moved.locker.jobs(), LIMIT))[0]?.nextRunAt)).toBe("01-21T03:00");
     await moved.schedule({ cron: "20 3 * * *" });
     await time.advance(60_000);
-    expect(moved.warnings).toEqual([expect.stringContaining("is not caught up for 2027-01-20T03:20:00Z")]);
+    expect(moved.warnings).toEqual([
+      expect.stringContaining("not catch up on the run scheduled for 2027-01-20T03:20:00Z"),
+    ]);
   });
 
   it("warns once, long before its time, if too few backends answer", async () => {
@@ -472,7 +476,7 @@ describe("a scheduled job", () => {
       for (const backend of backends) backend.restart("lost");
       await time.advance(5 * 60_000);
       expect(runs).toEqual(["01-20T03:00"]);
-      expect(late.warnings.join()).toMatch(/did not run for 2027-01-20T03:00:00Z/);
+      expect(late.warnings.join()).toMatch(/skipped its run scheduled for 2027-01-20T03:00:00Z/);
     },
   );
 });

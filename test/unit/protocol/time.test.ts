@@ -28,10 +28,13 @@ describe("invariants", () => {
   it("say whose fault it is, and what was broken", () => {
     const broken = { name: "InvariantError", code: "INVARIANT" };
     expect(() => assert(false, "one is two")).toThrow(
-      expect.objectContaining({ ...broken, message: "quorum-lock broke its own invariant: one is two" }),
+      expect.objectContaining({
+        ...broken,
+        message: "quorum-lock violated an internal invariant: one is two",
+      }),
     );
     expect(() => unreachable("x" as never)).toThrow(
-      expect.objectContaining({ ...broken, message: "quorum-lock met a value outside its own union: x" }),
+      expect.objectContaining({ ...broken, message: "quorum-lock encountered an unexpected value: x" }),
     );
   });
 });

@@ -47,7 +47,7 @@ describe("advance", () => {
   it("refuses to run concurrently, backwards or forever", async () => {
     const time = world();
     const running = time.advance(10);
-    await expect(time.advance(10)).rejects.toThrow("advancing already");
+    await expect(time.advance(10)).rejects.toThrow("already advancing");
     await running;
     await expect(time.advance(-1)).rejects.toThrow("a finite number");
     await expect(time.advance(Number.NaN)).rejects.toThrow("a finite number");

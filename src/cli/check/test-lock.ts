@@ -1,9 +1,9 @@
-/** The trial lock of `check`. */
+/** The test lock of `check`. */
 import { randomBytes } from "node:crypto";
 import type { Backend, Deployment } from "../../store/backend.js";
 import { BackendError } from "../../errors/errors.js";
 
-export const TRIAL_PREFIX = "quorum-lock-check-";
+export const TEST_LOCK_PREFIX = "quorum-lock-check-";
 
 const LOCK_MS = 2_000;
 
@@ -13,7 +13,7 @@ const LOCK_MS = 2_000;
  */
 export async function tryLock(backend: Backend, deployment: Deployment): Promise<BackendError | undefined> {
   const store = backend.open(deployment);
-  const key = `${TRIAL_PREFIX}${randomBytes(6).toString("hex")}`;
+  const key = `${TEST_LOCK_PREFIX}${randomBytes(6).toString("hex")}`;
   // Don't create a missing table. It would belong to the user who runs `check`, who may not be the application's
   // user.
   const readOnly = store.metadataLocation?.namespaceOption === "table" ? true : undefined;
