@@ -19,8 +19,10 @@ import { orTimeout } from "../time/waiting.js";
 
 /** No reply counts as overdue before this. */
 const SUSPECT_MS = 100;
-/** The same for a backend that hasn't replied yet, since a new connection takes several round trips. */
+/** A caller that doesn't wait allows this much for a first reply, since a new connection takes several round trips. */
 const SUSPECT_UNKNOWN_MS = 1_000;
+/** For this long after a timeout, a backend is presumed to be still hung. */
+const RECENT_TIMEOUT_MS = 5_000;
 /** How long `close` waits for the last requests, and then again for the session. */
 const CLOSE_WITHIN_MS = 1_000;
 /** After this long without a request, a failed backend's state is reported as "unknown". */
@@ -305,15 +307,24 @@ export class Endpoint {
   }
 
   /**
-   * The time until the pending reply is overdue, or at most 0 if it already is. A reply is overdue after
-   * {@link SUSPECT_MS} or twice the peak latency, whichever is longer. A caller that won't retry allows
-   * {@link SUSPECT_UNKNOWN_MS} for a backend that has neither replied nor failed yet. This is only a hint, since a
-   * stalled process may have unread replies.
+   * The time until the pending reply is overdue, or at most 0 if it already is. This is only a hint, since a stalled
+   * process may have unread replies.
    */
   suspectInMs(now: Instant, doesNotWait: boolean): number {
-    const isUnknown = doesNotWait && this.peakLatencyMs === undefined && this.#healthy !== false;
-    const suspectMs = isUnknown ? SUSPECT_UNKNOWN_MS : Math.max(SUSPECT_MS, 2 * (this.peakLatencyMs ?? 0));
-    return suspectMs - this.awaitedMs(now);
+    return this.#patienceMs(now, doesNotWait) - this.awaitedMs(now);
+  }
+
+  /** How long a reply may take before it is overdue. */
+  #patienceMs(now: Instant, doesNotWait: boolean): number {
+    // Otherwise the retry after a split vote would wait for the same hung backend, and time out in the same way.
+    if (this.#hasJustTimedOut(now)) return SUSPECT_MS;
+    if (this.peakLatencyMs === undefined) return doesNotWait ? SUSPECT_UNKNOWN_MS : SUSPECT_MS;
+    return Math.max(SUSPECT_MS, 2 * this.peakLatencyMs);
+  }
+
+  #hasJustTimedOut(now: Instant): boolean {
+    if (this.lastFault?.code !== "BACKEND_TIMEOUT" || this.#failedAt === undefined) return false;
+    return elapsedMs(this.#failedAt, now) < RECENT_TIMEOUT_MS;
   }
 
   /** Sends pending releases one last time and closes the session, within twice {@link CLOSE_WITHIN_MS}. */

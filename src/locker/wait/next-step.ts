@@ -39,6 +39,8 @@ export interface CallState {
 const GIVE_UP: NextStep = { kind: "give-up" };
 /** Each round leaves fewer rivals, so a few retries are enough. */
 const MAX_SPLIT_RETRIES = 6;
+/** The rival that goes first needs up to one round trip for its random delay, and one for its attempt. */
+const HEAD_START_ROUND_TRIPS = 2;
 /** A lock counts as the same one if it has aged by this fraction of the time between two attempts. The rest is jitter. */
 const STEADY_FRACTION = 0.75;
 
@@ -66,10 +68,22 @@ function afterSplitVote({ splits, quorum }: CallState, lost: LostRound, random: 
   const retries = splits.length + 1;
   const answered = lost.votes.filter(({ vote }) => vote === "held" || vote === "granted");
   const roundTripMs = Math.max(1, ...answered.map((vote) => vote.elapsedMs));
-  const delayMs = roundTripMs * (0.5 + retries * random());
+  const headStart = retries === 1 && !goesFirst(answered) ? HEAD_START_ROUND_TRIPS : 0;
+  const delayMs = roundTripMs * (0.5 + headStart + retries * random());
 
-  const hasTime = retryingMs(splits, lost) + delayMs + roundTripMs <= lost.deadlineMs;
+  // Every call gets one retry, however slow the backends are. The last rival to release its votes may be the only one left.
+  const hasTime = retries === 1 || retryingMs(splits, lost) + delayMs + roundTripMs <= lost.deadlineMs;
   return retries <= MAX_SPLIT_RETRIES && hasTime ? { kind: "sleep-after-split", delayMs } : GIVE_UP;
+}
+
+/**
+ * Breaks the tie: the rival that got the vote of the first backend, by name, retries before the others. Random delays
+ * alone take several rounds, and distant backends leave time for only one or two. If the rivals name their backends
+ * differently, the random delays still separate them.
+ */
+function goesFirst(answered: readonly VoteReport[]): boolean {
+  const [first] = [...answered].sort((a, b) => (a.backend < b.backend ? -1 : 1));
+  return first?.vote === "granted";
 }
 
 /**
