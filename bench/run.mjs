@@ -72,7 +72,7 @@ async function measure(name) {
   console.error(`${name} took ${Math.round((performance.now() - startedAt) / 1_000)} s`);
   if (values.quick) return;
   const day = new Date().toISOString().slice(0, 10);
-  const machine = `${cpus().length} × ${cpus()[0]?.model.trim()} (load ${load.toFixed(1)})`;
+  const machine = `${cpus()[0]?.model.trim()} (${cpus().length} logical CPUs, load ${load.toFixed(1)})`;
   const software = [`Node ${process.versions.node}`, ...tools.versions].join(", ");
   const result = { measured: `${day} on ${machine} with ${software}`, columns: table.columns, rows };
   const results = { ...JSON.parse(readFileSync(RESULTS, "utf8")), [name]: result };

@@ -106,7 +106,7 @@ public final class QuorumLock {
         reader.setDaemon(true);
         reader.start();
 
-        // The sidecar ends the wait. This timeout only guards against a frozen sidecar.
+        // The sidecar enforces the wait limit. This timeout only guards against a frozen sidecar.
         var wait = String.valueOf(all.get("waitMs"));
         answered.await((wait.matches("\\d{1,10}") ? Long.parseLong(wait) : 300_000) + 30_000, TimeUnit.MILLISECONDS);
         if (token != null) {
@@ -138,7 +138,7 @@ public final class QuorumLock {
                 answered.countDown();
             }
         } catch (IOException error) {
-            // A broken connection ends the lock, like a closed one.
+            // A broken connection means that the lock is lost, just as a closed one does.
         } finally {
             over = true;
             answered.countDown();
@@ -181,7 +181,7 @@ public final class QuorumLock {
     }
 
     private static String encode(String text) {
-        // URLEncoder would write "?" instead, so different keys would share one lock.
+        // URLEncoder would replace invalid characters with "?", so different keys would share one lock.
         if (!UTF_8.newEncoder().canEncode(text)) throw new InvalidRequest("the key and the options must be valid Unicode");
         return URLEncoder.encode(text, UTF_8);
     }

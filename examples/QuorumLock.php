@@ -82,7 +82,7 @@ final class QuorumLock
         $this->closeOnExit();
         @fwrite($this->socket, "POST /lock?$query HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
 
-        // The sidecar ends the wait. This timeout only guards against a frozen sidecar.
+        // The sidecar enforces the wait limit. This timeout only guards against a frozen sidecar.
         $timeoutMs = (int) min(max(0, (float) ($options['waitMs'] ?? 300_000)), 2 ** 31) + 30_000;
         while ($this->token === null && $this->receive($timeoutMs));
         if ($this->token !== null) {

@@ -67,7 +67,7 @@ groups:
           summary: "The scheduled job {{ $labels.dlock_job }} is overdue"
           description: "Run `quorum-lock jobs`: it shows whether the last run is still going, and where."
 
-      # A run was dropped, for example because the previous one hangs, or a wrong clock blocks the job.
+      # A run was skipped (for example, because the previous one is hung), or a wrong clock is blocking the job.
       - alert: ScheduledJobSkipped
         expr: >
           min without (instance, pod) (dlock_job_skipped) > 0 or max without (instance, pod) (dlock_job_blocked) > 0
@@ -78,7 +78,7 @@ groups:
           description: "Run `quorum-lock jobs`: it names the reason."
 
       # A job's metrics disappear with the last host that schedules it, and so would the alerts above. This one fires for a
-      # day. To remove a job without it, pause the job a few minutes before.
+      # day. To remove a job without triggering this alert, pause the job a few minutes beforehand.
       - alert: ScheduledJobHasNoWorker
         expr: >
           max without (instance, pod) (max_over_time(dlock_job_next_run_timestamp_seconds[25h]))

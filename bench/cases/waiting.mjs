@@ -49,7 +49,7 @@ export async function waiting({ quick, startRedises, startWorker }) {
   const seen = await compare(turns, { rounds: quick ? 1 : 3, warmUp: false });
   const rows = Object.keys(turns).map((name) => [name, ...FIGURES.map((field) => seen.of(name, field))]);
   const columns = ["library", "locks/s", "median wait, ms", "p99, ms", "hand-over, ms"];
-  return { columns: [...columns, "commands per lock and server"], rows };
+  return { columns: [...columns, "commands per lock per server"], rows };
 }
 
 /** @param {readonly (readonly [asked: number, got?: number, released?: number])[]} turns */

@@ -155,7 +155,7 @@ export interface KeyRecord {
 export interface Waiting {
   /** The number of tickets. Each locker has one, no matter how many of its callers are waiting. */
   readonly tickets: number;
-  /** The start of the longest wait, in microseconds of hybrid time. */
+  /** The start of the longest wait, in microseconds on that waiter's wall clock. */
   readonly since: bigint;
 }
 

@@ -50,6 +50,7 @@ import { LockingRequests, type LockingRequest } from "./locking-requests.js";
 import { counterCorrupt, newerJobFormat } from "./backend-errors.js";
 import { READ_ONLY, MAY_CREATE, SessionMetadata, retryOnConflict } from "./session-metadata.js";
 
+/** Options for {@link openSession}. */
 export interface SessionOptions {
   /** Generates the random part of an incarnation. Default: 16 random bytes. */
   readonly newId?: () => string;

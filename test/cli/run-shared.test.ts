@@ -28,7 +28,7 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     expect(holders.stdout()).toMatch(/^k#permit-1 +held .*\nk#permit-2 +held .*\n$/);
     const fewer = cli(runArgs(servers, "--key k --permits 1 --wait 1s", ["true"]));
     expect(await fewer.exited).toBe(75);
-    expect(fewer.stderr()).toContain('semaphore "k" has 1 permits here, but "k#permit-2" is held');
+    expect(fewer.stderr()).toContain('semaphore "k" has a limit of 1 here, but "k#permit-2" is held');
     for (const each of two) each.signal("SIGTERM");
     for (const each of two) expect(await each.exited).toBe(143);
     expect(await run("20s", "exit 7").exited).toBe(7);

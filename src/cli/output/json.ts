@@ -35,8 +35,8 @@ export function list<T, E>(
 }
 
 export const FAULT_FIELDS: JsonFields<{ readonly backend: string; readonly error?: BackendError }> = {
-  code: field("string | null", "the [code](errors.md) of the fault", ({ error }) => error?.code),
-  error: field("string | null", "the message of the fault", ({ error }) => error?.message),
+  code: field("string | null", "the [error code](errors.md)", ({ error }) => error?.code),
+  error: field("string | null", "the error message", ({ error }) => error?.message),
 };
 
 export function printJson<T>(from: T, fields: JsonFields<T>): void {

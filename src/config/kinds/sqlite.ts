@@ -11,7 +11,7 @@ type DatabaseClass = new (path: string) => SqliteLike;
 export const sqliteKind: Kind = {
   kind: "sqlite",
   schemes: { sqlite: { tls: false } },
-  forms: "sqlite:PATH (the processes of one host)",
+  forms: "sqlite:PATH (locks within one host)",
   fields: ["name", "table", "synchronous"],
   hosts: "none",
   port: 0,

@@ -74,7 +74,7 @@ function hintFor(core: LockerCore, votes: readonly VoteReport[]): string | undef
     endpoints.some(({ index }) => view.isEmpty(index)) &&
     !view.haveAllAnswered;
   const aboutList = mayHaveGrown
-    ? "backends that were added to a list have no vote until quorum-lock change-servers has been run"
+    ? "newly added backends have no vote until you run quorum-lock change-servers"
     : membership.listMismatch();
 
   const hints = [bootstrapHint(core, votes), aboutList].filter((hint) => hint !== undefined);
@@ -98,7 +98,7 @@ function bootstrapHint(
     );
   if (isMembershipLost) {
     return (
-      "no reachable backend stores the membership, but the others may. If they are stopped, and no running client " +
+      "no reachable backend stores the membership, but an unreachable one may. If those are stopped, and no running client " +
       "can reach them, run quorum-lock init with this client's options"
     );
   }
