@@ -87,3 +87,12 @@ it("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
     "backend a: SSL alert: certificate required",
   );
 });
+
+it("an attempt whose grants came too late doesn't claim that the backends were silent", async () => {
+  const { stage, locker, process } = await startedStage();
+  const acquiring = locker.acquire("invoice:42", { ttlMs: 1_000, waitMs: 0 });
+  process.stall(2_000);
+
+  const error = await stage.error(acquiring);
+  expect(error.message).toMatch(/^too few backends responded in time for lock "invoice:42".* b1 granted/);
+});
