@@ -4,14 +4,21 @@ import zookeeper from "node-zookeeper-client";
 import { expect } from "vitest";
 import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { eventually } from "../../tools/kit.ts";
 import type { RunningCli } from "../running-cli.ts";
 import { test } from "../with-servers.ts";
 
 type Cli = (args: readonly string[]) => RunningCli;
 
 async function check(cli: Cli, url: string): Promise<{ readonly code: unknown; readonly text: string }> {
-  const run = cli(["check", "--backend", url]);
-  return { code: await run.exited, text: run.stdout().replaceAll(/\s+/g, " ") };
+  let result = { code: undefined as unknown, text: "" };
+  // A request that times out on a busy machine says nothing about permissions.
+  await eventually("check gets a response", async () => {
+    const run = cli(["check", "--backend", url]);
+    result = { code: await run.exited, text: run.stdout().replaceAll(/\s+/g, " ") };
+    return !result.text.includes("the server may still execute the request");
+  });
+  return result;
 }
 
 async function lock(cli: Cli, url: string): Promise<{ readonly code: unknown; readonly text: string }> {

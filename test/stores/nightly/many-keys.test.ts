@@ -48,7 +48,10 @@ for (const store of await allStores()) {
       expect(error).toBeUndefined();
       figure(`${store.server ?? store.kind}: quarantine with ${keys} keys`, `${ms.toFixed(0)} ms`);
       expect(operator.status().backends).toMatchObject([{ state: "quarantined" }]);
-      expect((await operator.inspect(`order-${keys - 1}`)).counter).toBeGreaterThan(0n);
+      // An inspection that times out on a busy machine reports no counter.
+      await eventually("the last key has its counter", async () => {
+        return (await operator.inspect(`order-${keys - 1}`)).counter > 0n;
+      });
     });
   });
 }
