@@ -55,7 +55,7 @@ export const EXIT_RULES: readonly { readonly codes: string; readonly meaning: st
   { codes: "0-255", meaning: "run: the exit code of the command" },
   {
     codes: "128+n",
-    meaning: "signal n terminated the command, or quorum-lock while it was waiting (130: Ctrl-C)",
+    meaning: "signal n terminated the command, or interrupted the wait for the lock (130: Ctrl-C)",
   },
 ];
 

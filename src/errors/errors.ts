@@ -152,7 +152,8 @@ export class InvalidOptionError extends QuorumLockError {
 
   /** `message` replaces the standard "must be" wording where that doesn't fit, as for an unknown option. */
   constructor(option: string, rule: string, value: unknown, message?: string) {
-    super(message ?? `option ${option} must be ${rule}; got ${formatValue(value)}`);
+    const subject = option === "options" ? option : `option ${option}`;
+    super(message ?? `${subject} must be ${rule}; got ${formatValue(value)}`);
     this.option = option;
     this.rule = rule;
     this.value = withoutSecret(value);

@@ -85,7 +85,8 @@ export function Cron(cron: string, options: CronOptions = {}): CronDecorator {
   return (prototype, method) => {
     if (typeof prototype === "function") {
       const where = `${prototype.name}.${String(method)}`;
-      throw new InvalidOptionError("method", "an instance method, because @Cron cannot be static", where);
+      const message = `@Cron needs an instance method, but ${where} is static`;
+      throw new InvalidOptionError("method", "an instance method", where, message);
     }
     const value = [...ownDeclarations(prototype), { method, cron, options }];
     Object.defineProperty(prototype, DECLARATIONS, { value, configurable: true });

@@ -91,7 +91,7 @@ test.each(pages)("%s is no longer than it may be", (page) => {
   );
 });
 
-test("users read 14,000 words at most, with the page of their server", () => {
+test("all guides together, with the page of one server, stay within the total word limit", () => {
   const length = (page: string): number => wordsIn(written(page));
   const ofServers = pages.filter(isOfServer).map(length);
   const others = [...pages.filter((page) => !isOfServer(page) && page !== "README.md"), ...ALSO_READ].map(

@@ -122,7 +122,7 @@ export class Redundancy {
   }
 
   #outlook(left: number, all: number): string {
-    if (left === all) return `all ${all} backends hold the lock again`;
+    if (left === all) return `${all === 1 ? "it holds" : `all ${all} backends hold`} the lock again`;
     const counts = `${left} of ${all} left, ${this.#needed} needed`;
     // A quarantined backend accepts the lock back from its holder after two seconds.
     const reachable = this.#locker.status().backends.filter(({ state }) => state !== "faulty").length;

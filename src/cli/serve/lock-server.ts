@@ -79,7 +79,7 @@ function checkSender({ headers, socket }: IncomingMessage, path: string, server:
   const isLocal = [socket.remoteAddress, socket.localAddress].every((end) => LOOPBACK.test(end ?? ""));
   // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header.
   if (isLocal && !LOCAL_NAME.test(headers.host ?? "")) {
-    throw new RequestError(403, "the Host header is not allowed; use the address 127.0.0.1");
+    throw new RequestError(403, "this Host value is not allowed; use the address 127.0.0.1");
   }
   // The address of a Unix socket is its path.
   if (!isLocal && path === "/lock" && typeof server.address() !== "string") {

@@ -135,7 +135,7 @@ class ProcessRenewalWorker implements RenewalWorker {
     this.#hasWarned = true;
     reporter.alert(
       `the renewal worker cannot run (${reason.split("\n")[0]}), so a job that blocks the event loop for longer than its TTL ` +
-        `will lose its lock. Keep quorum-lock and its clients out of the bundle and deploy them in node_modules ` +
+        `will lose its lock. Keep quorum-lock and its client packages out of the bundle and deploy them in node_modules ` +
         `(Next.js: serverExternalPackages and outputFileTracingIncludes), or set maxBlockMs: 0 to disable the worker`,
       "QUORUM_LOCK_RENEWAL_WORKER",
     );

@@ -98,8 +98,8 @@ function bootstrapHint(
     );
   if (isMembershipLost) {
     return (
-      "no reachable backend stores the membership, but an unreachable one may. If those are stopped, and no running client " +
-      "can reach them, run quorum-lock init with this client's options"
+      "no reachable backend stores the membership, but the unreachable ones may. If they are stopped, and no running " +
+      "client can reach them, run quorum-lock init with this client's options"
     );
   }
 
