@@ -3,6 +3,9 @@
 /** The published documentation. Messages link to it, because the package doesn't include it. */
 export const DOCS = "https://quorum-lock.github.io/quorum-lock";
 
+/** Goes into the message of a fault that leaves the request's outcome unknown. */
+export const MAY_STILL_EXECUTE = "(the server may still execute the request)";
+
 const UNREACHABLE = "check that the server is running and reachable, and not overloaded";
 /** Append the kind of backend to link to its page. */
 export const GRANT_PERMISSIONS: string = `grant the user the required permissions: ${DOCS}/adapters/`;

@@ -12,10 +12,8 @@ import {
   messageWithoutBackend,
   type BackendErrorCode,
 } from "../errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../errors/remedies.js";
 import type { MetadataLocation } from "./store.js";
-
-/** Goes into the message of a fault that leaves the request's outcome unknown. */
-export const MAY_STILL_EXECUTE = "(the server may still execute the request)";
 
 const DURABILITY_SETTINGS: Readonly<Record<Durability, string>> = {
   volatile: "volatile",

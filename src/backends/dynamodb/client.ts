@@ -5,7 +5,7 @@ import {
   messageWithoutBackend,
   type BackendErrorCode,
 } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
 

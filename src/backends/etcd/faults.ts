@@ -1,6 +1,7 @@
 /** Converts the errors of etcd3 and etcd to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE, lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 import { isNotSent } from "./policies.js";
 
 /** etcd rejects a JSON Web Token as soon as any user or role has changed. */

@@ -1,6 +1,7 @@
 /** Converts the errors of the MongoDB driver and server to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE, lostConnectionFault } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { lostConnectionFault } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];

@@ -1,6 +1,6 @@
 /** A timeout for client libraries that have none. */
 import { BackendError } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 
 export interface Bound {
   readonly backend: string;

@@ -1,6 +1,7 @@
 /** Connects to the servers of the user's client. All lockers in the process share one connection at a time. */
 import { BackendError } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE, closedFault, withBackendName } from "../../store/backend-errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { closedFault, withBackendName } from "../../store/backend-errors.js";
 import { SharedByClient } from "../shared/shared-by-client.js";
 import { withTimeout } from "../shared/with-timeout.js";
 import { Calls } from "./calls.js";

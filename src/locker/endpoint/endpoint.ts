@@ -3,11 +3,11 @@
  * and latency, and retries what must arrive. Whether it is a member is up to `membership/`.
  */
 import type { Backend, BackendIdentity, BackendSession } from "../../store/backend.js";
-import { MAY_STILL_EXECUTE } from "../../store/backend-errors.js";
 import { openSession } from "../../store/session.js";
 import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import { adaptiveDeadlineMs, requestDeadlineMs } from "../../protocol/timing.js";
 import { BackendError, LASTING_FAULTS, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 import type { ResolvedOptions } from "../../options/locker.js";
 import { createCircuitBreaker, type CircuitBreaker } from "./circuit-breaker.js";
 import type { ClockWatch } from "./clock-watch.js";
