@@ -24,6 +24,8 @@ const GIVE_UP_AFTER_MS = 60_000;
 const STDERR = 3;
 
 let orders: Orders | undefined;
+/** The orders that a replacement falls back on if quorum-lock dies before sending any. Empty otherwise. */
+let initialOrders = process.env["WATCHDOG_INITIAL_ORDERS"] ?? "";
 /** Set once the command is being terminated, whether by this process or by quorum-lock. */
 let killAt: SharedInstant | undefined;
 let isAlone = false;
@@ -41,6 +43,7 @@ createInterface({ input: process.stdin })
 function handleMessage(line: string): void {
   const message = JSON.parse(line) as WatchdogMessage;
   if (message === "stop") process.exit(0);
+  initialOrders = "";
   orders = message;
   if (orders.terminated) killAt = earlier(killAt ?? orders.killAt, orders.killAt);
   process.stdout.write("acknowledged\n");
@@ -50,7 +53,8 @@ function handleMessage(line: string): void {
 function goOnAlone(): void {
   if (isAlone) return;
   isAlone = true;
-  check();
+  if (initialOrders === "") check();
+  else handleMessage(initialOrders);
 }
 
 /** Sends the signals that are due, and sets the timer for the next ones. */

@@ -69,7 +69,9 @@ export class Watchdog {
 
   #start(): ChildProcess {
     this.#startedAtMs = performance.now();
-    const env = helperEnvironment(process.env);
+    // A replacement also gets its orders in the environment, because we may be killed before we can write them.
+    const orders = this.#orders === undefined ? "" : lineOf(this.#orders);
+    const env = { ...helperEnvironment(process.env), WATCHDOG_INITIAL_ORDERS: orders };
     const child = spawn(process.execPath, [PROGRAM], {
       // A separate session, so that Ctrl-C and a terminal hangup don't reach it.
       detached: true,
@@ -92,7 +94,7 @@ export class Watchdog {
         .on("error", () => undefined)
         .on("line", (line) => this.#child === child && this.#handleLine(line));
     }
-    if (this.#orders !== undefined) child.stdin?.write(lineOf(this.#orders));
+    if (orders !== "") child.stdin?.write(orders);
     return child;
   }
 
