@@ -12,7 +12,7 @@ test("a file with two hard links is refused under both names", async ({ path, re
   await mkdir(other);
   await link(path, join(other, "locks.db"));
   for (const name of [join(other, "locks.db"), path]) {
-    await expectFault(acquire(onHost(name, {}), "k", { owner: BOB }), "BACKEND_UNSUPPORTED", /2 names/);
+    await expectFault(acquire(onHost(name, {}), "k", { owner: BOB }), "BACKEND_UNSUPPORTED", /2 hard links/);
   }
   expect((await before.inspect("k")).lock, "who had it open goes on").toMatchObject({ owner: ALICE });
 });
