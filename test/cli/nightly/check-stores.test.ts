@@ -10,18 +10,27 @@ import { test } from "../with-servers.ts";
 
 type Cli = (args: readonly string[]) => RunningCli;
 
-async function check(cli: Cli, url: string): Promise<{ readonly code: unknown; readonly text: string }> {
-  let result = { code: undefined as unknown, text: "" };
-  // A request that times out on a busy machine says nothing about permissions.
-  await eventually("check gets a response", async () => {
-    const run = cli(["check", "--backend", url]);
-    result = { code: await run.exited, text: run.stdout().replaceAll(/\s+/g, " ") };
-    return !result.text.includes("the server may still execute the request");
-  });
-  return result;
+interface Outcome {
+  readonly code: unknown;
+  readonly text: string;
 }
 
-async function lock(cli: Cli, url: string): Promise<{ readonly code: unknown; readonly text: string }> {
+async function check(cli: Cli, url: string): Promise<Outcome> {
+  const run = cli(["check", "--backend", url]);
+  return { code: await run.exited, text: run.stdout().replaceAll(/\s+/g, " ") };
+}
+
+/** Repeats `check` if a request times out on a busy machine, since that says nothing about permissions. */
+async function checkPermissions(cli: Cli, url: string): Promise<Outcome> {
+  let outcome: Outcome = { code: undefined, text: "" };
+  await eventually("check gets a response", async () => {
+    outcome = await check(cli, url);
+    return !outcome.text.includes("the server may still execute the request");
+  });
+  return outcome;
+}
+
+async function lock(cli: Cli, url: string): Promise<Outcome> {
   const run = cli(["run", "--backend", url, "--key", "job", "--wait", "20s", "--", "true"]);
   return { code: await run.exited, text: run.stderr() };
 }
@@ -32,12 +41,12 @@ async function expectAdvice(
   urls: { denied: string; advised: string },
   place: string,
 ): Promise<void> {
-  for (const { code, text } of [await lock(cli, urls.denied), await check(cli, urls.denied)]) {
+  for (const { code, text } of [await lock(cli, urls.denied), await checkPermissions(cli, urls.denied)]) {
     expect(code).not.toBe(0);
     expect(text).toContain(place);
   }
   expect(await lock(cli, urls.advised)).toMatchObject({ code: 0 });
-  expect(await check(cli, urls.advised)).toMatchObject({ code: 0 });
+  expect(await checkPermissions(cli, urls.advised)).toMatchObject({ code: 0 });
 }
 
 await describeWithServer("mongodb-8", "check on MongoDB", () => {
@@ -77,7 +86,7 @@ await describeWithServer("mongodb-8", "check on MongoDB", () => {
     });
 
     const denied = `${server.url.replace("//", "//app:secret@")}/shop?authSource=admin`;
-    await expectAdvice(cli, { denied, advised: `${denied}&database=shop` }, "readWrite on quorum_lock");
+    await expectAdvice(cli, { denied, advised: `${denied}&database=shop` }, "readWrite role on quorum_lock");
   });
 });
 
