@@ -40,7 +40,8 @@ for (const store of await allStores()) {
       const [backend = expect.fail("no backend")] = config.options.backends;
       const operator = locker(config.options);
       await operator.withLock("first", () => undefined);
-      const keys = backend.capabilities.quarantineRewritesKeys === true ? KEYS : FEWER_KEYS;
+      const rewritesKeys = backend.capabilities.quarantineRewritesKeys === true;
+      const keys = rewritesKeys ? KEYS : FEWER_KEYS;
       await fill(backend, keys);
 
       const { ms, error } = await timed(operator.quarantine(backend.name));
@@ -48,10 +49,10 @@ for (const store of await allStores()) {
       expect(error).toBeUndefined();
       figure(`${store.server ?? store.kind}: quarantine with ${keys} keys`, `${ms.toFixed(0)} ms`);
       expect(operator.status().backends).toMatchObject([{ state: "quarantined" }]);
-      // An inspection that times out on a busy machine reports no counter.
-      await eventually("the last key has its counter", async () => {
-        return (await operator.inspect(`order-${keys - 1}`)).counter > 0n;
-      });
+      // Rewriting the keys can outlast the quarantine. `inspect` can't read the backend again until the next acquire
+      // has restored its membership.
+      if (rewritesKeys) await operator.withLock("after", { waitMs: 90_000 }, () => undefined);
+      expect((await operator.inspect(`order-${keys - 1}`)).counter).toBeGreaterThan(0n);
     });
   });
 }
