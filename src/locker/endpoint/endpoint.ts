@@ -412,3 +412,11 @@ export function answersDeadlineMs(
   ];
   return adaptiveDeadlineMs(ttlMs, slowest ?? 0);
 }
+
+/** Whether the wait is shorter than a single attempt may take, so that the call can't count on a second one. */
+export function isShortWait(
+  locker: Parameters<typeof answersDeadlineMs>[0],
+  { waitMs, ttlMs }: { readonly waitMs: number; readonly ttlMs: number },
+): boolean {
+  return waitMs < answersDeadlineMs(locker, ttlMs, true);
+}
