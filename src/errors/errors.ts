@@ -340,12 +340,8 @@ export class NoQuorumError extends AcquireFailureError {
 
   /** `hint` says what to do if the backends have never been bootstrapped. */
   constructor(data: AcquireFailureData, hint?: string) {
-    // If most backends granted the lock or were about to, the attempt simply ran out of time.
-    const healthy = data.votes.filter(({ vote }) => vote === "granted" || vote === "no-answer");
-    const wasLate = 2 * healthy.length > data.votes.length && healthy.some(({ vote }) => vote === "granted");
-    const responded = wasLate ? "responded in time" : "responded";
     super(
-      `too few backends ${responded} for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
+      `too few backends responded in time for lock ${formatValue(data.key)}${hint === undefined ? "" : `; ${hint}`}`,
       data,
       remedyAgainst(data),
     );

@@ -71,7 +71,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expect(early).toMatch(
       /2 of 5 left, 3 needed: the lock cannot be renewed, and will be lost unless the backends recover$/,
     );
-    expect(line).toMatch(/too few backends responded for lock "k"/);
+    expect(line).toMatch(/too few backends responded in time for lock "k"/);
     for (const each of servers.slice(0, 3)) expect(line).toContain(`127.0.0.1:${each.port} failed`);
     // SIGTERM comes first. On a busy machine the watchdog sends one, too.
     expect(run.stdout()).toMatch(/^(SIGTERM\n)+$/);

@@ -65,7 +65,7 @@ it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
     const lines = uncaught(error);
     expect(lines.join("\n")).toContain("errors.test.ts");
     expect(lines.slice(-5)).toEqual([
-      expect.stringMatching(/^too few backends responded for lock "invoice:42".* \(.*\):$/),
+      expect.stringMatching(/^too few backends responded in time for lock "invoice:42".* \(.*\):$/),
       ...["b1", "b2", "b3"].map(
         (name) => expect.stringMatching(`^  ${name} failed \\(connection refused`) as unknown,
       ),
