@@ -30,6 +30,18 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     expectGoneInTime("quorum-lock killed with -9 after its watchdog", run, beats);
   });
 
+  test("ends the command in time when quorum-lock is killed while replacing its watchdog", async ({
+    startJob,
+  }) => {
+    const preload = new URL("./die-after-replacing-watchdog.mjs", import.meta.url);
+    const env = { NODE_OPTIONS: `--import ${preload.href}` };
+    const { run, beats } = await startJob({ server, words: ["ignore-term"], env });
+    process.kill(run.watchdogPid(), "SIGKILL");
+    await untilGone(beats);
+    expect(await run.exited).toBe(-1);
+    expectGoneInTime("quorum-lock killed while replacing its watchdog", run, beats);
+  });
+
   test("ends the command in time without the watchdog when all servers are dead", async ({ startJob }) => {
     const { run, servers, beats } = await startJob({ server });
     process.kill(run.watchdogPid(), "SIGSTOP");

@@ -69,6 +69,7 @@ interface JobOptions extends Required<Pick<RedisOptions, "server">> {
   readonly options?: string;
   /** Arguments of `job.mjs`. The default ignores SIGTERM and has a child process that does so too. */
   readonly words?: readonly string[];
+  readonly env?: CliOptions["env"];
 }
 
 interface RunningJob {
@@ -128,7 +129,7 @@ export const test = plainTest.extend<Tools>({
       const servers = await redises(n, { server });
       const beats = join(folder, "beats");
       const all = `--key k --ttl ${ttl} --log-level debug ${options}`.trim();
-      const run = cli(runArgs(servers, all, jobArgv(beats, ...words)));
+      const run = cli(runArgs(servers, all, jobArgv(beats, ...words)), { env: job.env ?? {} });
       await untilAlive(beats, words.some((word) => word.startsWith("grandchild")) ? 2 : 1, run.stderr);
       await untilExtended(run);
       return { run, servers, beats };

@@ -24,8 +24,8 @@ const GIVE_UP_AFTER_MS = 60_000;
 const STDERR = 3;
 
 let orders: Orders | undefined;
-/** The orders that a replacement falls back on if quorum-lock dies before sending any. Empty otherwise. */
-let initialOrders = process.env["WATCHDOG_INITIAL_ORDERS"] ?? "";
+/** The orders that a replacement falls back on if quorum-lock dies before sending any. */
+let initialOrders = process.env["WATCHDOG_INITIAL_ORDERS"];
 /** Set once the command is being terminated, whether by this process or by quorum-lock. */
 let killAt: SharedInstant | undefined;
 let isAlone = false;
@@ -43,7 +43,7 @@ createInterface({ input: process.stdin })
 function handleMessage(line: string): void {
   const message = JSON.parse(line) as WatchdogMessage;
   if (message === "stop") process.exit(0);
-  initialOrders = "";
+  initialOrders = undefined;
   orders = message;
   if (orders.terminated) killAt = earlier(killAt ?? orders.killAt, orders.killAt);
   process.stdout.write("acknowledged\n");
@@ -53,7 +53,7 @@ function handleMessage(line: string): void {
 function goOnAlone(): void {
   if (isAlone) return;
   isAlone = true;
-  if (initialOrders === "") check();
+  if (initialOrders === undefined) check();
   else handleMessage(initialOrders);
 }
 

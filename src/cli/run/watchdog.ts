@@ -69,8 +69,9 @@ export class Watchdog {
 
   #start(): ChildProcess {
     this.#startedAtMs = performance.now();
-    // A replacement also gets its orders in the environment, because we may be killed before we can write them.
-    const orders = this.#orders === undefined ? "" : lineOf(this.#orders);
+    // A replacement also gets its orders in the environment. Otherwise, if we were killed before writing them, it
+    // would assume that no command was started and exit, and the command would outlive its lock.
+    const orders = this.#orders === undefined ? undefined : lineOf(this.#orders);
     const env = { ...helperEnvironment(process.env), WATCHDOG_INITIAL_ORDERS: orders };
     const child = spawn(process.execPath, [PROGRAM], {
       // A separate session, so that Ctrl-C and a terminal hangup don't reach it.
@@ -94,7 +95,7 @@ export class Watchdog {
         .on("error", () => undefined)
         .on("line", (line) => this.#child === child && this.#handleLine(line));
     }
-    if (orders !== "") child.stdin?.write(orders);
+    if (orders !== undefined) child.stdin?.write(orders);
     return child;
   }
 
