@@ -1,8 +1,8 @@
 /**
  * Probes the servers on behalf of all scheduled jobs of a locker.
  *
- * A data loss is dated by the first request after it. If a server restarted yesterday and nobody has talked to it since,
- * the first request at 03:00 would date the loss to 03:00, and the 03:00 run would be skipped as unknown. So the servers
+ * Data loss is recorded at the first request after it. If a server restarted yesterday and nobody has talked to it since,
+ * the first request at 03:00 would record the loss at 03:00, and the 03:00 run would be skipped as unknown. So the servers
  * are probed before each scheduled time: once early enough for a quarantine to end, and once at the last moment.
  */
 import { probe } from "../locker/query/query.js";

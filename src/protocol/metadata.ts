@@ -39,7 +39,7 @@ export interface Metadata {
    * quorums. It turns "no record" into "has not run" (`last-run.ts`). In milliseconds of the server's wall clock, or
    * of a client's if the server has none. It is 0 if the server has never lost data or changed its membership.
    *
-   * A data loss is dated by the first request after it, never by the server's uptime. A server that was started from a
+   * The time of data loss is that of the first request after it, never derived from uptime. A server started from a
    * copy may have run next to the original for days before clients were switched over to it.
    */
   readonly since: number;

@@ -487,7 +487,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
  *
  * Some stores, such as a standalone MongoDB, let readers see a write before it is on disk. Suppose the disk stalls,
  * an acquire times out, and its retry finds the lock in place. If the retry reported a grant without writing, a crash
- * would erase a lock that has a holder. So only an acknowledged write proves a success.
+ * would erase a lock that has a holder. So only an acknowledged write proves success.
  */
 function durably(step: Pick<Step<unknown>, "next">, stored: LockRecord | undefined): LockRecord | undefined {
   return step.next ?? stored;
