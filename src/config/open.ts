@@ -49,8 +49,6 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
 /** Maps an adapter's option to our property, where the names differ. */
 const PROPERTIES: Readonly<Record<string, string>> = {
   token: "password",
-  requestTimeoutMs: "requestTimeout",
-  callTimeoutMs: "requestTimeout",
 };
 
 /** Turns an adapter's or client's error into a `ConfigError` that says where the value was set. */

@@ -55,15 +55,20 @@ const CLIENTS: Readonly<Record<string, Open>> = {
     const tls = credentials === undefined ? {} : { credentials: Object.fromEntries(files) };
     return { backend: etcd(new Etcd3({ ...settings, ...tls }), options) };
   },
-  async memjs({ host, port, username, password }, options) {
+  async memjs({ host, port, username, password, conntimeout }, options) {
     const { memcached } = await import("../backends/memcached.js");
     const { Client, Server } = await import("memjs");
-    return { backend: memcached(new Client([new Server(host, port, username, password, {})], {}), options) };
+    return {
+      backend: memcached(
+        new Client([new Server(host, port, username, password, { conntimeout })], {}),
+        options,
+      ),
+    };
   },
-  async "node-zookeeper-client"({ address, credentials, acl }, options) {
+  async "node-zookeeper-client"({ address, sessionTimeout, credentials, acl }, options) {
     const { zookeeper } = await import("../backends/zookeeper.js");
     const { ACL, createClient, Id } = await import("node-zookeeper-client");
-    const client = createClient(address);
+    const client = createClient(address, { sessionTimeout });
     for (const { scheme, auth } of credentials) client.addAuthInfo(scheme, Buffer.from(auth));
     const own = acl?.map(({ permission, id }: Data) => new ACL(permission, new Id(id.scheme, id.id)));
     return { backend: zookeeper(client, { ...options, acl: own }) };

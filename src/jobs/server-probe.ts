@@ -5,6 +5,7 @@
  * the first request at 03:00 would record the loss at 03:00, and the 03:00 run would be skipped as unknown. So the servers
  * are probed before each scheduled time: once early enough for a quarantine to end, and once at the last moment.
  */
+import { awaitConnections } from "../locker/query/await-connections.js";
 import { probe } from "../locker/query/query.js";
 import type { LockerCore } from "../locker/core.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
@@ -49,6 +50,7 @@ export class ServerProbe {
   async #probe(): Promise<void> {
     const { endpoints, membership, draining, system } = this.#core;
     this.#probedAt = system.now();
+    await awaitConnections(this.#core, "quorum");
     // A probe rejects only if the locker is closed.
     await Promise.allSettled(endpoints.map((endpoint) => probe(this.#core, endpoint)));
     if (draining.interrupted()) return;

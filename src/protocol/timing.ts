@@ -77,6 +77,11 @@ export function bootstrapPauseMs(
   return Math.ceil((longest * (1 + rho)) / (1 - rho)) + 1;
 }
 
+/** The part of the bootstrap pause that is meant for a lease holder's new connection. */
+export function reconnectAllowanceMs(maxTtlMs: number): number {
+  return 2 * heartbeatIntervalMs(maxTtlMs);
+}
+
 export interface RenewalState {
   /** The time until the lease expires, on the local clock. */
   readonly remainingMs: number;

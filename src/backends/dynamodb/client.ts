@@ -54,11 +54,11 @@ export function isClient(client: unknown): client is DynamoLike {
 }
 
 /**
- * A view of the client that shares its connections and credentials, but has its own middleware. That adds the
+ * A view of the client that shares its credentials, but has its own request handler and middleware. That adds the
  * `Date` header, which is the server's clock, to each response. It also disables retries: a retried write would
  * mistake its own first attempt for a conflict, or write a lock after its owner has given up.
  */
-export function ownView(client: DynamoLike): DynamoLike {
+export function ownView(client: DynamoLike, requestHandler: unknown): DynamoLike {
   const stack = (client.middlewareStack as Stack).clone();
   const adding =
     (next: Next): Next =>
@@ -69,7 +69,11 @@ export function ownView(client: DynamoLike): DynamoLike {
 
   stack.add(adding, { step: "deserialize", priority: "high", name: "quorumLock" });
   stack.add((next) => next, RETRIES);
-  return Object.create(client, { middlewareStack: { value: stack } }) as DynamoLike;
+  const config = { ...client.config, requestHandler };
+  return Object.create(client, {
+    middlewareStack: { value: stack },
+    config: { value: config },
+  }) as DynamoLike;
 }
 
 /** True if a write's condition failed. */

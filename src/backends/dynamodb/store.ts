@@ -21,16 +21,18 @@ import type {
   Written,
 } from "../../store/store.js";
 import { good, warning } from "../shared/findings.js";
+import { fieldOf } from "../shared/field-of.js";
+import { requestFaultOf } from "../shared/http-agent.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
-import { closedFault, notALockRecord, orDenied } from "../../store/backend-errors.js";
-import { withTimeout } from "../shared/with-timeout.js";
-import { faultOf, isConflict, otherRegion, ownView, unconfirmed, type DynamoLike } from "./client.js";
+import { notALockRecord, orDenied } from "../../store/backend-errors.js";
+import { shareConnection, type SharedConnection } from "../shared/kept-connection.js";
+import { faultOf, isConflict, otherRegion, unconfirmed, type DynamoLike } from "./client.js";
+import { dialOptions, type Operation, type Send } from "./connection.js";
 
 export interface DynamoStoreOptions {
   readonly name: string;
   readonly table: string;
-  readonly requestTimeoutMs: number;
 }
 
 /** Any item, including those of other applications. */
@@ -46,24 +48,24 @@ interface Answer {
   readonly TimeToLiveDescription?: { readonly AttributeName?: string; readonly TimeToLiveStatus?: string };
 }
 
-type ReadOperation = "batchGetItem" | "scan" | "describeTimeToLive";
-
 const METADATA_KEY = "meta";
 const RECORD_PREFIX = "key ";
 const JOB_PREFIX = "job ";
 
 export class DynamoStore implements Store<string> {
   readonly metadataLocation: MetadataLocation;
+  readonly connectivity: SharedConnection<Send>;
   readonly #client;
   readonly #options;
-  #closed = false;
 
   constructor(client: DynamoLike, options: DynamoStoreOptions) {
     this.metadataLocation = {
       description: `the item "${METADATA_KEY}" of the table ${options.table}`,
       namespaceOption: "table",
     };
-    this.#client = ownView(client);
+    const firstRead = itemsRequest(options.table, [METADATA_KEY]);
+    this.connectivity = shareConnection(client, dialOptions(client, options.name, firstRead));
+    this.#client = client;
     this.#options = options;
   }
 
@@ -163,7 +165,7 @@ export class DynamoStore implements Store<string> {
   }
 
   async close(): Promise<void> {
-    this.#closed = true;
+    await this.connectivity.leave();
   }
 
   /** Returns the items in the order of `ids`. */
@@ -171,9 +173,11 @@ export class DynamoStore implements Store<string> {
     ids: readonly string[],
   ): Promise<{ readonly date: unknown; readonly items: readonly (Item | undefined)[] }> {
     const { name, table } = this.#options;
-    const Keys = ids.map((id) => ({ key: { S: id } }));
-    const input = { RequestItems: { [table]: { Keys, ConsistentRead: true } } };
-    const { date, Responses, UnprocessedKeys = {} } = await this.#fetch("batchGetItem", input);
+    const {
+      date,
+      Responses,
+      UnprocessedKeys = {},
+    } = await this.#fetch("batchGetItem", itemsRequest(table, ids));
     // An item that throttling omitted from the response must not be mistaken for a missing one.
     if (Object.keys(UnprocessedKeys).length > 0) {
       const what = "the read was throttled and is incomplete";
@@ -198,7 +202,7 @@ export class DynamoStore implements Store<string> {
    * Writes the item if it still has the version `seen`, or is still missing. Resolves to its new version, or to
    * undefined on a conflict.
    */
-  #write(item: Item, seen: string | undefined): Promise<string | undefined> {
+  async #write(item: Item, seen: string | undefined): Promise<string | undefined> {
     const version = randomUUID();
     const condition =
       seen === undefined
@@ -209,41 +213,42 @@ export class DynamoStore implements Store<string> {
             ExpressionAttributeValues: { ":seen": { S: seen } },
           };
     const Item = { ...item, version: { S: version } };
-    return this.#ask(async (abortSignal) => {
-      try {
-        await this.#client.putItem({ TableName: this.#options.table, Item, ...condition }, { abortSignal });
-        return version;
-      } catch (error) {
-        if (isConflict(error)) return undefined;
-        throw error;
-      }
-    });
+    try {
+      await this.#ask("putItem", { TableName: this.#options.table, Item, ...condition });
+      return version;
+    } catch (error) {
+      if (isConflict(fieldOf(error, "cause"))) return undefined;
+      throw error;
+    }
   }
 
   /** Retries a read once if the connection is broken, because an AWS Lambda function thaws with dead connections. */
-  #fetch(operation: ReadOperation, input: object): Promise<Answer> {
-    return this.#ask(async (abortSignal) => {
-      const read = (): Promise<Answer> => this.#client[operation](input, { abortSignal }) as Promise<Answer>;
+  async #fetch(operation: Exclude<Operation, "putItem">, input: object): Promise<Answer> {
+    try {
+      return await this.#ask(operation, input);
+    } catch (error) {
+      if (fieldOf(error, "code") !== "BACKEND_DISCONNECTED") throw error;
+      // Connections usually break together. After one turn of the event loop, Node has discarded them all.
+      await new Promise((resolve) => setImmediate(resolve));
+      return this.#ask(operation, input);
+    }
+  }
+
+  #ask(operation: Operation, input: object): Promise<Answer> {
+    const { name } = this.#options;
+    return this.connectivity.use(async ({ link, client: send }) => {
       try {
-        return await read();
+        return (await link.request(() => send(operation, input))) as Answer;
       } catch (error) {
-        if (faultOf(this.#options.name, error).code !== "BACKEND_DISCONNECTED") throw error;
-        // Connections usually break together. After one turn of the event loop, Node has discarded them all.
-        await new Promise((resolve) => setImmediate(resolve));
-        return read();
+        throw requestFaultOf(name, link, faultOf(name, error));
       }
     });
   }
+}
 
-  async #ask<T>(send: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { name: backend, requestTimeoutMs: timeoutMs } = this.#options;
-    if (this.#closed) throw closedFault(backend);
-    const request = new AbortController();
-    const bound = { backend, timeoutMs, onTimeout: () => request.abort() };
-    return withTimeout(bound, () => send(request.signal)).catch((error: unknown) => {
-      throw faultOf(backend, error);
-    });
-  }
+function itemsRequest(table: string, ids: readonly string[]): object {
+  const Keys = ids.map((id) => ({ key: { S: id } }));
+  return { RequestItems: { [table]: { Keys, ConsistentRead: true } } };
 }
 
 function recordItem(key: string, record: LockRecord): Item {

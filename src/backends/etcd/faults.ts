@@ -1,11 +1,13 @@
 /** Converts the errors of etcd3 and etcd to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
 import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
-import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
-import { isNotSent } from "./policies.js";
+import { lostConnectionFault, notConnectedFault, withBackendName } from "../../store/backend-errors.js";
 
 /** etcd rejects a JSON Web Token as soon as any user or role has changed. */
 const OLD_TOKEN = /revision of auth store is old/;
+
+const NOT_SENT =
+  /14 UNAVAILABLE: (No connection established|Name resolution failed|Channel closed before call)/;
 
 const REPLIES: readonly (readonly [says: RegExp, code: BackendErrorCode, what: string])[] = [
   [
@@ -21,19 +23,30 @@ const REPLIES: readonly (readonly [says: RegExp, code: BackendErrorCode, what: s
 ];
 
 export function faultOf(backend: string, error: unknown): BackendError {
-  if (error instanceof BackendError && error.backend === backend) return error;
+  if (error instanceof BackendError) return withBackendName(backend, error);
   const message = messageOf(error);
   const fault = (code: BackendErrorCode, what: string): BackendError =>
     new BackendError(code, { backend, what }, error);
 
   for (const [says, code, what] of REPLIES)
     if (says.test(message)) return fault(code, `${what} (${message})`);
-  if (isNotSent(error)) return notConnectedFault(backend, error);
-  if (/4 DEADLINE_EXCEEDED|request timed out|leader changed|no leader/.test(message)) {
+  if (NOT_SENT.test(message)) return notConnectedFault(backend, error);
+  if (/request timed out|leader changed|no leader/.test(message)) {
     return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}: ${message}`);
   }
   if (/14 UNAVAILABLE|13 INTERNAL|1 CANCELLED/.test(message)) return lostConnectionFault(backend, error);
   return fault("BACKEND_REFUSED", `request failed: ${message}`);
+}
+
+/** Converts an error that occurred while connecting, before any request was sent. */
+export function connectFaultOf(backend: string, error: unknown): BackendError {
+  const fault = faultOf(backend, error);
+  return fault.effect === "none" ? fault : notConnectedFault(backend, error);
+}
+
+/** True if the connection is broken, or the member has lost its cluster. Another member may work. */
+export function isMemberDown(error: unknown): boolean {
+  return messageOf(error).includes("14 UNAVAILABLE");
 }
 
 /** True if the call changed nothing and the client has to log in again. */

@@ -9,8 +9,8 @@ const MIN_VERSION = "3.4";
 
 export async function checkHealth(connection: EtcdConnection): Promise<HealthCheck> {
   const [status, { alarms = [] }] = await Promise.all([
-    connection.call(({ maintenance }, rpc) => maintenance.status(rpc)),
-    connection.call(({ maintenance }, rpc) => maintenance.alarm({ action: "Get" }, rpc)),
+    connection.call(({ maintenance }) => maintenance.status()),
+    connection.call(({ maintenance }) => maintenance.alarm({ action: "Get" })),
   ]);
   return {
     server: `etcd ${status.version}`,

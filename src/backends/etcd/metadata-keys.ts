@@ -97,7 +97,7 @@ export class MetadataKeys {
   }
 
   async #readServerId(): Promise<string | undefined> {
-    const { kvs } = await this.#connection.call(({ kv }, rpc) => kv.range({ key: SERVER_KEY }, rpc));
+    const { kvs } = await this.#connection.call(({ kv }) => kv.range({ key: SERVER_KEY }));
     return kvs[0] && textOf(kvs[0].value);
   }
 

@@ -1,6 +1,6 @@
 /** The part of a memjs client that the adapter uses, and how it creates its own clients. */
 import type { Socket } from "node:net";
-import { KEEP_ALIVE_MS } from "../shared/keep-alive.js";
+import { fieldOf } from "../shared/field-of.js";
 import { createStatsFilter } from "./stats-filter.js";
 
 /** A memjs `Client` with one server. The type is structural, so that no client is imported. */
@@ -29,7 +29,6 @@ export interface MemcachedResponse {
 export interface OneConnection {
   seq: number;
   incrSeq(): void;
-  readonly servers: readonly [{ readonly connected: boolean; readonly _socket?: Socket | undefined }];
   perform(
     key: string,
     request: Buffer,
@@ -45,37 +44,61 @@ export interface OneConnection {
 /** memjs's sequence number overflows after 2^31 requests, and it then throws. */
 const MAX_SEQ = 0x7fff_fff0;
 
+/** The internals of a memjs `Server` that the adapter uses. */
+interface OwnServer {
+  readonly username?: string;
+  readonly password?: string;
+  write(bytes: Buffer): void;
+  writeSASL(bytes: Buffer): void;
+  responseHandler(bytes: Buffer): void;
+  error(error: unknown): void;
+  listSasl(): void;
+  once(event: "authenticated", listener: () => void): unknown;
+}
+
+/** memjs's default of `conntimeout`, in seconds. It only covers the TCP connection, so it is too short for a dial. */
+const DEFAULT_CONNECT_TIMEOUT_S = 1;
+
 /**
- * A new client with the same server and credentials, and without retries. It must not be used for a second
- * connection, because memjs would mix up the bytes that it has read from the two.
+ * A new client with the same credentials, and without retries or timeouts. It uses `socket` instead of opening its
+ * own. Resolves once it has logged in.
  */
-export function oneConnection(template: MemcachedLike, timeoutMs: number): OneConnection {
+export async function oneConnection(
+  template: MemcachedLike,
+  socket: Socket,
+  onError: (error: unknown) => void,
+): Promise<OneConnection> {
   // memcached() has checked that there is exactly one server.
   const server = template.servers[0] as object;
   const read = (option: string): unknown => Reflect.get(server, option);
   const Client = template.constructor as new (servers: readonly object[], options: object) => OneConnection;
-  const Server = server.constructor as new (
-    host: unknown,
-    port: unknown,
-    username: unknown,
-    password: unknown,
-    options: object,
-  ) => { responseHandler(bytes: Buffer): void };
+  const Server = server.constructor as new (...settings: readonly unknown[]) => OwnServer;
 
-  // Longer than the adapter's own timeout, so that ours fires first.
-  const timeout = (2 * timeoutMs) / 1_000;
-  const options = { timeout, conntimeout: timeout, keepAlive: true, keepAliveDelay: KEEP_ALIVE_MS / 1_000 };
-  const own = new Server(read("host"), read("port"), read("username"), read("password"), options);
+  const own = new Server(read("host"), read("port"), read("username"), read("password"), {});
+  own.write = own.writeSASL = (bytes) => void socket.write(bytes);
+  own.error = onError;
+  const filter = createStatsFilter();
+  socket.on("data", (bytes) => own.responseHandler(filter(bytes)));
 
-  const [parse, filter] = [own.responseHandler.bind(own), createStatsFilter()];
-  own.responseHandler = (bytes) => parse(filter(bytes));
+  if (own.username && own.password) {
+    await new Promise<void>((resolve) => {
+      own.once("authenticated", resolve);
+      own.listSasl();
+    });
+  }
   return new Client([own], { retries: 0, failover: false, logger: { log: () => undefined } });
+}
+
+/** The user's `conntimeout` in milliseconds. */
+export function connectTimeoutOf({ servers: [server] }: MemcachedLike): number | undefined {
+  const seconds = Number(fieldOf(server, "options", "conntimeout"));
+  return seconds > DEFAULT_CONNECT_TIMEOUT_S ? 1_000 * seconds : undefined;
 }
 
 /** The settings for the renewal worker. */
 export function dataOf({ servers: [server] }: MemcachedLike): object {
   const { host, port, username, password } = server as Readonly<Record<string, unknown>>;
-  return { host, port, username, password };
+  return { host, port, username, password, conntimeout: fieldOf(server, "options", "conntimeout") };
 }
 
 export function nextSeq(client: OneConnection): number {

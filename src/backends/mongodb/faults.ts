@@ -1,6 +1,5 @@
 /** Converts the errors of the MongoDB driver and server to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 import { lostConnectionFault } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
@@ -46,10 +45,6 @@ export function isDuplicate(error: unknown): boolean {
   return fieldOf(error, "code") === DUPLICATE;
 }
 
-export function isRefusal(error: unknown): boolean {
-  return replyIn(error) !== undefined;
-}
-
 export function faultOf(backend: string, error: unknown): BackendError {
   if (error instanceof BackendError) return error;
   const fault = (code: BackendErrorCode, what: string): BackendError =>
@@ -59,9 +54,6 @@ export function faultOf(backend: string, error: unknown): BackendError {
   const reply = replyIn(error);
   if (reply !== undefined) return fault(reply[0], `${reply[1]} (${messageOf(error)})`);
   if (NOT_SENT.has(name) || neverConnected(error)) return notConnected(backend, error);
-  if (name === "MongoOperationTimeoutError" || name === "TimeoutError") {
-    return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}`);
-  }
   // The driver passes on Node's own error when a write to a socket fails.
   const isOfNode = !name.startsWith("Mongo") && typeof fieldOf(error, "code") === "string";
   if (name.startsWith("MongoNetwork") || isOfNode) return lostConnectionFault(backend, error);

@@ -5,7 +5,6 @@
 import { BackendError } from "../../errors/errors.js";
 import { parseMetadata } from "../../protocol/metadata.js";
 import type { Read } from "../../store/store.js";
-import type { MysqlPooledConnection } from "./connection.js";
 
 /** How long requests are rejected before we check again, in case the address has been fixed. */
 const REFUSED_FOR_MS = 10_000;
@@ -31,7 +30,7 @@ export class OneServerRule {
   }
 
   /** Opens a connection. If it is the first, or leads to a new server, also opens a second one and compares the two. */
-  async open(connect: () => Promise<MysqlPooledConnection>): Promise<MysqlPooledConnection> {
+  async open<C extends { readonly origin: string; end(): unknown }>(connect: () => Promise<C>): Promise<C> {
     this.#check();
     if (this.#opened !== undefined) {
       const connection = await connect();

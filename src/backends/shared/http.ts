@@ -26,15 +26,20 @@ export function clockIn(backend: string, date: unknown): ClockReading {
  * `BACKEND_DISCONNECTED`.
  */
 export function unanswered(name: string, error: unknown): BackendError {
-  const causes = causesOf(error);
-  const codes = causes.map((each) => String(Reflect.get(Object(each), "code") ?? ""));
-  const reasons = causes.map((each) => (each instanceof Error ? each.message : String(each)));
+  const wasSent = !codesOf(error).some((code) => NOT_SENT.test(code));
+  return (wasSent ? lostConnectionFault : notConnectedFault)(name, error, reasonOf(error));
+}
+
+/** The message and the codes of a network error's root causes. */
+export function reasonOf(error: unknown): string {
+  const reasons = causesOf(error).map((each) => (each instanceof Error ? each.message : String(each)));
   const reason = reasons.find((each) => each !== "") ?? "";
   // Don't repeat a code that the message already contains.
-  const why = [reason, ...codes.filter((code) => !reason.includes(code))].filter(Boolean).join(" ");
+  return [reason, ...codesOf(error).filter((code) => !reason.includes(code))].filter(Boolean).join(" ");
+}
 
-  const wasSent = !codes.some((code) => NOT_SENT.test(code));
-  return wasSent ? lostConnectionFault(name, error, why) : notConnectedFault(name, error, why);
+function codesOf(error: unknown): readonly string[] {
+  return causesOf(error).map((each) => String(Reflect.get(Object(each), "code") ?? ""));
 }
 
 /** The root causes. A host name with several addresses has one for each address. */

@@ -13,7 +13,6 @@ const CHECKS: Readonly<Record<string, Check>> = {
     "1 to 64 letters, digits, `_`, `-` or `:`",
     (prefix: unknown) => typeof prefix === "string" && /^[\w:-]{1,64}$/.test(prefix),
   ],
-  requestTimeoutMs: ["an integer from 1 to 60000", (ms: number) => isPositiveInteger(ms) && ms <= 60_000],
   maxConnections: ["a positive integer", isPositiveInteger],
 };
 const FLAG: Check = ["true or false", (value: unknown) => typeof value === "boolean"];

@@ -94,7 +94,9 @@ export function connectFaultOf(backend: string, error: unknown): BackendError {
   const [, code = "BACKEND_DISCONNECTED"] = meaningOf(refusalOf(error)) ?? [];
   if (code !== "BACKEND_DISCONNECTED") return faultOf(backend, error);
 
-  const reason = error instanceof BackendError ? "the server is not responding" : messageOf(error);
+  const reason = messageOf(
+    error instanceof BackendError ? (error.cause ?? "the server is not responding") : error,
+  );
   const [, kind, what] = POOLER_ERRORS.find(([words]) => words.test(reason)) ?? [];
   if (kind === undefined) return notConnectedFault(backend, error, reason);
   return new BackendError(kind, { backend, what: `${what} (${reason})` }, error);

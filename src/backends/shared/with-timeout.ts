@@ -1,4 +1,4 @@
-/** A timeout for client libraries that have none. */
+/** A timeout for custom adapters whose client library has none. The built-in adapters use `link.ts` instead. */
 import { BackendError } from "../../errors/errors.js";
 import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 

@@ -52,17 +52,17 @@ export interface Stat {
 
 /** The client's connection manager. It is undocumented, but unchanged in all releases since 0.2. */
 export interface Manager {
-  readonly socket?: Socket;
-  readonly servers: readonly object[];
-  readonly connectTimeoutHandler?: NodeJS.Timeout | null;
+  socket?: Socket;
   connect(): void;
+  setState(state: number): void;
+  onSocketConnected(): void;
+  onSocketDrain(): void;
   onSocketData(bytes: Buffer): void;
   on(event: "state", listener: (state: number) => void): void;
-  off(event: "state", listener: (state: number) => void): void;
 }
 
 /** The states of a {@link Manager} that we handle. */
-export const STATE = { disconnected: 0, connected: 2, authenticationFailed: -4 } as const;
+export const STATE = { connecting: 1, connected: 2, authenticationFailed: -4 } as const;
 
 /** Short, because the session owns no ephemeral znodes, but within the limits of a default server. */
 const SESSION_TIMEOUT_MS = 10_000;
@@ -81,6 +81,18 @@ export function isClient(client: unknown): client is ZooKeeperLike {
 
 export function addressOf(client: ZooKeeperLike): string {
   return fieldOf(client, "connectionManager", "connectionStringParser", "connectionString") as string;
+}
+
+/** The servers of the connection string, which the client has shuffled. */
+export function serversOf(
+  client: ZooKeeperLike,
+): readonly { readonly host: string; readonly port: number }[] {
+  return fieldOf(client, "connectionManager", "servers") as ReturnType<typeof serversOf>;
+}
+
+/** In milliseconds. The client has no other setting for how long it waits for a connection. */
+export function sessionTimeoutOf(client: ZooKeeperLike): unknown {
+  return fieldOf(client, "options", "sessionTimeout");
 }
 
 /** The client's chroot path, or "" if it has none. */

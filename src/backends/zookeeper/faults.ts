@@ -18,8 +18,10 @@ export function codeOf(error: unknown): number | undefined {
   return typeof code === "number" ? code : undefined;
 }
 
-/** `lastError` is the connection's last error, which is more specific than "connection loss". */
-export function faultOf(backend: string, error: unknown, lastError: unknown): BackendError {
+/** `closedBy` is why the connection was closed, if it was. That is more specific than "connection loss". */
+export function faultOf(backend: string, error: unknown, closedBy: unknown): BackendError {
+  // The server rejects the credentials after the handshake, and executes nothing that follows them.
+  if (closedBy instanceof BackendError) return withBackendName(backend, closedBy);
   if (error instanceof BackendError) return withBackendName(backend, error);
   const message = messageOf(error);
   const fault = (code: BackendErrorCode, what: string): BackendError =>
@@ -27,7 +29,7 @@ export function faultOf(backend: string, error: unknown, lastError: unknown): Ba
   switch (codeOf(error)) {
     case CODE.connectionLoss:
     case CODE.sessionExpired:
-      return lostConnectionFault(backend, error, messageOf(lastError ?? error));
+      return lostConnectionFault(backend, error, messageOf(closedBy ?? error));
     case CODE.noNode:
       return fault("BACKEND_REFUSED", `it has no such chroot (${message})`);
     case CODE.noAuth:

@@ -5,7 +5,8 @@ import type { HealthCheck, Finding } from "../../store/backend.js";
 import type { ClockReading } from "../../protocol/time.js";
 import { good, problem } from "../shared/findings.js";
 
-const ASK_TIMEOUT_MS = 500;
+/** Two round trips to a distant server, and yet half of what the whole health check may take. */
+const ASK_TIMEOUT_MS = 1_000;
 
 /**
  * Uses the four-letter command `srvr`, which is allowed by default. `wall` is undefined for an unused server,

@@ -4,7 +4,7 @@ import { formatList } from "../../errors/format.js";
 import { majority } from "../../protocol/quorum.js";
 import { isVoter, parseMembership, quorumOf, type StoredMembership } from "../../protocol/membership.js";
 import { wasInterrupted } from "../../protocol/reconfiguration.js";
-import { canOutlastFailover } from "../../protocol/timing.js";
+import { canOutlastFailover, maxAttemptMs, reconnectAllowanceMs } from "../../protocol/timing.js";
 import { hostWrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../../errors/errors.js";
 import type { BackendHealth } from "../../admin/check-health.js";
@@ -82,6 +82,10 @@ interface Overview {
 }
 
 const SLOW_MS = 100;
+/** A new process can take this long for its first connection, even to a server on the same host. */
+const SLOW_CONNECT_MS = 500;
+/** The fraction of a limit at which `check` warns. */
+const CLOSE_TO_LIMIT = 0.5;
 
 export function diagnose(
   examined: readonly BackendHealth[],
@@ -149,7 +153,7 @@ function diagnoseBackend(
     findings.push(...stateFindings(each, state, isInUse));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
-  findings.push(...latencyFindings(each));
+  findings.push(...latencyFindings(each, deployment), ...connectFindings(each, deployment));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
   if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
@@ -181,9 +185,50 @@ function isWorthShowing({ level, topic }: Finding, testLockError: BackendError |
   return !(topic === "access" && testLockError?.code === "BACKEND_NO_PERMISSION");
 }
 
-function latencyFindings({ latencyMs }: BackendHealth): readonly CheckFinding[] {
+/** An attempt that takes longer than `maxAttemptMs` can't win, whatever the TTL. */
+function latencyFindings(
+  { latencyMs, capabilities }: BackendHealth,
+  deployment: Deployment,
+): readonly CheckFinding[] {
   if (latencyMs === undefined || latencyMs < SLOW_MS) return [];
-  return [warning("connection", `takes ${formatMs(latencyMs)} to respond`, "check its load and the network")];
+
+  const text = `takes ${formatMs(latencyMs)} to respond`;
+  const limitMs = maxAttemptMs(deployment.maxTtlMs);
+  const voteMs = latencyMs * Math.max(1, capabilities.acquireRoundTrips);
+  if (voteMs < CLOSE_TO_LIMIT * limitMs)
+    return [warning("connection", text, "check its load and the network")];
+
+  const consequence = `${text}, so a vote takes about ${formatMs(voteMs)}, and only counts if it arrives within ${formatMs(limitMs)}`;
+  const remedy = "use a closer or less busy server, or bypass the queue of a connection pooler";
+  return [(voteMs < limitMs ? warning : problem)("connection", consequence, remedy)];
+}
+
+function connectFindings(
+  { connect, capabilities }: BackendHealth,
+  deployment: Deployment,
+): readonly CheckFinding[] {
+  if (connect === undefined) return [];
+  const text = `takes ${formatMs(connect.tookMs)} to connect`;
+
+  const findings: CheckFinding[] = [];
+  if (connect.tookMs >= CLOSE_TO_LIMIT * connect.timeoutMs) {
+    const consequence = `${text}, which is close to the connect timeout of ${formatMs(connect.timeoutMs)}`;
+    findings.push(
+      warning("connection", consequence, "check DNS and the network, or raise the client's connect timeout"),
+    );
+  }
+
+  const allowedMs = reconnectAllowanceMs(deployment.maxTtlMs);
+  const reliesOnPause = !capabilities.durable && deployment.restartGuard === "auto";
+  if (reliesOnPause && connect.tookMs >= Math.max(SLOW_CONNECT_MS, CLOSE_TO_LIMIT * allowedMs)) {
+    const consequence =
+      `${text}; if all servers restart at once, a lock holder has only ${formatMs(allowedMs)} to reconnect ` +
+      "before another client may get its lock";
+    findings.push(
+      warning("connection", consequence, 'make the servers durable, or set restartGuard: "strict"'),
+    );
+  }
+  return findings;
 }
 
 const findingOf =

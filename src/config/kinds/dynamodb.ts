@@ -11,18 +11,20 @@ export const dynamodbKind: Kind = {
   kind: "dynamodb",
   schemes: { dynamodb: { tls: false } },
   forms: "dynamodb://REGION, or dynamodb://HOST:PORT for DynamoDB Local",
-  fields: ["name", "table", "requestTimeout", ...LOGIN_FIELDS],
+  fields: ["name", "table", ...LOGIN_FIELDS],
   hosts: "one",
   port: HTTPS_PORT,
   pathIs: "nothing",
   packages: [PACKAGE],
+  connectTimeouts: { connectiontimeout: "ms" },
   check: ({ fields }, invalidValue) => rejectPartialLogin(fields, invalidValue),
-  async open({ hosts: [server = { host: "", port: HTTPS_PORT }], fields }) {
+  async open({ hosts: [server = { host: "", port: HTTPS_PORT }], fields, connectTimeoutMs }) {
     const { dynamodb } = await import("../../backends/dynamodb.js");
     const { DynamoDB } = await loadPackage<typeof sdk>(PACKAGE, "DynamoDB");
     const isRegion = server.port === HTTPS_PORT;
     const { user = "local", password = "local" } = fields;
     const client = new DynamoDB({
+      ...(connectTimeoutMs === undefined ? {} : { requestHandler: { connectionTimeout: connectTimeoutMs } }),
       // All clients must use the same region, so a local server's region must not depend on the environment.
       ...(isRegion ? { region: server.host } : { region: "local", endpoint: `http://${hostText(server)}` }),
       // Without explicit keys, the SDK uses its default credential chain.
@@ -31,7 +33,7 @@ export const dynamodbKind: Kind = {
         : { credentials: { accessKeyId: user, secretAccessKey: password } }),
     });
     const name = isRegion ? server.host : hostText(server);
-    const backend = dynamodb(client, { name, ...given(fields, "name", "table", "requestTimeoutMs") });
+    const backend = dynamodb(client, { name, ...given(fields, "name", "table") });
     return { backend, close: async () => client.destroy() };
   },
 };

@@ -8,16 +8,14 @@ export const etcdKind: Kind = {
   kind: "etcd",
   schemes: { etcd: { tls: false }, etcds: { tls: true } },
   forms: "etcd://[USER:PASSWORD@]HOST[:PORT][,HOST…] (the members of one cluster) or etcds://… (TLS)",
-  fields: ["name", "prefix", "requestTimeout", ...LOGIN_FIELDS, ...TLS_FIELDS],
+  fields: ["name", "prefix", ...LOGIN_FIELDS, ...TLS_FIELDS],
   hosts: "many",
   port: 2379,
   pathIs: "nothing",
   packages: ["etcd3"],
+  connectTimeouts: { dialtimeout: "ms" },
   check({ fields, tls }, invalidValue): void {
     rejectPartialLogin(fields, invalidValue);
-    const { requestTimeoutMs } = fields;
-    if (requestTimeoutMs !== undefined && requestTimeoutMs < 100)
-      throw invalidValue("requestTimeout", "at least 100ms");
     // etcd3 cannot turn verification off.
     if (tls?.rejectUnauthorized === false)
       throw invalidValue("tls.rejectUnauthorized", "omitted, because etcd3 always verifies certificates");
@@ -26,10 +24,10 @@ export const etcdKind: Kind = {
       throw invalidValue(alone, "set as part of a pair (tls.cert and tls.key)");
     }
   },
-  async open({ hosts, fields, tls }) {
+  async open({ hosts, fields, tls, connectTimeoutMs }) {
     const { etcd } = await import("../../backends/etcd.js");
     const { Etcd3 } = await loadPackage<typeof etcd3>("etcd3", "Etcd3");
-    const { user: username, password, requestTimeoutMs: callTimeoutMs } = fields;
+    const { user: username, password } = fields;
     const servername =
       tls?.servername === undefined ? {} : { "grpc.ssl_target_name_override": tls.servername };
     const scheme = tls === undefined ? "http" : "https";
@@ -37,9 +35,10 @@ export const etcdKind: Kind = {
       hosts: hosts.map((each) => `${scheme}://${hostText(each)}`),
       ...(username === undefined || password === undefined ? {} : { auth: { username, password } }),
       ...(tls?.ca === undefined && tls?.cert === undefined ? {} : { credentials: credentialsOf(tls) }),
+      ...(connectTimeoutMs === undefined ? {} : { dialTimeout: connectTimeoutMs }),
       grpcOptions: servername,
     });
-    const backend = etcd(client, { ...given(fields, "name", "prefix"), callTimeoutMs });
+    const backend = etcd(client, given(fields, "name", "prefix"));
     return { backend, close: async () => client.close() };
   },
 };

@@ -12,13 +12,16 @@ export const memcachedKind: Kind = {
   port: 11_211,
   pathIs: "nothing",
   packages: ["memjs"],
+  connectTimeouts: { conntimeout: "s" },
   check: ({ fields }, invalidValue) => rejectPartialLogin(fields, invalidValue),
-  async open({ hosts: [server], fields }) {
+  async open({ hosts: [server], fields, connectTimeoutMs = 0 }) {
     const { memcached } = await import("../../backends/memcached.js");
     const { Client, Server } = await loadPackage<typeof memjs>("memjs", "Server");
     const { host = "localhost", port = 11_211 } = server ?? {};
     // This client is only a template. The adapter opens its own connections.
-    const one = new Server(host, port, fields.user, fields.password, {});
+    const one = new Server(host, port, fields.user, fields.password, {
+      conntimeout: connectTimeoutMs / 1_000,
+    });
     const client = new Client([one], { retries: 0 });
     const backend = memcached(client, given(fields, "name", "prefix"));
     return { backend, close: async () => client.close() };

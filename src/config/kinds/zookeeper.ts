@@ -11,28 +11,29 @@ export const zookeeperKind: Kind = {
   kind: "zookeeper",
   schemes: { zookeeper: { tls: false } },
   forms: "zookeeper://[USER:PASSWORD@]HOST[:PORT][,HOST…][/CHROOT] (the members of one ensemble)",
-  fields: ["name", "prefix", "chroot", "requestTimeout", ...LOGIN_FIELDS],
+  fields: ["name", "prefix", "chroot", ...LOGIN_FIELDS],
   hosts: "many",
   port: 2181,
   pathIs: "chroot",
   packages: [PACKAGE],
+  connectTimeouts: { sessiontimeout: "ms" },
   check({ fields }, invalidValue): void {
     const { chroot } = fields;
     if (chroot !== undefined && !CHROOT.test(chroot))
       throw invalidValue("chroot", "a path such as /app/locks");
     rejectPartialLogin(fields, invalidValue);
   },
-  async open({ hosts, fields }) {
+  async open({ hosts, fields, connectTimeoutMs = 0 }) {
     const { zookeeper } = await import("../../backends/zookeeper.js");
     const { createClient, ACL, Id, Permission } = await loadPackage<typeof driver>(PACKAGE, "Id");
     // This client is only a template. The adapter opens its own connections.
     const { user, password, chroot = "" } = fields;
-    const client = createClient(hosts.map(hostText).join(",") + chroot);
+    const client = createClient(hosts.map(hostText).join(",") + chroot, { sessionTimeout: connectTimeoutMs });
     if (user !== undefined && password !== undefined) {
       client.addAuthInfo("digest", Buffer.from(`${user}:${password}`));
     }
     const backend = zookeeper(client, {
-      ...given(fields, "name", "prefix", "requestTimeoutMs"),
+      ...given(fields, "name", "prefix"),
       // With credentials, only this user gets access to the znodes.
       ...(user === undefined ? {} : { acl: [new ACL(Permission.ALL, new Id("auth", ""))] }),
     });

@@ -1,0 +1,80 @@
+/** Creates the backend for `consul()`, and for a configuration, which can also have TLS settings. */
+import type { ConnectionOptions } from "node:tls";
+import { InvalidOptionError } from "../../errors/errors.js";
+import type { Backend } from "../../store/backend.js";
+import { DURABLE_BY_WALL_CLOCK } from "../shared/capabilities.js";
+import { readOptions } from "../shared/read-options.js";
+import { HttpAgent } from "./agent.js";
+import type { FetchLike } from "./connection.js";
+import { accessAdvice, ConsulStore } from "./store.js";
+
+/** Options for `consul`. */
+export interface ConsulBackendOptions {
+  /** The name in messages and logs. Default: host and port. */
+  readonly name?: string | undefined;
+  /** The ACL token, sent as `X-Consul-Token`. It never appears in messages. */
+  readonly token?: string | undefined;
+  /** The prefix of all keys, as in `prefix/keys/…`. Letters, digits, `_`, `-` and `:`. Default "quorum-lock". */
+  readonly prefix?: string | undefined;
+  /**
+   * Sends the requests, for client certificates or proxies. It must not retry them. By default, the backend opens its
+   * own connections. It can't reset those of a custom function, or tell which step of connecting is slow.
+   */
+  readonly fetch?: FetchLike | undefined;
+}
+
+/** The longest that an election takes with Consul's default timing (`raft_multiplier` 5). */
+const ELECTION_MS = 15_000;
+
+export function createConsulBackend(
+  address: string | URL,
+  options: ConsulBackendOptions,
+  tls: ConnectionOptions,
+): Backend {
+  const url = parsed(address);
+  const { name, prefix, token, fetch } = readOptions("consul", options, {
+    name: url.host,
+    token: undefined,
+    prefix: "quorum-lock",
+    fetch: undefined,
+  });
+
+  // The error must not reveal the token.
+  if (token !== undefined && (typeof token !== "string" || !/^[\x21-\x7e]+$/.test(token))) {
+    throw new InvalidOptionError("consul(…, { token })", "a token without spaces", "(not shown)");
+  }
+  if (fetch !== undefined && typeof fetch !== "function") {
+    throw new InvalidOptionError("consul(…, { fetch })", "a function like fetch", fetch);
+  }
+
+  return {
+    kind: "consul",
+    name,
+    address: url.host,
+    capabilities: {
+      ...DURABLE_BY_WALL_CLOCK,
+      // The clock has a resolution of one second, which is added once to the expiry and once when checking it.
+      lateByMs: 2_001,
+      failoverMs: ELECTION_MS,
+      acquireRoundTrips: 2,
+    },
+    client: url,
+    asData: () => ({ kind: "consul", client: url.href, options }),
+    open() {
+      const agent = new HttpAgent({ name, url, token, fetch, tls, prefix, access: accessAdvice(prefix) });
+      return new ConsulStore(agent, { name, prefix });
+    },
+  };
+}
+
+function parsed(address: string | URL): URL {
+  const rule = 'an http or https URL without credentials, query or fragment, such as "http://127.0.0.1:8500"';
+  const url = URL.canParse(String(address)) ? new URL(address) : undefined;
+  if (url === undefined) throw new InvalidOptionError("consul(address)", rule, address);
+  const rest = url.username + url.password + url.search + url.hash;
+  if (!["http:", "https:"].includes(url.protocol) || rest !== "") {
+    // The URL may contain a password, so only a part of it is shown.
+    throw new InvalidOptionError("consul(address)", rule, `${url.protocol}//${url.host}…`);
+  }
+  return url;
+}

@@ -1,0 +1,166 @@
+/**
+ * Opens one connection to MongoDB, which is a client of the adapter's own with all of its sockets. It lasts for as long as
+ * the client knows a primary. The driver would otherwise queue requests until there is one again, and send them late.
+ */
+import type { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
+import type { DialOptions } from "../shared/dialer.js";
+import { fieldOf } from "../shared/field-of.js";
+import type { Link } from "../shared/link.js";
+import { STEP, type Sockets } from "../shared/sockets.js";
+import { connectTimeoutOf, type Database, type MongoLike } from "./client.js";
+import { notConnected } from "./faults.js";
+
+interface OwnClient extends MongoLike, EventEmitter {
+  readonly options: Record<string, unknown>;
+  readonly topology?: { readonly description: Topology; close(): void } | undefined;
+  close(): Promise<void>;
+}
+
+interface Topology {
+  readonly type: string;
+  readonly setName: string | null;
+  readonly servers: ReadonlyMap<string, ServerDescription>;
+}
+
+interface ServerDescription {
+  readonly type: string;
+  readonly isWritable: boolean;
+  readonly error: unknown;
+}
+
+type ClientClass = new (url: string) => OwnClient;
+type ConnectionClass = new (socket: Socket, options: object) => object;
+
+/** The longest that a timer can run. */
+const NEVER_MS = 2 ** 31 - 1;
+
+/** These override the user's settings. `shared/link.ts` and the dialer decide when to give up. */
+const SAFE = {
+  connectTimeoutMS: 0,
+  serverSelectionTimeoutMS: NEVER_MS,
+  socketTimeoutMS: 0,
+  waitQueueTimeoutMS: 0,
+  timeoutMS: undefined,
+  minPoolSize: 0,
+  // The encrypter belongs to the user's client, and closing ours would close it.
+  autoEncryption: undefined,
+  autoEncrypter: undefined,
+  encrypter: undefined,
+};
+
+export function dialOptions(template: MongoLike, name: string): DialOptions<MongoLike> {
+  return {
+    name,
+    dial: (link) => dial(template, link),
+    faultOf: (error) => notConnected(name, error),
+    connectTimeout: () => connectTimeoutOf(template),
+    isInOrder: false,
+  };
+}
+
+async function dial(template: MongoLike, link: Link): Promise<MongoLike> {
+  const Connection = await connectionClassOf(template.constructor as ClientClass);
+  const client = clientLike(template, link.sockets, Connection);
+  link.sockets.step = () => stepOf(client, link.sockets);
+  closeWith(link, client);
+
+  let isOpen = false;
+  client.on("topologyDescriptionChanged", ({ newDescription }: { readonly newDescription: Topology }) => {
+    const reason = isOpen ? whyLost(newDescription) : whyRefused(newDescription);
+    if (reason !== undefined) void link.end(reason);
+  });
+
+  await client.connect();
+  // A read sends two commands at once, so it needs two sockets.
+  const ping = (): Promise<unknown> => (client.db("admin") as Database).command({ ping: 1 }, {});
+  await Promise.all([ping(), ping()]);
+
+  isOpen = true;
+  link.goodbye = () => client.close();
+  return client;
+}
+
+/** The driver keeps the settings only in parsed form, so we copy those into a new client. */
+function clientLike(
+  template: MongoLike,
+  sockets: Sockets,
+  Connection: ConnectionClass | undefined,
+): OwnClient {
+  const settings = fieldOf(template, "options") as {
+    readonly hosts: readonly object[];
+    readonly lookup?: unknown;
+  };
+  const client = new (template.constructor as ClientClass)("mongodb://localhost");
+  const own = { hosts: [...settings.hosts], lookup: settings.lookup ?? sockets.lookup };
+  Object.assign(client.options, settings, SAFE, own);
+
+  if (Connection === undefined) return client;
+  client.options["connectionType"] = class extends Connection {
+    constructor(socket: Socket, options: object) {
+      super(sockets.add(socket), options);
+    }
+  };
+  return client;
+}
+
+function closeWith(link: Link, client: OwnClient): void {
+  const close = (): void => client.topology?.close();
+  link.onClose(close);
+  // The driver may still be reading a certificate or an SRV record when the dial is cancelled.
+  client.on("topologyOpening", () => link.isOpen || setImmediate(close));
+}
+
+/** During a dial, a replica set may still elect a primary, as long as one of its members responds. */
+function whyRefused({ servers, setName }: Topology): unknown {
+  // The driver drops servers that belong to another replica set, and then waits for a matching one.
+  if (servers.size === 0 && setName !== null) return new Error(`it is not in the replica set ${setName}`);
+  const errors = [...servers.values()].map(({ error }) => error ?? undefined);
+  return errors.includes(undefined) ? undefined : errors[0];
+}
+
+function whyLost(topology: Topology): unknown {
+  if (hasPrimary(topology)) return undefined;
+  return [...topology.servers.values()].find(({ error }) => error)?.error ?? new Error("it has no primary");
+}
+
+/** With a direct connection, the driver sends requests to its one server, whatever that is. */
+function hasPrimary({ type, servers }: Topology): boolean {
+  return [...servers.values()].some((each) =>
+    type === "Single" ? each.type !== "Unknown" : each.isWritable,
+  );
+}
+
+/** The driver only shows us a socket once it is connected and secured. */
+function stepOf({ topology, options }: OwnClient, sockets: Sockets): string {
+  const { srvHost, tls, hosts } = options;
+  if (topology === undefined && typeof srvHost === "string") return `the DNS lookup of ${srvHost}`;
+  if (sockets.size === 0)
+    return `the TCP connection${tls ? " or the TLS handshake" : ""} to ${String(hosts)}`;
+
+  const description = topology?.description;
+  const isElecting = description?.type === "ReplicaSetNoPrimary" && sockets.bytesRead > 0;
+  return isElecting ? "the replica set's primary" : STEP.login;
+}
+
+const connectionClasses = new WeakMap<ClientClass, Promise<ConnectionClass | undefined>>();
+
+/**
+ * The driver's option `connectionType` is our only way to its sockets, but the class to extend is not exported. A pool
+ * has it, so we let a client try a Unix socket that can't exist. Undefined if the driver's internals have changed.
+ * Locking then still works, but abandoned connections are closed instead of reset.
+ */
+function connectionClassOf(Client: ClientClass): Promise<ConnectionClass | undefined> {
+  const find = async (): Promise<ConnectionClass | undefined> => {
+    const probe = new Client("mongodb://%2Fdev%2Fnull%2Fnone.sock");
+    await new Promise((resolve) =>
+      probe.once("serverHeartbeatFailed", resolve).connect().then(resolve, resolve),
+    );
+    const [server] = Array.from(Object(fieldOf(probe, "topology", "s", "servers")) as Map<string, unknown>);
+    probe.topology?.close();
+    return fieldOf(server?.[1], "pool", "options", "connectionType") as ConnectionClass | undefined;
+  };
+  const found = connectionClasses.get(Client) ?? find();
+  connectionClasses.set(Client, found);
+  return found;
+}

@@ -1,0 +1,178 @@
+/**
+ * Finds the primary of a Sentinel group. It then polls a Sentinel four times a second, because after a manual failover
+ * the old primary keeps accepting writes for ten seconds.
+ *
+ * We don't use ioredis's connector and `failoverDetector`. Their sockets can't be reset, and the detector misses events
+ * while its connections are down, keeps using old passwords, and may outlive its client.
+ */
+import { BackendError } from "../../errors/errors.js";
+import { fieldOf } from "../shared/field-of.js";
+import { KeptConnection, type OpenConnection } from "../shared/kept-connection.js";
+import type { Link } from "../shared/link.js";
+import { STEP } from "../shared/sockets.js";
+import { connectTimeoutOf, nameOf, type RedisLike } from "./client.js";
+import { dial } from "./dial.js";
+import { faultOf, notConnected } from "./faults.js";
+
+const POLL_INTERVAL_MS = 250;
+
+interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+interface SentinelSettings {
+  readonly sentinels: readonly Partial<Address>[];
+  readonly name: string;
+  readonly sentinelUsername?: string | null;
+  readonly sentinelPassword?: string | null;
+  readonly sentinelTLS?: object;
+  readonly enableTLSForSentinelMode?: boolean;
+  readonly tls?: object;
+  readonly natMap?: Readonly<Record<string, Address>> | ((address: string) => Address | null) | null;
+}
+
+/** As in ioredis, a custom connector takes precedence. */
+export function usesSentinels({ options }: RedisLike): boolean {
+  return Array.isArray(fieldOf(options, "sentinels")) && fieldOf(options, "Connector") === undefined;
+}
+
+export class Sentinels {
+  readonly #user: RedisLike;
+  readonly #name: string;
+  /** Dials and polls ask the same Sentinel. Otherwise two that disagree would make us reconnect without end. */
+  readonly #sentinel: KeptConnection<RedisLike>;
+  /** The links to the primary, open or not yet, and the address that each was given. */
+  readonly #links = new Map<Link, string>();
+  readonly #timer: NodeJS.Timeout;
+  #isPolling = false;
+
+  constructor(user: RedisLike) {
+    const name = nameOf(user);
+    this.#user = user;
+    this.#name = name;
+    this.#sentinel = new KeptConnection({
+      name,
+      servers: this.#settings.sentinels.length,
+      dial: (link, index) => this.#dialSentinel(link, index),
+      faultOf: (error) => notConnected(name, error),
+      connectTimeout: () => connectTimeoutOf(user),
+      isInOrder: true,
+      staysConnected: true,
+    });
+    this.#timer = setInterval(() => void this.#poll(), POLL_INTERVAL_MS);
+  }
+
+  /** Read again each time, because the application may rotate the credentials. */
+  get #settings(): SentinelSettings {
+    return this.#user.options as SentinelSettings;
+  }
+
+  /** The link is closed when the primary changes. */
+  async dialPrimary(link: Link): Promise<RedisLike> {
+    link.sockets.step = () => {
+      const state = this.#sentinel.state();
+      return state.kind === "dialing" ? `${state.waitingFor} (a Sentinel)` : "a Sentinel";
+    };
+    const sentinel = await this.#openSentinel();
+    const primary = await sentinel.link
+      .request(() => this.#ask(sentinel.client))
+      .catch(() => {
+        // The fault would say that a request may have been executed, but none of the caller's was sent.
+        throw notConnected(this.#name, sentinel.link.cause ?? "the Sentinel did not name a primary");
+      });
+    this.#links.set(link, textOf(primary));
+    link.onClose(() => this.#links.delete(link));
+
+    link.sockets.step = () => STEP.login;
+    const { enableTLSForSentinelMode, tls } = this.#settings;
+    const direct = { sentinels: null, tls: enableTLSForSentinelMode === true ? tls : undefined };
+    const client = await dial(this.#user, link, { ...direct, ...this.#translated(primary) });
+
+    if (await this.#isReplica(client)) {
+      // Another Sentinel may know better.
+      const error = new Error(`the Sentinel's primary, ${textOf(primary)}, is a replica`);
+      sentinel.link.close(error);
+      throw error;
+    }
+    return client;
+  }
+
+  close(): Promise<void> {
+    clearInterval(this.#timer);
+    return this.#sentinel.close();
+  }
+
+  /** A dial may wait for longer than a request. */
+  async #openSentinel(): Promise<OpenConnection<RedisLike>> {
+    const state = this.#sentinel.state();
+    const fault = state.kind === "dialing" ? await state.ended : undefined;
+    if (fault !== undefined) throw fault;
+    return this.#sentinel.current ?? this.#sentinel.now();
+  }
+
+  async #dialSentinel(link: Link, index: number): Promise<RedisLike> {
+    const { sentinels, sentinelUsername, sentinelPassword, sentinelTLS } = this.#settings;
+    const { host = "127.0.0.1", port = 26_379, ...rest } = sentinels[index] ?? {};
+    const client = await dial(this.#user, link, {
+      ...rest,
+      sentinels: null,
+      host,
+      port,
+      username: sentinelUsername ?? null,
+      password: sentinelPassword ?? null,
+      tls: sentinelTLS,
+      db: 0,
+      readOnly: false,
+    });
+    link.sockets.step = () => STEP.query;
+    await this.#ask(client);
+    return client;
+  }
+
+  async #ask(sentinel: RedisLike): Promise<Address> {
+    const { name } = this.#settings;
+    const reply = await sentinel.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name);
+    if (Array.isArray(reply)) return { host: String(reply[0]), port: Number(reply[1]) };
+
+    const what = `not connected: the Sentinel knows no primary named ${name}`;
+    throw new BackendError("BACKEND_NOT_CONNECTED", { backend: this.#name, what });
+  }
+
+  async #poll(): Promise<void> {
+    const sentinel = this.#sentinel.current;
+    if (sentinel === undefined || this.#isPolling) return;
+
+    this.#isPolling = true;
+    try {
+      const primary = textOf(await sentinel.link.request(() => this.#ask(sentinel.client)));
+      for (const [link, address] of this.#links) {
+        if (address !== primary) link.close(new Error(`the primary has moved to ${primary}`));
+      }
+    } catch (error) {
+      sentinel.link.close(error);
+    } finally {
+      this.#isPolling = false;
+    }
+  }
+
+  /** False if the user may not run INFO. A replica then gives itself away with its first READONLY. */
+  async #isReplica(client: RedisLike): Promise<boolean> {
+    try {
+      return /^role:slave/m.test(String(await client.call("INFO", "replication")));
+    } catch (error) {
+      if (faultOf(this.#name, error).code === "BACKEND_NO_PERMISSION") return false;
+      throw error;
+    }
+  }
+
+  #translated(address: Address): Address {
+    const { natMap } = this.#settings;
+    const text = textOf(address);
+    return (typeof natMap === "function" ? natMap(text) : natMap?.[text]) ?? address;
+  }
+}
+
+function textOf({ host, port }: Address): string {
+  return `${host}:${port}`;
+}

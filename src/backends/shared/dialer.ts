@@ -1,0 +1,181 @@
+/** Opens a backend's connections, one race at a time, and knows why it has none. */
+import type { BackendError } from "../../errors/errors.js";
+import { unreachable } from "../../protocol/assert.js";
+import { notConnectedFault } from "../../store/backend-errors.js";
+import type { ConnectionState } from "../../store/connectivity.js";
+import { Link, STALL_MS } from "./link.js";
+import { Race, type RaceOutcome, type Winner } from "./race.js";
+
+/** How an adapter connects. */
+export interface DialOptions<Client> {
+  /** The server's name, for errors. */
+  readonly name: string;
+  /**
+   * Connects, logs in, and gets a first reply that takes the same path as a request. It opens its sockets through
+   * `link.sockets`, closes the link when the connection breaks, and frees the driver's resources in `link.onClose`.
+   */
+  readonly dial: (link: Link, server: number) => Promise<Client>;
+  /** Converts the error of a dial, or the cause of a lost connection, for a request that was not sent. */
+  readonly faultOf: (error: unknown) => BackendError;
+  /** The user's setting in milliseconds. Anything but a positive number selects the default. */
+  readonly connectTimeout: () => unknown;
+  /** See `LinkOptions`. */
+  readonly isInOrder: boolean;
+  /** The number of servers that can serve the backend. Default 1. */
+  readonly servers?: number;
+}
+
+/** The pool, or whatever else keeps the connections. */
+export interface DialerOwner<Client> {
+  hasConnection(): boolean;
+  onOpen(winner: Winner<Client>): void;
+  /** The dial has taken a second, and goes on. Requests must stop waiting, or they would be sent long after their time. */
+  onSlow(fault: BackendError): void;
+  onFailure(fault: BackendError): void;
+}
+
+interface RunningRace<Client> {
+  readonly race: Race<Client>;
+  readonly startedAt: number;
+  readonly ended: Promise<BackendError | undefined>;
+  readonly resolve: (fault: BackendError | undefined) => void;
+}
+
+/** The default of ioredis and mysql2. */
+const DEFAULT_CONNECT_TIMEOUT_MS = 10_000;
+/** Leaves time for one rival, and for a reply that takes as long as a vote may. */
+const MIN_CONNECT_TIMEOUT_MS = 2 * STALL_MS;
+/** How long a server that let a dial or a request time out is presumed to be still down. */
+const PRESUMED_DOWN_MS = 10_000;
+
+export class Dialer<Client> {
+  readonly #options: DialOptions<Client>;
+  readonly #owner: DialerOwner<Client>;
+  #running: RunningRace<Client> | undefined;
+  #nextServer = 0;
+  /** When the server last kept us waiting in vain. `fault` is undefined if that was on an open connection. */
+  #timeout: { readonly fault: BackendError | undefined; readonly at: number } | undefined;
+  /** Reused while the step is the same, since creating an error costs more than a request. */
+  #waiting: { readonly step: string; readonly fault: BackendError } | undefined;
+  #openSince = 0;
+  #connectMs = 0;
+  #isStopped = false;
+
+  constructor(options: DialOptions<Client>, owner: DialerOwner<Client>) {
+    this.#options = options;
+    this.#owner = owner;
+  }
+
+  get isDialing(): boolean {
+    return this.#running !== undefined;
+  }
+
+  get connectTimeoutMs(): number {
+    const ms = Number(this.#options.connectTimeout());
+    return ms > 0 && ms < Infinity ? Math.max(ms, MIN_CONNECT_TIMEOUT_MS) : DEFAULT_CONNECT_TIMEOUT_MS;
+  }
+
+  /** Does nothing if a race is already running. */
+  dial(): void {
+    if (this.#running !== undefined || this.#isStopped) return;
+    const startedAt = performance.now();
+    if (startedAt - (this.#timeout?.at ?? 0) > PRESUMED_DOWN_MS) this.#timeout = undefined;
+
+    let resolve: RunningRace<Client>["resolve"] = () => undefined;
+    const ended = new Promise<BackendError | undefined>((settle) => (resolve = settle));
+    const race = new Race({
+      servers: this.#options.servers ?? 1,
+      firstServer: this.#nextServer,
+      newLink: () => this.#newLink(),
+      dial: this.#options.dial,
+      connectTimeoutMs: () => this.connectTimeoutMs,
+      onSlow: () => this.#owner.onSlow(this.#notConnectedYet(race)),
+      onEnd: (outcome) => this.#onEnd(running, outcome),
+    });
+    const running: RunningRace<Client> = { race, startedAt, ended, resolve };
+    this.#running = running;
+  }
+
+  /** The error for a request that needs a connection, if the dial has already taken too long to wait for. */
+  slowFault(): BackendError | undefined {
+    const race = this.#running?.race;
+    return race?.isSlow === true ? this.#notConnectedYet(race) : undefined;
+  }
+
+  state(): ConnectionState {
+    const now = performance.now();
+    if (this.#owner.hasConnection()) {
+      const { connectTimeoutMs } = this;
+      return { kind: "open", forMs: now - this.#openSince, connectMs: this.#connectMs, connectTimeoutMs };
+    }
+    if (this.#running === undefined) return { kind: "closed" };
+
+    const { race, startedAt, ended } = this.#running;
+    const isPresumedDown = this.#timeout !== undefined;
+    return { kind: "dialing", forMs: now - startedAt, waitingFor: race.waitingFor, isPresumedDown, ended };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#running?.race.stop();
+    this.#running?.resolve(undefined);
+    this.#running = undefined;
+  }
+
+  #newLink(): Link {
+    const { name, isInOrder } = this.#options;
+    const connectTimeoutMs = (): number => this.connectTimeoutMs;
+    const link = new Link({ name, isInOrder, connectTimeoutMs, onStall: () => this.dial() });
+    link.onClose(() => {
+      if (link.stalledSince !== undefined) this.#timeout = { fault: undefined, at: performance.now() };
+    });
+    return link;
+  }
+
+  #onEnd({ race, resolve }: RunningRace<Client>, outcome: RaceOutcome<Client>): void {
+    this.#running = undefined;
+    const now = performance.now();
+
+    if (outcome.kind === "won") {
+      if (!this.#owner.hasConnection()) this.#openSince = now;
+      this.#connectMs = now - outcome.winner.dialedAt;
+      // The next race is due to trouble with this server, so it starts with another.
+      this.#nextServer = outcome.winner.server + 1;
+      this.#owner.onOpen(outcome.winner);
+      this.#timeout = undefined;
+      return resolve(undefined);
+    }
+
+    const fault = this.#faultOf(outcome);
+    // A prompt refusal costs the next caller nothing, but a lookup that fails after nine seconds does.
+    this.#timeout = race.isSlow ? { fault, at: now } : undefined;
+    this.#nextServer++;
+    this.#owner.onFailure(fault);
+    resolve(fault);
+  }
+
+  #faultOf(outcome: Exclude<RaceOutcome<Client>, { readonly kind: "won" }>): BackendError {
+    switch (outcome.kind) {
+      case "refused":
+        return this.#options.faultOf(outcome.error);
+      case "timed-out": {
+        const why = `gave up waiting for ${outcome.waitingFor} after the connect timeout of ${this.connectTimeoutMs} ms`;
+        return notConnectedFault(this.#options.name, undefined, why);
+      }
+      default:
+        return unreachable(outcome);
+    }
+  }
+
+  #notConnectedYet({ waitingFor: step }: Race<Client>): BackendError {
+    // The last failure says more than "still waiting".
+    if (this.#timeout?.fault !== undefined) return this.#timeout.fault;
+    if (this.#waiting?.step !== step) {
+      this.#waiting = {
+        step,
+        fault: notConnectedFault(this.#options.name, undefined, `still waiting for ${step}`),
+      };
+    }
+    return this.#waiting.fault;
+  }
+}

@@ -1,0 +1,187 @@
+/** One connection that carries all requests to a backend, and is replaced when it breaks or a rival overtakes it. */
+import { BackendError } from "../../errors/errors.js";
+import { MAX_REQUEST_DEADLINE_MS } from "../../protocol/timing.js";
+import { closedFault, withBackendName } from "../../store/backend-errors.js";
+import type { ConnectionState, Connectivity } from "../../store/connectivity.js";
+import { Dialer, type DialOptions } from "./dialer.js";
+import type { Link } from "./link.js";
+import type { Winner } from "./race.js";
+import { SharedByClient } from "./shared-by-client.js";
+
+export interface OpenConnection<Client> {
+  readonly link: Link;
+  readonly client: Client;
+}
+
+export interface KeptOptions<Client> extends DialOptions<Client> {
+  /** Connect at once, and reconnect after every loss. By default, only a request starts a dial. */
+  readonly staysConnected?: boolean;
+  /** Called for each new connection, before any request is sent on it. */
+  readonly onOpen?: (connection: OpenConnection<Client>) => void;
+}
+
+/**
+ * A connection that is lost sooner counts as a failed attempt. Otherwise a server that drops every new connection
+ * would be redialed without a pause.
+ */
+const WORKED_MS = 200;
+const RETRY_STEP_MS = 50;
+const MAX_RETRY_DELAY_MS = 500;
+
+export class KeptConnection<Client> implements Connectivity {
+  /** Undefined while there is no connection. */
+  current: OpenConnection<Client> | undefined;
+  readonly #options: KeptOptions<Client>;
+  readonly #dialer: Dialer<Client>;
+  readonly #waiters: ((turn: OpenConnection<Client> | Promise<never>) => void)[] = [];
+  #failures = 0;
+  /** The pause before the next dial, and the error for the requests that arrive during it. */
+  #pause: { readonly timer: NodeJS.Timeout; readonly fault: BackendError } | undefined;
+  #isClosed = false;
+
+  constructor(options: KeptOptions<Client>) {
+    this.#options = options;
+    this.#dialer = new Dialer(options, {
+      hasConnection: () => this.current !== undefined,
+      onOpen: (winner) => this.#onOpen(winner),
+      onSlow: (fault) => this.#rejectWaiters(fault),
+      // If a stalled connection's rival fails, its next second of silence starts another.
+      onFailure: (fault) => this.current === undefined && this.#onFailure(fault),
+    });
+    if (options.staysConnected === true) this.connect();
+  }
+
+  connect(): void {
+    if (this.current === undefined && this.#pause === undefined) this.#dialer.dial();
+  }
+
+  state(): ConnectionState {
+    return this.#dialer.state();
+  }
+
+  /** The connection to send a request on right now. Throws a `BackendError` if there is none. */
+  now(): OpenConnection<Client> {
+    const { current } = this;
+    if (current === undefined)
+      throw this.#unavailable() ?? this.#options.faultOf(new Error("it is reconnecting"));
+
+    // A request that can't become a vote any more would only add to what the server may execute late.
+    const { stalledSince } = current.link;
+    if (stalledSince === undefined || performance.now() - stalledSince < MAX_REQUEST_DEADLINE_MS)
+      return current;
+    throw unresponsiveFault(this.#options.name);
+  }
+
+  /** Like {@link KeptConnection.now}, but dials if necessary, and waits during the first second of a dial. */
+  async soon(): Promise<OpenConnection<Client>> {
+    this.connect();
+    if (this.current !== undefined || this.#unavailable() !== undefined) return this.now();
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  /** Resolves when the connection is closed, which takes 200 ms at most. */
+  async close(): Promise<void> {
+    const { current } = this;
+    this.#isClosed = true;
+    this.current = undefined;
+    this.#dialer.stop();
+    clearTimeout(this.#pause?.timer);
+    this.#rejectWaiters(closedFault(this.#options.name));
+    await current?.link.end();
+  }
+
+  #unavailable(): BackendError | undefined {
+    if (this.#isClosed) return closedFault(this.#options.name);
+    return this.#pause?.fault ?? this.#dialer.slowFault();
+  }
+
+  #onOpen({ link, client, dialedAt }: Winner<Client>): void {
+    const previous = this.current;
+    // The stalled connection has responded after all.
+    if (previous?.link.isOpen === true && !previous.link.isOvertakenBy(dialedAt)) return void link.end();
+
+    const connection = { link, client };
+    this.current = connection;
+    previous?.link.abandon();
+
+    const openedAt = performance.now();
+    link.onClose(() => this.current === connection && this.#onLoss(link, performance.now() - openedAt));
+    this.#options.onOpen?.(connection);
+    for (const waiter of this.#waiters.splice(0)) waiter(connection);
+  }
+
+  #onLoss({ cause }: Link, openMs: number): void {
+    this.current = undefined;
+    if (openMs < WORKED_MS) return this.#onFailure(this.#options.faultOf(cause));
+
+    this.#failures = 0;
+    if (this.#options.staysConnected === true) this.connect();
+  }
+
+  #onFailure(fault: BackendError): void {
+    this.#rejectWaiters(fault);
+    if (this.#options.staysConnected !== true || this.#dialer.isDialing) return;
+
+    const resume = (): void => {
+      this.#pause = undefined;
+      this.connect();
+    };
+    const delayMs = Math.min(RETRY_STEP_MS * ++this.#failures, MAX_RETRY_DELAY_MS);
+    this.#pause = { timer: setTimeout(resume, delayMs), fault };
+  }
+
+  #rejectWaiters(fault: BackendError): void {
+    for (const waiter of this.#waiters.splice(0)) waiter(Promise.reject(fault));
+  }
+}
+
+export function unresponsiveFault(backend: string): BackendError {
+  const what = "it has not responded to earlier requests, so this request was not sent";
+  return new BackendError("BACKEND_UNRESPONSIVE", { backend, what });
+}
+
+/** One backend's handle on a connection that it shares with others. Errors carry the backend's name. */
+export interface SharedConnection<Client> extends Connectivity {
+  /** Runs `work` on the current connection, or on `connection` if an earlier request has to be followed up there. */
+  use<T>(
+    work: (connection: OpenConnection<Client>) => Promise<T>,
+    connection?: OpenConnection<Client>,
+  ): Promise<T>;
+  leave(): Promise<void>;
+}
+
+const connections = new SharedByClient<KeptConnection<unknown>>();
+
+/** All lockers in the process that use the same client share one connection. */
+export function shareConnection<Client>(
+  client: object,
+  options: DialOptions<Client>,
+): SharedConnection<Client> {
+  const { name } = options;
+  const share = connections.join(
+    client,
+    () => new KeptConnection<unknown>(options),
+    (kept) => kept.close(),
+  );
+  const kept = share.resource as KeptConnection<Client>;
+  let hasLeft = false;
+
+  return {
+    connect: () => kept.connect(),
+    state: () => kept.state(),
+    async use(work, pinned) {
+      try {
+        const connection = hasLeft ? undefined : (pinned ?? (await kept.soon()));
+        // The session may also have been closed while it waited for the connection.
+        if (connection === undefined || hasLeft) throw closedFault(name);
+        return await work(connection);
+      } catch (error) {
+        throw error instanceof BackendError ? withBackendName(name, error) : error;
+      }
+    },
+    async leave() {
+      hasLeft = true;
+      await share.leave();
+    },
+  };
+}

@@ -1,0 +1,204 @@
+/**
+ * One connection to a server: its sockets, and the requests that are in flight on it.
+ *
+ * A slow server and a dead network path look the same, so silence alone ends nothing. After a second, the link reports
+ * that it has stalled, and its owner dials a rival (`dialer.ts`). The link is only abandoned if the rival responds
+ * first, or after the client's connect timeout. See "Timeouts" in docs/internals/decisions.md.
+ */
+import type { Socket } from "node:net";
+import { BackendError } from "../../errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { lostConnectionFault } from "../../store/backend-errors.js";
+import { closedByServer, Sockets } from "./sockets.js";
+
+/** How long a dial or a request may go unanswered before it gets a rival. */
+export const STALL_MS = 1_000;
+/** How long the last replies and the goodbye may take when a link is ended. */
+const END_WITHIN_MS = 200;
+const CANCEL_WITHIN_MS = 2_000;
+
+export interface LinkOptions {
+  /** The server's name, for errors. */
+  readonly name: string;
+  /**
+   * True if the server answers a connection's requests in order. Any reply then shows that the requests behind it are
+   * only waiting for their turn. Otherwise a reply says nothing about the others, which may use another socket.
+   */
+  readonly isInOrder: boolean;
+  readonly connectTimeoutMs: () => number;
+  /** Called after each second of silence. */
+  readonly onStall: () => void;
+}
+
+interface Request {
+  /** When it was sent, plus the time that the server may spend on it. */
+  readonly dueAt: number;
+  readonly reject: (fault: BackendError) => void;
+}
+
+/** All instants are readings of `performance.now()`. */
+export class Link {
+  readonly sockets: Sockets = new Sockets();
+  /** Since when a reply has been owed, if that is a second or more. It stays set if the link is closed meanwhile. */
+  stalledSince: number | undefined;
+  /** Why the link was closed. */
+  cause: unknown;
+  /** Says goodbye to the server on an idle link. Its errors are ignored. */
+  goodbye: (() => Promise<unknown>) | undefined;
+  /** Tells the server to stop working on abandoned requests. The link is closed afterwards, or after two seconds. */
+  cancel: (() => Promise<unknown>) | undefined;
+  readonly #options: LinkOptions;
+  readonly #inFlight = new Set<Request>();
+  readonly #closeListeners: (() => void)[] = [];
+  /** The error of all requests from now on. Once it is set, no reply counts. */
+  #fault: BackendError | undefined;
+  #isClosed = false;
+  #repliedAt = 0;
+  #stalls = 0;
+  #timer: NodeJS.Timeout | undefined;
+  #onIdle: (() => void) | undefined;
+
+  constructor(options: LinkOptions) {
+    this.#options = options;
+  }
+
+  get isOpen(): boolean {
+    return this.#fault === undefined;
+  }
+
+  /**
+   * Settles like `send`, or rejects with a `BackendError` if the link is closed or abandoned first. `serverMs` is how
+   * long a healthy server may work on this request before its silence begins to count.
+   */
+  request<T>(send: () => Promise<T>, serverMs: number = 0): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#fault !== undefined) return reject(this.#fault);
+
+      const reply = send();
+      const request = { dueAt: performance.now() + serverMs, reject };
+      this.#inFlight.add(request);
+      if (this.#timer === undefined) this.#checkIn(STALL_MS);
+      reply.then(
+        (value) => this.#accepts(request) && resolve(value),
+        (error: unknown) => this.#accepts(request) && reject(error),
+      );
+    });
+  }
+
+  /**
+   * A reply to an abandoned request must never count. PostgreSQL, for one, reports success for a commit that is cancelled
+   * while it waits for its synchronous standby. That grant would be lost in a failover.
+   */
+  #accepts(request: Request): boolean {
+    if (this.#fault !== undefined) return false;
+
+    this.#inFlight.delete(request);
+    if (this.#inFlight.size === 0) this.#onIdle?.();
+    else this.#repliedAt = performance.now();
+
+    if (this.stalledSince !== undefined && this.stalledSince !== this.#silentSince()) {
+      this.stalledSince = undefined;
+      this.#stalls = 0;
+    }
+    return true;
+  }
+
+  /** Infinity if no reply is owed. */
+  #silentSince(): number {
+    let dueAt = Infinity;
+    for (const request of this.#inFlight) dueAt = Math.min(dueAt, request.dueAt);
+    return this.#options.isInOrder ? Math.max(dueAt, this.#repliedAt) : dueAt;
+  }
+
+  /** One timer serves all requests, and stops when none is in flight. */
+  #checkIn(ms: number): void {
+    // If this process was blocked, the reply may be waiting in the socket. Let the event loop poll once more.
+    this.#timer = setTimeout(() => setImmediate(() => this.#check()), ms);
+    this.#timer.unref();
+  }
+
+  #check(): void {
+    this.#timer = undefined;
+    if (this.#fault !== undefined || this.#inFlight.size === 0) return;
+
+    const since = this.#silentSince();
+    const leftMs = since + STALL_MS - performance.now();
+    if (leftMs > 0) return this.#checkIn(Math.min(Math.ceil(leftMs), STALL_MS));
+
+    this.stalledSince = since;
+    // Seconds are counted, not read from the clock, so that a blocked process doesn't use up the server's time.
+    if (++this.#stalls * STALL_MS >= this.#options.connectTimeoutMs()) return this.abandon();
+    this.#checkIn(STALL_MS);
+    this.#options.onStall();
+  }
+
+  /** True if a connection that was dialed at `dialedAt`, and has now responded, has overtaken a request on this one. */
+  isOvertakenBy(dialedAt: number): boolean {
+    // In a queue, such as a pooler's, the older request would have been answered first, so it keeps its place.
+    return this.stalledSince !== undefined && this.stalledSince < dialedAt;
+  }
+
+  /** Gives up on a stalled link. Its requests fail with `BACKEND_TIMEOUT`. */
+  abandon(): void {
+    if (this.#fault !== undefined) return;
+    const silentMs = Math.round(performance.now() - (this.stalledSince ?? performance.now()));
+    const what = `no response to a request within ${silentMs} ms ${MAY_STILL_EXECUTE}`;
+    this.#fault = new BackendError("BACKEND_TIMEOUT", { backend: this.#options.name, what });
+
+    const close = (): void => this.close(new Error("the server has stopped responding"));
+    if (this.cancel === undefined) return close();
+
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(close, CANCEL_WITHIN_MS);
+    this.cancel().then(close, close);
+  }
+
+  /** Closes the link at once. Requests in flight fail with `BACKEND_DISCONNECTED`. */
+  close(cause: unknown): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.cause = cause;
+    this.#fault ??= lostConnectionFault(this.#options.name, cause);
+    clearTimeout(this.#timer);
+
+    // The reset comes before the failure. Otherwise the locker could send its release on another connection while the
+    // acquire is still on its way on this one.
+    this.sockets.close(this.#inFlight.size > 0 ? "reset" : "destroy");
+    for (const { reject } of this.#inFlight) reject(this.#fault);
+    this.#inFlight.clear();
+    for (const listener of this.#closeListeners.splice(0)) listener();
+  }
+
+  /**
+   * Closes the link after its last replies, or after a short time. Without a `cause`, nothing is wrong with it, and the
+   * server gets a goodbye. Resolves when the link is closed.
+   */
+  end(cause?: unknown): Promise<void> {
+    const close = (): void => this.close(cause ?? new Error("the connection was no longer needed"));
+    const leave = (): void => {
+      this.#onIdle = undefined;
+      if (this.goodbye === undefined || cause !== undefined) close();
+      else this.goodbye().then(close, close);
+    };
+
+    if (!this.isOpen || this.stalledSince !== undefined) close();
+    else if (this.#inFlight.size === 0) leave();
+    else this.#onIdle = leave;
+
+    const timer = setTimeout(close, END_WITHIN_MS);
+    return new Promise<void>((resolve) => this.onClose(resolve)).finally(() => clearTimeout(timer));
+  }
+
+  /** Calls `listener` at once if the link is already closed. */
+  onClose(listener: () => void): void {
+    if (this.#isClosed) listener();
+    else this.#closeListeners.push(listener);
+  }
+
+  /** Closes the link when `socket` fails or closes. */
+  dependOn(socket: Socket): Socket {
+    return socket
+      .once("error", (error) => this.close(error))
+      .once("close", () => this.close(closedByServer()));
+  }
+}

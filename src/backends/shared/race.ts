@@ -1,0 +1,151 @@
+/** Dials a server again and again while it is silent, until one of the dials gets a response. */
+import { STALL_MS, type Link } from "./link.js";
+
+export interface RaceOptions<Client> {
+  /** The number of servers that can serve the backend, such as the members of an etcd cluster. */
+  readonly servers: number;
+  /** The index of the server to dial first. */
+  readonly firstServer: number;
+  readonly newLink: () => Link;
+  /** Connects, up to the server's first reply. A dial is cancelled by closing its link. */
+  readonly dial: (link: Link, server: number) => Promise<Client>;
+  readonly connectTimeoutMs: () => number;
+  /** Called once, if the race is still undecided after a second. */
+  readonly onSlow: () => void;
+  /** Called once, unless the race is stopped first. */
+  readonly onEnd: (outcome: RaceOutcome<Client>) => void;
+}
+
+export interface Winner<Client> {
+  readonly link: Link;
+  readonly client: Client;
+  readonly server: number;
+  /** By `performance.now()`. */
+  readonly dialedAt: number;
+}
+
+export type RaceOutcome<Client> =
+  | { readonly kind: "won"; readonly winner: Winner<Client> }
+  | { readonly kind: "refused"; readonly error: unknown }
+  | { readonly kind: "timed-out"; readonly waitingFor: string };
+
+interface Dial {
+  readonly link: Link;
+  /** The dial is cancelled to make room for the one with this number. */
+  readonly replacedBy: number;
+  bytesRead: number;
+}
+
+/** How often the race looks for progress. */
+const TICK_MS = STALL_MS / 4;
+
+/**
+ * The first dial to each server may take the whole connect timeout. Every second in which no dial receives anything
+ * starts a rival. Rivals last for 1, 2, 1, 4, 1, 2, 1, 8… rounds. So one dial is always fresh when a partition heals,
+ * while the kernel is backing off on the older ones, and yet a slow server gets the time that it needs. At most four
+ * dials per server are pending within 10 seconds, and one more for each doubling of the timeout.
+ */
+export class Race<Client> {
+  readonly #options: RaceOptions<Client>;
+  readonly #pending = new Set<Dial>();
+  readonly #ticker: NodeJS.Timeout;
+  #dials = 0;
+  #refusals = 0;
+  /** Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time. */
+  #elapsedMs = 0;
+  #silentMs = 0;
+
+  constructor(options: RaceOptions<Client>) {
+    this.#options = options;
+    this.#ticker = setInterval(() => this.#tick(), TICK_MS);
+    this.#dial();
+  }
+
+  get isSlow(): boolean {
+    return this.#elapsedMs >= STALL_MS;
+  }
+
+  /** The step of the dial that has come furthest. */
+  get waitingFor(): string {
+    const [furthest] = [...this.#pending].sort((a, b) => b.link.sockets.bytesRead - a.link.sockets.bytesRead);
+    return furthest?.link.sockets.waitingFor ?? "the server";
+  }
+
+  stop(): void {
+    clearInterval(this.#ticker);
+    for (const dial of this.#pending) this.#cancel(dial);
+  }
+
+  #tick(): void {
+    this.#elapsedMs += TICK_MS;
+    if (this.#elapsedMs >= this.#options.connectTimeoutMs()) {
+      return this.#end({ kind: "timed-out", waitingFor: this.waitingFor });
+    }
+
+    this.#silentMs = this.#hasProgressed() ? 0 : this.#silentMs + TICK_MS;
+    if (this.#silentMs >= STALL_MS) this.#dial();
+    if (this.#elapsedMs === STALL_MS) this.#options.onSlow();
+  }
+
+  #hasProgressed(): boolean {
+    const progressed = [...this.#pending].filter((dial) => dial.link.sockets.bytesRead > dial.bytesRead);
+    for (const dial of progressed) dial.bytesRead = dial.link.sockets.bytesRead;
+    return progressed.length > 0;
+  }
+
+  #dial(): void {
+    const { servers, firstServer, newLink, dial: connect } = this.#options;
+    const number = this.#dials++;
+    const round = Math.floor(number / servers);
+    const server = (firstServer + number) % servers;
+    this.#silentMs = 0;
+    for (const each of this.#pending) if (each.replacedBy <= number) this.#cancel(each);
+
+    const link = newLink();
+    const dial = { link, replacedBy: number + servers * roundsOf(round), bytesRead: 0 };
+    const dialedAt = performance.now();
+    this.#pending.add(dial);
+
+    const opened = new Promise<Client>((resolve, reject) => {
+      link.onClose(() => reject(link.cause));
+      connect(link, server).then(resolve, reject);
+    });
+    opened.then(
+      (client) => this.#onOpen(dial, round, { link, client, server, dialedAt }),
+      (error: unknown) => this.#onRefusal(dial, round, error),
+    );
+  }
+
+  #onOpen(dial: Dial, round: number, winner: Winner<Client>): void {
+    // The server may have closed the connection right after its reply, or another dial may have won in the same turn.
+    if (!dial.link.isOpen) return this.#onRefusal(dial, round, dial.link.cause);
+    this.#pending.delete(dial);
+    this.#end({ kind: "won", winner });
+  }
+
+  #onRefusal(dial: Dial, round: number, error: unknown): void {
+    if (!this.#pending.delete(dial)) return;
+    dial.link.close(error);
+    // A rival may be refused only because the first dial has taken the server's last free connection.
+    if (round > 0) return;
+
+    const { servers } = this.#options;
+    if (++this.#refusals === servers) this.#end({ kind: "refused", error });
+    else if (this.#dials < servers) this.#dial();
+  }
+
+  #cancel(dial: Dial): void {
+    this.#pending.delete(dial);
+    dial.link.close(new Error("the dial was cancelled"));
+  }
+
+  #end(outcome: RaceOutcome<Client>): void {
+    this.stop();
+    this.#options.onEnd(outcome);
+  }
+}
+
+/** The largest power of two that divides `round`. */
+function roundsOf(round: number): number {
+  return round === 0 ? Infinity : round & -round;
+}

@@ -1,0 +1,76 @@
+/**
+ * Waits for connections that are slow to open. A request only waits for a second, so without this, a call that has no
+ * second chance would report a distant or sleeping server as unreachable.
+ */
+import { LIMITS } from "../../options/limits.js";
+import { elapsedMs } from "../../protocol/time.js";
+import type { LockerCore } from "../core.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import { anyOf, createInterruption, either, sleep, type Interruption } from "../time/waiting.js";
+
+/** The beginning of the warning. */
+export const WAITING_TO_CONNECT = "waiting to connect to";
+/** A longer silence looks like a hang. */
+const WARN_AFTER_MS = 1_000;
+/** How long the other backends get once a quorum is connected. They are often just as far away. */
+const GRACE_MS = 1_000;
+
+/** The dials that have been reported. */
+const reported = new WeakSet<object>();
+
+/**
+ * Dials the backends that have no connection. Resolves when all dials have ended, each within its connect timeout. With
+ * "quorum" it resolves a second after a quorum is connected, at the latest. It also resolves if the locker is closed or
+ * `signal` aborts. @internal
+ */
+export async function awaitConnections(
+  core: LockerCore,
+  wanted: "quorum" | "all",
+  signal?: AbortSignal,
+): Promise<void> {
+  const { endpoints, membership, system } = core;
+  const interruption = either(core.closing, signal);
+  if (interruption.interrupted()) return;
+  for (const endpoint of endpoints) endpoint.connect();
+
+  const startedAt = system.now();
+  let graceEndsMs = Infinity;
+  for (;;) {
+    const dialing = endpoints.filter((endpoint) => endpoint.pendingDial() !== undefined);
+    const waitedMs = elapsedMs(startedAt, system.now());
+    const hasQuorum = endpoints.filter((endpoint) => endpoint.isConnected).length >= membership.quorum;
+    if (wanted === "quorum" && hasQuorum) graceEndsMs = Math.min(graceEndsMs, waitedMs + GRACE_MS);
+    if (dialing.length === 0 || waitedMs >= graceEndsMs || interruption.interrupted()) return;
+
+    await nextDialEnds(core, dialing, interruption, graceEndsMs - waitedMs);
+  }
+}
+
+/** Resolves when one of the endpoints' dials has ended, or after `withinMs`. Warns if that takes long. @internal */
+export async function nextDialEnds(
+  { system, reporter }: LockerCore,
+  endpoints: readonly Endpoint[],
+  interruption: Interruption,
+  withinMs: number = Infinity,
+): Promise<void> {
+  const dials = endpoints.flatMap((endpoint) => endpoint.pendingDial() ?? []);
+  const ended = createInterruption();
+  void Promise.race(dials.map((dial) => dial.ended)).then(() => ended.interrupt());
+
+  const warnInMs = Math.max(0, WARN_AFTER_MS - Math.max(...dials.map(({ forMs }) => forMs)));
+  const warn = (): void => {
+    for (const endpoint of endpoints) {
+      const dial = endpoint.pendingDial();
+      if (dial === undefined || reported.has(dial.ended)) continue;
+      reported.add(dial.ended);
+      reporter.warn(
+        `${WAITING_TO_CONNECT} ${endpoint.backend.name}: ${dial.waitingFor} has not finished yet`,
+      );
+    }
+  };
+  // A short grace period needs no explanation.
+  const timer = withinMs === Infinity ? system.startTimer("watch", warnInMs, warn) : undefined;
+
+  await sleep(system, Math.min(withinMs, LIMITS.maxWaitMs), anyOf(ended, interruption));
+  if (timer !== undefined) system.cancelTimer(timer);
+}

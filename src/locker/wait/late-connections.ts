@@ -1,0 +1,34 @@
+/** Decides whether a call that doesn't wait has lost only because some connections were not open yet. */
+import type { VoteReport } from "../../errors/errors.js";
+import type { LockerCore } from "../core.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+
+/**
+ * The members whose connections are worth another attempt. Each is still being dialed, or was connected only during
+ * the attempt, which left it too little time. Empty if a quorum has answered without them, or can't be reached with
+ * them either.
+ */
+export function lateConnections(
+  { endpoints, membership }: LockerCore,
+  { votes, tookMs }: { readonly votes: readonly VoteReport[]; readonly tookMs: number },
+): readonly Endpoint[] {
+  const count = (...wanted: readonly VoteReport["vote"][]): number =>
+    votes.filter(({ vote }) => wanted.includes(vote)).length;
+  if (count("granted", "held") >= membership.quorum) return [];
+
+  const isSilent = ({ index }: Endpoint): boolean => {
+    const { vote, code } = votes[index] ?? {};
+    return vote === "no-answer" || code === "BACKEND_NOT_CONNECTED" || code === "BACKEND_TIMEOUT";
+  };
+  const silent = endpoints.filter(isSilent);
+  const late = silent.filter(
+    (endpoint) => endpoint.pendingDial() !== undefined || endpoint.connectedForMs < tookMs,
+  );
+  const stillOpen = silent.filter(
+    (endpoint) => late.includes(endpoint) || votes[endpoint.index]?.vote === "no-answer",
+  );
+
+  // New servers don't vote until all of them have been reached.
+  const mayBootstrap = membership.mayBootstrap && stillOpen.length === silent.length;
+  return mayBootstrap || count("granted", "held") + stillOpen.length >= membership.quorum ? late : [];
+}

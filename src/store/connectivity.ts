@@ -1,0 +1,34 @@
+/** What a store reports about its connection. */
+import type { BackendError } from "../errors/errors.js";
+
+/**
+ * Lets the locker wait for a connection that is slow to open, instead of reporting the backend as unreachable. Requests
+ * don't wait for that long, because they would then be sent long after their time.
+ */
+export interface Connectivity {
+  /** Starts a dial, unless there is a connection or one is being opened. */
+  connect(): void;
+  state(): ConnectionState;
+}
+
+/** All durations are in milliseconds. */
+export type ConnectionState =
+  | {
+      readonly kind: "open";
+      /** The time since the backend last had no connection. */
+      readonly forMs: number;
+      /** How long the latest connection took to open. */
+      readonly connectMs: number;
+      readonly connectTimeoutMs: number;
+    }
+  | {
+      readonly kind: "dialing";
+      readonly forMs: number;
+      /** The step in progress, such as "the DNS lookup of db.example" or "the TLS handshake". */
+      readonly waitingFor: string;
+      /** The server has just let a dial or a request time out, so no call should wait for this dial. */
+      readonly isPresumedDown: boolean;
+      /** Resolves within the connect timeout: to the error if the dial fails, and otherwise to undefined. */
+      readonly ended: Promise<BackendError | undefined>;
+    }
+  | { readonly kind: "closed" };
