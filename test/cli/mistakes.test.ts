@@ -39,7 +39,7 @@ interface Mistake {
 }
 
 const pem = (name: string): string =>
-  fileURLToPath(new URL(`./nightly/certificates/${name}`, import.meta.url));
+  fileURLToPath(new URL(`../tools/servers/certificates/${name}`, import.meta.url));
 
 /** Resolves to the port. The server doesn't keep the process alive. */
 async function listening(server: Server): Promise<number> {

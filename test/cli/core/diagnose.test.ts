@@ -41,6 +41,7 @@ function seen(backend: string, how: How = {}): BackendHealth {
     kind: "redis",
     capabilities: (how.capabilities ?? {}) as BackendHealth["capabilities"],
     status: { kind: "reply", reply: status },
+    connect: undefined,
     latencyMs,
     health: { kind: "reply", reply: { server: "Redis 7.0.15", wallMs: 0, findings, ...pause } },
     clock: { offsetMs, uncertaintyMs },

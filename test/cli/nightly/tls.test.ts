@@ -1,21 +1,15 @@
-/**
- * TLS with a client certificate. The certificates are valid for a hundred years, and their authority's key
- * was deleted. They are for locks.internal, so that `tls.servername` is needed.
- */
-import { chmodSync, chownSync, cpSync, readFileSync, statSync, writeFileSync } from "node:fs";
+/** TLS with a client certificate. The certificates are for locks.internal, so that `tls.servername` is needed. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { join } from "node:path";
 import { createServer } from "node:tls";
-import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
+import { certificate as pem, requirePostgresTls } from "../../tools/servers/certificates.ts";
 import { describeWithServer, describeWithServers, isDue } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { RunningCli } from "../running-cli.ts";
 import { test as plainTest } from "../with-servers.ts";
-
-const CERTIFICATES = fileURLToPath(new URL("./certificates", import.meta.url));
-const pem = (name: string): string => join(CERTIFICATES, name);
 
 interface Tools {
   /** Starts a TLS proxy that requires a client certificate, and resolves to its port. */
@@ -132,26 +126,7 @@ await describeWithServer("postgres", "postgres: over TLS", () => {
     started,
   }) => {
     const server = await started("postgres");
-    const data = join(server.dir, "data");
-    for (const name of ["server.key", "server.pem"]) {
-      cpSync(pem(name), join(data, name));
-      const { uid, gid } = statSync(data);
-      chownSync(join(data, name), uid, gid);
-      chmodSync(join(data, name), 0o600);
-    }
-    writeFileSync(join(data, "pg_hba.conf"), "hostssl all all all trust\n");
-    const { default: pg } = await import("pg");
-    const admin = new pg.Client(server.url);
-    await admin.connect();
-    for (const [setting, value] of [
-      ["ssl_cert_file", "server.pem"],
-      ["ssl_key_file", "server.key"],
-      ["ssl", "on"],
-    ]) {
-      await admin.query(`ALTER SYSTEM SET ${setting} = '${value}'`);
-    }
-    await admin.query("SELECT pg_reload_conf()");
-    await admin.end();
+    await requirePostgresTls(server);
     await expectTls({ cli, folder }, server.url);
   });
 });

@@ -5,7 +5,6 @@ import { acquire, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.
 import { signsOfLife } from "../../tools/servers/signs-of-life.ts";
 import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.ts";
 import type { Kit } from "./kit.ts";
-import type { Store } from "./store.ts";
 
 /** Lost connections are noticed before the next request, while it is sent, or after it. */
 const NOTICED_AFTER_MS = [0, 1, 30];
@@ -19,7 +18,7 @@ async function crowd(session: BackendSession): Promise<void> {
   await Promise.all(Array.from({ length: 8 }, (_, i) => session.inspect(`crowd-${i}`)));
 }
 
-export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): void {
+export function itSurvivesBrokenConnections(test: TestAPI<Kit>): void {
   test("that was dropped is replaced by the second request at the latest", async ({
     behindProxy: { proxy, session },
   }) => {
@@ -34,15 +33,14 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
     }
   });
 
-  test.skipIf(store.connections === "the caller's")(
-    "that was silently dropped is replaced by the second request",
-    async ({ behindProxy: { proxy, session } }) => {
-      if (store.connections === "kept") await crowd(session);
-      proxy.blackhole();
-      await attempt(session);
-      await grant(session, freshKey());
-    },
-  );
+  test("that was silently dropped is replaced by the second request", async ({
+    behindProxy: { proxy, session },
+  }) => {
+    await crowd(session);
+    proxy.blackhole();
+    await attempt(session);
+    await grant(session, freshKey());
+  });
 
   test("that a proxy accepts for a dead server: requests fail in time, and work once the server is back", async ({
     behindProxy: { proxy, session },
@@ -71,6 +69,18 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
     },
   );
 
+  test.for([0, 1, 2])(
+    "that is abandoned after %i replies is reset, so that its request doesn't arrive when the network is back",
+    async (answers, { behindProxy: { proxy, session }, direct }) => {
+      void proxy.cutAfter(answers);
+      const { key } = await attempt(session);
+      const { lock: before } = await direct.inspect(key);
+      proxy.heal();
+      await recovers(session);
+      expect((await session.inspect(key)).lock?.owner).toBe(before?.owner);
+    },
+  );
+
   test("that is reset in the middle of requests does not disturb later ones", async ({
     behindProxy: { proxy, session },
   }) => {
@@ -84,7 +94,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>, store: Store): v
     }
   });
 
-  test.runIf(store.connections === "kept" && process.platform === "linux")(
+  test.runIf(process.platform === "linux")(
     "that is idle sends a keepalive at least every 30 seconds",
     async ({ behindProxy: { proxy, session } }) => {
       await crowd(session);

@@ -24,7 +24,11 @@ export const PLACE = "faults";
 export const MAX_ANSWERS = 12;
 /** One for each client that dies at its first use. */
 export const FIRST_PLACES: readonly string[] = Array.from({ length: MAX_ANSWERS }, (_, i) => `first${i}`);
+/** For lockers, whose settings differ from those of the sessions. */
+export const LOCKER_PLACE = "lockers";
 const TTL_MS = 60_000;
+/** A request to a silent server takes this long to fail. */
+const CONNECT_TIMEOUT_MS = 3_000;
 
 export interface Kit extends PlainKit {
   /** One server for all cases of a store. */
@@ -42,7 +46,7 @@ export function testOf(store: Store): TestAPI<Kit> {
   let shared: RunningServer | undefined;
   beforeAll(async () => {
     // Only lists for stores with a server need the faults of one.
-    shared = (await start(store, [PLACE, `${PLACE}0`, ...FIRST_PLACES])) as RunningServer;
+    shared = (await start(store, [PLACE, `${PLACE}0`, LOCKER_PLACE, ...FIRST_PLACES])) as RunningServer;
   });
   afterAll(() => shared?.stop());
   return plainTest.extend<Omit<Kit, keyof PlainKit>>({
@@ -55,7 +59,12 @@ export function testOf(store: Store): TestAPI<Kit> {
     },
     connect: async ({ running, open, after }, use) => {
       await use((port, place = PLACE) =>
-        open(store.connect({ host: "127.0.0.1", port, dir: running.dir, place }, after)),
+        open(
+          store.connect(
+            { host: "127.0.0.1", port, dir: running.dir, place, connectTimeoutMs: CONNECT_TIMEOUT_MS },
+            after,
+          ),
+        ),
       );
     },
     direct: async ({ running, connect }, use) => {

@@ -22,11 +22,8 @@ export interface Address {
   readonly dir: string;
   /** The name of a table, a database or a prefix, with a metadata record of its own. */
   readonly place: string;
-}
-
-/** Overrides the adapter's request timeout, for many concurrent requests on a busy machine. */
-export interface Timeouts {
-  readonly requestTimeoutMs?: number;
+  /** In the client's own spelling. Default: the client's. */
+  readonly connectTimeoutMs?: number | undefined;
 }
 
 /** "deployment": the tests of `deployment.test.ts`, which need to run on only one variant of each kind. */
@@ -45,7 +42,7 @@ export interface Store {
   /** Default: all lists. */
   readonly lists?: readonly List[];
   /** Creates a backend with a client that is configured as users would. */
-  readonly connect: (address: Address, after: After, timeouts?: Timeouts) => Backend;
+  readonly connect: (address: Address, after: After) => Backend;
   /** Creates a namespace, for an adapter that doesn't create its own. */
   readonly make?: (server: Running, place: string) => Promise<unknown>;
   /** Deletes a namespace and its metadata record. Default: restart the server without its data. */
@@ -57,8 +54,8 @@ export interface Store {
   /** The number of cases at once. Default 12. */
   readonly atOnce?: number;
 
-  /** Who owns the connections: the adapter, which either keeps idle ones or closes them, or the caller's client. */
-  readonly connections?: "kept" | "closed soon" | "the caller's";
+  /** False if the store has no client that could have one. Default true. */
+  readonly hasConnectTimeout?: boolean;
   /** False if requests in flight continue after `close()` until they time out. Default true. */
   readonly closesAtOnce?: boolean;
   /** False if the store has no server id, so that a duplicate is only noticed in the same namespace. Default true. */

@@ -11,15 +11,14 @@ async function withClient(server: Running, use: (client: ReturnType<typeof clien
 export const stores: readonly Store[] = [
   {
     server: "dynamodb",
-    connections: "the caller's",
     // It wakes no waiters.
     lists: ["conformance", "faults", "recipes", "example", "deployment"],
     closesAtOnce: false,
     namesServer: false,
-    connect({ host, port, place }, after, timeouts) {
-      const client = clientOf({ host, port });
+    connect({ host, port, place, connectTimeoutMs }, after) {
+      const client = clientOf({ host, port, connectTimeoutMs });
       after(() => client.destroy());
-      return dynamodb(client, { table: place, name: `${host}:${port}`, ...timeouts });
+      return dynamodb(client, { table: place, name: `${host}:${port}` });
     },
     fromUrl(url, after) {
       const client = clientOf({ port: Number(new URL(url).port) });

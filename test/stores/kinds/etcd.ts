@@ -6,16 +6,15 @@ import { PASSWORDS, type Store } from "../every/store.ts";
 
 const newest: Store = {
   server: "etcd-3.5",
-  connections: "closed soon",
   closesAtOnce: false,
   // It shows no clock.
   clampsProposals: false,
   atOnce: 24,
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
-  connect({ host, port, place }, after, { requestTimeoutMs } = {}) {
-    const client = new Etcd3({ hosts: `http://${host}:${port}` });
+  connect({ host, port, place, connectTimeoutMs }, after) {
+    const client = new Etcd3({ hosts: `http://${host}:${port}`, dialTimeout: connectTimeoutMs ?? 0 });
     after(() => client.close());
-    return etcd(client, { prefix: place, ...(requestTimeoutMs && { callTimeoutMs: requestTimeoutMs }) });
+    return etcd(client, { prefix: place });
   },
   fromUrl(url, after) {
     const client = new Etcd3({ hosts: url.replace("etcd:", "http:") });

@@ -7,11 +7,15 @@ const newest: Store = {
   server: "memcached-1.6.38",
   // It wakes no waiters.
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
-  connections: "kept",
   atOnce: 40,
-  connect({ host, port, place }, after) {
+  connect({ host, port, place, connectTimeoutMs }, after) {
     // The least safe settings that memjs allows. The adapter's own connection must not inherit them.
-    const client = Client.create(`${host}:${port}`, { retries: 5, retry_delay: 0.05, failover: true });
+    const client = Client.create(`${host}:${port}`, {
+      retries: 5,
+      retry_delay: 0.05,
+      failover: true,
+      conntimeout: (connectTimeoutMs ?? 0) / 1_000,
+    });
     after(() => client.close());
     return memcached(client, { prefix: place });
   },

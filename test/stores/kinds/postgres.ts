@@ -53,9 +53,8 @@ const direct: Store = {
   runs: "day",
   args: MANY_CONNECTIONS,
   atOnce: 5,
-  connections: "kept",
-  connect({ host, port, place }, after) {
-    const pool = new pg.Pool({ ...ADMIN, host, port });
+  connect({ host, port, place, connectTimeoutMs }, after) {
+    const pool = new pg.Pool({ ...ADMIN, host, port, connectionTimeoutMillis: connectTimeoutMs });
     pool.on("error", () => undefined);
     after(() => pool.end());
     return postgres(pool, { table: place, maxConnections: 3 });

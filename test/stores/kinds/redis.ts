@@ -12,9 +12,8 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
   return {
     server: "redis-7",
     variant: client,
-    connections: "kept",
-    connect: ({ host, port, place }, after) => {
-      const { client: theirs, close } = make({ host, port });
+    connect: ({ host, port, place, connectTimeoutMs }, after) => {
+      const { client: theirs, close } = make({ host, port }, connectTimeoutMs);
       after(close);
       return redis(theirs, { durable: true, prefix: place });
     },

@@ -23,12 +23,13 @@ export interface UsersClient {
 
 interface IoredisOptions extends ClientSettings {
   readonly host: string;
+  readonly connectTimeout: number;
   readonly lazyConnect: true;
 }
 
 function ofIoredis(make: (options: IoredisOptions) => RedisLike) {
-  return (settings: ClientSettings): UsersClient => {
-    const client = make({ host: "127.0.0.1", lazyConnect: true, ...settings });
+  return (settings: ClientSettings, connectTimeout = 10_000): UsersClient => {
+    const client = make({ host: "127.0.0.1", lazyConnect: true, connectTimeout, ...settings });
     client.on("error", () => undefined);
     return {
       client,
@@ -39,13 +40,13 @@ function ofIoredis(make: (options: IoredisOptions) => RedisLike) {
 }
 
 interface NodeRedisOptions extends Omit<ClientSettings, "host" | "port"> {
-  readonly socket: { readonly host: string; readonly port: number };
+  readonly socket: { readonly host: string; readonly port: number; readonly connectTimeout: number };
 }
 
 function ofNodeRedis(make: (options: NodeRedisOptions) => NodeRedisLike) {
-  return ({ host = "127.0.0.1", port, ...login }: ClientSettings): UsersClient => {
+  return ({ host = "127.0.0.1", port, ...login }: ClientSettings, connectTimeout = 5_000): UsersClient => {
     // Never connected: the adapter only reads it.
-    const client = make({ socket: { host, port }, ...login });
+    const client = make({ socket: { host, port, connectTimeout }, ...login });
     return {
       client,
       setPassword: (password) => Object.assign(client.options ?? {}, { password }),

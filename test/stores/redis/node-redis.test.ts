@@ -1,5 +1,5 @@
 /** Clients of node-redis (5 and 6): what breaks, what comes back, and what becomes of the user's own client. */
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import type { Redis } from "ioredis";
 import { createClient, createClientPool, createCluster, createSentinel } from "redis";
 import { createClient as createClient5, createCluster as createCluster5 } from "redis-5";
@@ -116,7 +116,9 @@ for (const [version, make] of VERSIONS) {
       await new Promise<void>((resolve) => deaf.listen(port, "127.0.0.1", resolve));
       after(() => deaf.close());
       await session(redis(make({ port }))).close();
-      await eventually("accepted and closed", async () => seen.accepted === 1 && seen.closed === 1);
+      // The server accepts in order, so once it has seen this connection, it has seen any of the adapter's.
+      await new Promise((resolve) => connect(port, "127.0.0.1").resume().end().once("close", resolve));
+      await eventually("all are closed", async () => seen.accepted > 0 && seen.closed === seen.accepted);
     });
   });
 }

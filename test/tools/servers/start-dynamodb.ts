@@ -37,11 +37,17 @@ export async function startDynamodb(options: StartOptions = {}): Promise<Running
 
 /** A client with stock settings. */
 export function clientOf(
-  { host = "127.0.0.1", port }: { readonly host?: string; readonly port: number },
+  {
+    host = "127.0.0.1",
+    port,
+    connectTimeoutMs,
+  }: { readonly host?: string; readonly port: number; readonly connectTimeoutMs?: number | undefined },
   region = "local",
 ): DynamoDB {
   const credentials = { accessKeyId: "a", secretAccessKey: "b" };
-  return new DynamoDB({ endpoint: `http://${host}:${port}`, region, credentials });
+  const handler =
+    connectTimeoutMs === undefined ? {} : { requestHandler: { connectionTimeout: connectTimeoutMs } };
+  return new DynamoDB({ endpoint: `http://${host}:${port}`, region, credentials, ...handler });
 }
 
 /** Makes the table of docs/adapters/dynamodb.md, unless it is there. */

@@ -1,200 +1,160 @@
 /** Requests that share a few connections, and never wait forever. */
 import { expect, test, vi } from "vitest";
-import { sharePool, type Pool, type PooledConnection } from "../../../src/backends/shared/pool.js";
-import type { BackendError } from "../../../src/errors/errors.js";
+import { sharePool, type Pool } from "../../../src/backends/shared/pool.js";
+import { FakeNetwork, pass, useVirtualTime, watch, type FakeClient } from "./fake-network.ts";
 
-interface FakeLane extends PooledConnection {
-  readonly number: number;
-  usable: boolean;
-  ended: boolean;
-  readonly onLoss: () => void;
-}
+useVirtualTime();
 
 /** A server that takes `capacity` connections. */
-function server(capacity: number, maxConnections = 3, maxWaitMs = 50) {
-  const made: FakeLane[] = [];
-  const state = { capacity, tries: 0, answer: Promise.resolve() };
+function server(capacity: number, maxConnections = 3) {
+  const network = new FakeNetwork();
+  network.capacity = capacity;
   const client = {};
-  const connect = (backend = "b"): Pool<FakeLane> =>
-    sharePool(client, {
-      backend,
-      server: "the server",
-      maxConnections,
-      maxWaitMs,
-      async open(onLoss) {
-        state.tries++;
-        await state.answer;
-        if (made.filter(({ usable }) => usable).length >= state.capacity) {
-          throw new Error("too many connections");
-        }
-        const lane: FakeLane = {
-          number: made.length,
-          usable: true,
-          ended: false,
-          onLoss,
-          destroy() {
-            lane.usable = false;
-          },
-          end() {
-            lane.usable = false;
-            lane.ended = true;
-          },
-        };
-        made.push(lane);
-        return lane;
-      },
-    });
-  return { connect, made, state };
+  const { dial, connectTimeout } = network.options();
+  const connect = (backend = "b"): Pool<FakeClient> =>
+    sharePool(client, { backend, server: "the server", maxConnections, dial, connectTimeout });
+  return { connect, network };
 }
 
-function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
-  let open = (): void => undefined;
-  const opened = new Promise<void>((resolve) => (open = resolve));
-  return { opened, open };
+/** Keeps a connection busy without stalling it. */
+async function work(client: FakeClient, ms: number): Promise<number> {
+  for (let left = ms; left > 0; left -= 100) await client.ask(100);
+  return client.number;
 }
 
 test("requests get connections of their own up to the limit, and then take turns", async () => {
-  // On a busy machine a turn can take longer than the usual 50 ms.
-  const { connect, made } = server(10, 3, 10_000);
-  const lanes = connect();
-  const busy = new Set<number>();
-  const numbers = await Promise.all(
-    Array.from({ length: 9 }, () =>
-      lanes.use(async ({ number }) => {
-        expect(busy.has(number)).toBe(false);
-        busy.add(number);
-        await new Promise((resolve) => setTimeout(resolve, 2));
-        busy.delete(number);
-        return number;
-      }),
-    ),
-  );
-  expect(made).toHaveLength(3);
-  expect(numbers.toSorted()).toEqual([0, 0, 0, 1, 1, 1, 2, 2, 2]);
+  const { connect, network } = server(10);
+  const pool = connect();
+  const all = watch(Promise.all(Array.from({ length: 9 }, () => pool.use((client) => client.ask(100)))));
+  await pass(310);
+  expect(all.value?.toSorted()).toEqual([0, 0, 0, 1, 1, 1, 2, 2, 2]);
+  expect(network.dials).toHaveLength(3);
 });
 
 test("a request that waits too long for a connection is refused, and never sent", async () => {
   const { connect } = server(1, 1);
-  const lanes = connect();
-  const { opened, open } = gate();
-  const long = lanes.use(() => opened);
-  const error = await lanes.use(async () => "sent").catch((reason: unknown) => reason);
-  expect(error).toMatchObject({ code: "BACKEND_UNRESPONSIVE", effect: "none" });
-  open();
-  await long;
-  expect(await lanes.use(async () => "sent")).toBe("sent");
+  const pool = connect();
+  const send = vi.fn((client: FakeClient) => client.ask());
+  void pool.use((client) => work(client, 3_000));
+  const refused = watch(pool.use(send));
+  await pass(3_100);
+  expect(refused).toMatchObject({ afterMs: 2_000, error: { code: "BACKEND_UNRESPONSIVE", effect: "none" } });
+  expect(send).not.toHaveBeenCalled();
 });
 
-test("a server that accepts few connections serves all requests on those", async () => {
-  const { connect, state } = server(1);
-  const lanes = connect();
-  const served = await Promise.all(
-    Array.from({ length: 12 }, (_, i) => lanes.use(async () => i).catch((error: Error) => error.message)),
-  );
-  // The first few ask for connections at once, before any of them is known to work.
-  expect(served.filter((each) => typeof each === "number").length).toBeGreaterThanOrEqual(9);
-  expect(await lanes.use(async () => "served")).toBe("served");
-  expect(state.tries).toBeLessThanOrEqual(4);
-});
+test("a server that accepts few connections serves all requests on those, and is not dialed again at once", async () => {
+  const { connect, network } = server(1);
+  const pool = connect();
+  const all = watch(Promise.all(Array.from({ length: 12 }, () => pool.use((client) => client.ask(10)))));
+  await pass(200);
+  expect(all.value).toHaveLength(12);
+  expect(network.dials).toHaveLength(2);
 
-test("a request that is refused a connection takes one that was given back meanwhile", async () => {
-  const { connect, state } = server(1, 3, 10_000);
-  const lanes = connect();
-  const { opened, open } = gate();
-  const working = gate();
-  const first = lanes.use(() => working.opened);
-  await new Promise(setImmediate);
-  state.answer = opened;
-  const second = lanes.use(async ({ number }) => number);
-  working.open();
-  await first;
-  open();
-  expect(await second).toBe(0);
-}, 5_000);
+  await pass(1_000);
+  void pool.use((client) => client.ask());
+  void pool.use((client) => client.ask());
+  await pass(10);
+  expect(network.dials).toHaveLength(3);
+});
 
 test("all waiting requests fail at once if no connection can be opened, each with the name of its backend", async () => {
-  const { connect, state } = server(0, 1, 10_000);
-  const errors = await Promise.all(
-    ["a", "b", "a", "b"].map((name) =>
-      connect(name)
-        .use(async () => undefined)
-        .catch((error: BackendError) => error),
-    ),
-  );
-  expect(errors.map((error) => (error as BackendError).message)).toEqual([
+  const { connect, network } = server(0, 1);
+  const outcomes = ["a", "b", "a"].map((name) => watch(connect(name).use((client) => client.ask())));
+  await pass(0);
+  expect(outcomes.map(({ error }) => (error as Error).message)).toEqual([
     "backend a: not connected: too many connections",
     "backend b: not connected: too many connections",
     "backend a: not connected: too many connections",
-    "backend b: not connected: too many connections",
   ]);
-  expect(state.tries).toBe(1);
-});
-
-test("while others work a request gets a connection of its own, but not soon after the server refused one", async () => {
-  const now = vi.spyOn(performance, "now").mockReturnValue(5_000);
-  const { connect, state } = server(2);
-  const lanes = connect();
-  const { opened, open } = gate();
-  const numbers: number[] = [];
-  const work = ({ number }: FakeLane): Promise<void> => {
-    numbers.push(number);
-    return opened;
-  };
-  const busy = [lanes.use(work)];
-  await new Promise(setImmediate);
-  busy.push(lanes.use(work));
-  await new Promise(setImmediate);
-  expect(numbers).toEqual([0, 1]);
-  for (const tries of [3, 3]) {
-    await expect(lanes.use(work)).rejects.toThrow(/have been busy/);
-    expect(state.tries).toBe(tries);
-  }
-  now.mockReturnValue(6_001);
-  await expect(lanes.use(work)).rejects.toThrow(/have been busy/);
-  expect(state.tries).toBe(4);
-  now.mockRestore();
-  open();
-  await Promise.all(busy);
-});
-
-test("a broken connection is replaced", async () => {
-  const { connect, made } = server(1, 1);
-  const lanes = connect();
-  await lanes.use(async (lane) => lane.destroy());
-  expect(await lanes.use(async ({ number }) => number)).toBe(1);
-  made[1]?.destroy();
-  expect(await lanes.use(async ({ number }) => number)).toBe(2);
-  made[2]?.onLoss();
-  expect(made[2]?.usable).toBe(false);
-  expect(await lanes.use(async ({ number }) => number)).toBe(3);
+  expect(network.dials).toHaveLength(1);
 });
 
 test("the error of a request that timed out waiting says why no further connection was opened", async () => {
-  const { connect } = server(1);
-  const lanes = connect();
-  const { opened, open } = gate();
-  const busy = lanes.use(() => opened);
-  await expect(lanes.use(async () => undefined)).rejects.toThrow(/have been busy.*too many connections/);
-  open();
-  await busy;
+  const pool = server(1).connect();
+  void pool.use((client) => work(client, 3_000));
+  const refused = watch(pool.use((client) => client.ask()));
+  await pass(3_100);
+  expect(String(refused.error)).toMatch(/have been busy.*too many connections/);
+});
+
+test("when a connection breaks, the idle ones are replaced too", async () => {
+  const { connect, network } = server(10);
+  const pool = connect();
+  for (let i = 0; i < 3; i++) void pool.use((client) => client.ask(100));
+  await pass(200);
+  await pool.use(async ({ link }) => link.close(new Error("broken")));
+  expect(network.open).toEqual([]);
+  const next = watch(pool.use((client) => client.ask()));
+  await pass(10);
+  expect(next.value).toBe(3);
+});
+
+test("a slow dial outlives the request that called for it, which fails unsent", async () => {
+  const { connect, network } = server(10);
+  network.loginMs = 3_000;
+  const pool = connect();
+  const first = watch(pool.use((client) => client.ask()));
+  await pass(3_100);
+  expect(first).toMatchObject({ afterMs: 1_000, error: { code: "BACKEND_NOT_CONNECTED" } });
+  const second = watch(pool.use((client) => client.ask()));
+  await pass(1);
+  expect(second.value).toBe(0);
+});
+
+test("a request in a pooler's queue keeps its place, because the rival queues behind it", async () => {
+  const { connect, network } = server(10, 1);
+  const pool = connect();
+  pool.connect();
+  await pass(10);
+  network.roundTripMs = 1_500;
+  const queued = watch(pool.use((client) => client.ask()));
+  await pass(5_000);
+  expect(queued).toMatchObject({ value: 0, afterMs: 1_500 });
+  expect(network.open.map(({ number }) => number)).toEqual([0]);
+});
+
+test("a full pool whose connections a firewall has forgotten recovers after a second", async () => {
+  const { connect, network } = server(10, 2);
+  const pool = connect();
+  for (let i = 0; i < 2; i++) void pool.use((client) => client.ask(10));
+  await pass(100);
+  network.cut();
+  network.heal();
+
+  const lost = [0, 1].map(() => watch(pool.use((client) => client.ask())));
+  await pass(500);
+  const waiting = watch(pool.use((client) => client.ask()));
+  await pass(600);
+  expect(lost).toMatchObject([0, 1].map(() => ({ error: { code: "BACKEND_TIMEOUT", effect: "unknown" } })));
+  expect(network.dials.slice(0, 2).map(({ closedBy }) => closedBy)).toEqual(["reset", "reset"]);
+  expect(waiting.value).toBe(2);
+});
+
+test("under load during a long partition, a pool never has more than four dials besides its connections", async () => {
+  const { connect, network } = server(Infinity, 4);
+  const pool = connect();
+  const load = setInterval(() => watch(pool.use((client) => client.ask(50))), 10);
+  await pass(1_000);
+  network.cut();
+  await pass(60_000);
+  clearInterval(load);
+  expect(network.peak).toBeLessThanOrEqual(4 + 4);
+  expect(network.dials.length).toBeLessThanOrEqual(4 + 61);
 });
 
 test("lockers share the connections of a client, and the last one closes them", async () => {
-  const { connect, made } = server(1, 1, 10_000);
+  const { connect, network } = server(1, 1);
   const [one, other] = [connect(), connect()];
-  await one.use(async () => undefined);
-  one.leave();
-  expect(made[0]?.ended).toBe(false);
-  const { opened, open } = gate();
-  const busy = other.use(() => opened);
-  const waiting = other.use(async () => undefined).catch((error: unknown) => error);
-  other.leave();
-  expect(await waiting).toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
-  open();
-  await busy;
-  expect(made[0]?.ended).toBe(true);
-  await expect(other.use(async () => undefined)).rejects.toMatchObject({
-    code: "BACKEND_NOT_CONNECTED",
-  });
-  expect(await connect().use(async ({ number }) => number)).toBe(1);
+  const busy = watch(other.use((client) => client.ask(100)));
+  await pass(10);
+  await one.leave();
+  expect(network.open).toHaveLength(1);
+
+  const waiting = watch(other.use((client) => client.ask()));
+  const left = watch(other.leave());
+  await pass(100);
+  expect(waiting.error).toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+  expect([busy.value, left.afterMs]).toEqual([0, 91]);
+  expect(network.open).toEqual([]);
+  await expect(other.use((client) => client.ask())).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
 });

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { readOptions } from "../../../src/backends/shared/read-options.js";
 
-const DEFAULTS = { name: "a", prefix: "ql", maxConnections: 4, requestTimeoutMs: 1_000, durable: false };
+const DEFAULTS = { name: "a", prefix: "ql", maxConnections: 4, durable: false };
 const read = (given: object): unknown => readOptions("redis", given, DEFAULTS as never);
 
 it("an option that is omitted or undefined gets its default", () => {
@@ -11,11 +11,7 @@ it("an option that is omitted or undefined gets its default", () => {
 
 it.each([
   ...["", null, 5].flatMap((wrong) => [{ name: wrong }, { prefix: wrong }]),
-  ...[0, -1, 1.5, Number.NaN, "5"].flatMap((wrong) => [
-    { maxConnections: wrong },
-    { requestTimeoutMs: wrong },
-  ]),
-  { requestTimeoutMs: 60_001 },
+  ...[0, -1, 1.5, Number.NaN, "5"].map((wrong) => ({ maxConnections: wrong })),
   { durable: "yes" },
   { durable: null },
   { Durable: true },

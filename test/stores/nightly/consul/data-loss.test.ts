@@ -31,7 +31,7 @@ await describeWithServer("consul", "what is stored in Consul", () => {
       await ask(place, "PUT", `/v1/kv/${path}`, { body: "mine" });
     }
     // A hundred writes at once take longer than a second on a busy machine.
-    const opened = session(backendOn(place, { requestTimeoutMs: 10_000 }));
+    const opened = session(backendOn(place));
     await putInService(opened);
     const busy = Array.from({ length: 50 }, (_, i) => ask(place, "PUT", `/v1/kv/app/${i}`, { body: "x" }));
     const kinds = await Promise.all(Array.from({ length: 50 }, (_, i) => acquire(opened, `k${i}`)));

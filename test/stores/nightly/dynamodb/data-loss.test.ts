@@ -5,8 +5,6 @@ import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { backendOn, test, type Place } from "./kit.ts";
 
-const SLOW = { requestTimeoutMs: 20_000 };
-
 await describeWithServer("dynamodb", "between a request's read and its write", () => {
   test("every read is strongly consistent", async ({ place, meddled, session }) => {
     const reads: string[] = [];
@@ -14,7 +12,7 @@ await describeWithServer("dynamodb", "between a request's read and its write", (
       if (operation === "BatchGetItem" || operation === "Scan") reads.push(text);
       return forward();
     });
-    const opened = session(backendOn(theirs, place, SLOW));
+    const opened = session(backendOn(theirs, place));
     await putInService(opened);
     await grant(opened, "k");
     await opened.list({ prefix: "", cursor: undefined, pageSize: 9 });

@@ -11,7 +11,6 @@ const DETAILS = readFileSync(
   new URL("../../../../docs/internals/adapters/dynamodb.md", import.meta.url),
   "utf8",
 );
-const SLOW = { requestTimeoutMs: 20_000 };
 
 /** The settings of a locker with one backend. */
 const ONE = { backends: 1, quorum: 1, maxTtlMs: 30_000 };
@@ -42,7 +41,7 @@ await describeWithServer("dynamodb", "docs/adapters/dynamodb.md", () => {
   }) => {
     const sum = { reads: 0, writes: 0 };
     const theirs = await meddled(place, counting(sum));
-    const opened = session(backendOn(theirs, place, SLOW), ONE);
+    const opened = session(backendOn(theirs, place), ONE);
     await putInService(opened);
     const [, read, write] = /\$([\d.]+) for a million reads and \$([\d.]+) for a million writes/.exec(
       DETAILS.replaceAll("\n", " "),
@@ -53,7 +52,7 @@ await describeWithServer("dynamodb", "docs/adapters/dynamodb.md", () => {
       const price = (sum.reads * Number(read) + sum.writes * Number(write)).toFixed(2);
       return `${event} | ${sum.reads} | ${sum.writes} | $${price}`;
     };
-    const locker = createLocker({ backends: [backendOn(theirs, place, SLOW)] });
+    const locker = createLocker({ backends: [backendOn(theirs, place)] });
     after(() => locker.close());
     await locker.withLock("another", () => undefined);
     const lock = (): Promise<unknown> => locker.withLock("k", () => undefined);
@@ -77,7 +76,7 @@ await describeWithServer("dynamodb", "docs/adapters/dynamodb.md", () => {
       used.add(`dynamodb:${operation}`);
       return forward();
     };
-    const opened = session(backendOn(await meddled(place, noting), place, SLOW));
+    const opened = session(backendOn(await meddled(place, noting), place));
     await putInService(opened);
     await grant(opened, "k");
     await opened.list({ prefix: "", cursor: undefined, pageSize: 9 });

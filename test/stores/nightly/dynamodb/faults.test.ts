@@ -8,8 +8,6 @@ import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { backendOn, test } from "./kit.ts";
 import { refusal, type Meddle, type Reply } from "./meddler.ts";
 
-const SLOW = { requestTimeoutMs: 20_000 };
-
 interface Switch {
   readonly meddle: Meddle;
   on: boolean;
@@ -46,7 +44,7 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
     session,
   }) => {
     const lost = once("PutItem", loseAnswer);
-    const opened = session(backendOn(await meddled(place, lost.meddle), place, SLOW), { maxTtlMs: 60_000 });
+    const opened = session(backendOn(await meddled(place, lost.meddle), place), { maxTtlMs: 60_000 });
     await held(opened);
     lost.on = true;
     const released = await expectFault(
@@ -70,7 +68,7 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
     session,
   }) => {
     const lost = once("BatchGetItem", loseRequest);
-    const opened = session(backendOn(await meddled(place, lost.meddle), place, SLOW), { maxTtlMs: 60_000 });
+    const opened = session(backendOn(await meddled(place, lost.meddle), place), { maxTtlMs: 60_000 });
     await held(opened);
     lost.on = true;
     expect((await acquire(opened, "k", { owner: BOB })).kind).toBe("held");
@@ -83,7 +81,7 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
     const count = { step: "build", name: "count" } as const;
     theirs.middlewareStack.add((next) => (args) => (seen++, next(args)), count);
     const before = theirs.middlewareStack.identify();
-    const opened = session(backendOn(theirs, place, SLOW));
+    const opened = session(backendOn(theirs, place));
     await held(opened);
     expect(seen, "middleware of the owner sees the requests").toBeGreaterThan(3);
     expect(theirs.middlewareStack.identify()).toEqual(before);
@@ -106,7 +104,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
       const left = JSON.stringify({ Responses: { [place.table]: [] }, UnprocessedKeys: RequestItems });
       return { ...reply, text: left };
     });
-    const opened = session(backendOn(await meddled(place, partly.meddle), place, SLOW));
+    const opened = session(backendOn(await meddled(place, partly.meddle), place));
     await putInService(opened);
     // Granted through another session, because the one that holds a lock releases it without reading.
     await grant(session(backendOn(client(place), place)), "k");
@@ -125,7 +123,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
     ["InternalServerError", "BACKEND_REFUSED", "unknown"],
   ] as const)("%s of a write is %s", async ([name, code, effect], { place, meddled, session }) => {
     const refusing = once("PutItem", async () => refusal(name));
-    const opened = session(backendOn(await meddled(place, refusing.meddle), place, SLOW));
+    const opened = session(backendOn(await meddled(place, refusing.meddle), place));
     await putInService(opened);
     refusing.on = true;
     expect((await expectFault(acquire(opened, "k"), code, new RegExp(name))).effect).toBe(effect);
@@ -139,7 +137,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
       isWritten = operation === "PutItem" && text.includes('"S":"key k"');
       return forward();
     };
-    const opened = session(backendOn(await meddled(place, unconfirmed), place, SLOW));
+    const opened = session(backendOn(await meddled(place, unconfirmed), place));
     await putInService(opened);
     const fault = await expectFault(
       acquire(opened, "k"),
@@ -155,7 +153,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
     session,
   }) => {
     const theirs = client(place);
-    const missing = session(backendOn(theirs, { table: "missing" }, SLOW));
+    const missing = session(backendOn(theirs, { table: "missing" }));
     await expectFault(acquire(missing, "k"), "BACKEND_UNSUPPORTED", /no such table.*create it/);
     await theirs.createTable({
       TableName: `${place.table}-other`,
@@ -163,7 +161,7 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
       AttributeDefinitions: [{ AttributeName: "id", AttributeType: "S" }],
       BillingMode: "PAY_PER_REQUEST",
     });
-    const other = session(backendOn(theirs, { table: `${place.table}-other` }, SLOW));
+    const other = session(backendOn(theirs, { table: `${place.table}-other` }));
     await expect
       .poll(() => expectFault(acquire(other, "k"), "BACKEND_UNSUPPORTED", /documented key schema/), {
         timeout: 10_000,
@@ -176,12 +174,12 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
         throw Object.assign(new Error("Could not load credentials"), { name: "CredentialsProviderError" });
       },
     });
-    await expectFault(acquire(session(dynamodb(nobody, SLOW)), "k"), "BACKEND_AUTH", /credentials/);
+    await expectFault(acquire(session(dynamodb(nobody)), "k"), "BACKEND_AUTH", /credentials/);
   });
 
   test("answers without a Date, which is the clock", async ({ place, meddled, session }) => {
     const dateless: Meddle = async (_, forward) => ({ ...(await forward()), date: null });
-    const opened = session(backendOn(await meddled(place, dateless), place, SLOW));
+    const opened = session(backendOn(await meddled(place, dateless), place));
     await expectFault(acquire(opened, "k"), "BACKEND_UNSUPPORTED", /no Date header/);
   });
 });
@@ -200,7 +198,7 @@ await describeWithServer("dynamodb", "the health check", () => {
 
   test("reports the settings of the table, and changes nothing", async ({ place, client, session }) => {
     const theirs = client(place);
-    const opened = session(backendOn(theirs, place, SLOW));
+    const opened = session(backendOn(theirs, place));
     const { server, wallMs = 0 } = await opened.checkHealth();
     expect(server).toBe("Amazon DynamoDB");
     expect(Math.abs(wallMs - Date.now())).toBeLessThan(5_000);
@@ -211,7 +209,7 @@ await describeWithServer("dynamodb", "the health check", () => {
   test("warns of another attribute for Time to Live", async ({ place, meddled, session }) => {
     const with_ = async (TimeToLiveDescription: object): Promise<readonly string[]> => {
       const meddle = answering({ DescribeTimeToLive: { TimeToLiveDescription } });
-      return levels(session(backendOn(await meddled(place, meddle), place, SLOW)));
+      return levels(session(backendOn(await meddled(place, meddle), place)));
     };
     const good = await with_({ TimeToLiveStatus: "ENABLED", AttributeName: "retainUntil" });
     expect(good).toEqual(["storage: good: expired records are deleted"]);
@@ -222,7 +220,7 @@ await describeWithServer("dynamodb", "the health check", () => {
   test("needs no extra permission", async ({ place, meddled, session }) => {
     const denied: Meddle = async ({ operation }, forward) =>
       operation.startsWith("Describe") ? refusal("AccessDeniedException") : forward();
-    const opened = session(backendOn(await meddled(place, denied), place, SLOW));
+    const opened = session(backendOn(await meddled(place, denied), place));
     await putInService(opened);
     await grant(opened, "k");
     expect((await opened.checkHealth()).findings).toEqual([]);

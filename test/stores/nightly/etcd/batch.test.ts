@@ -23,15 +23,14 @@ interface Watched {
   readonly sent: Sent;
 }
 
-const CALL_MS = 10_000;
 const AT_ONCE = 100;
 
 const test = etcdTest.extend<{ watched: (server: RunningServer) => Promise<Watched> }>({
   watched: async ({ client, session }, use) => {
     await use(async (server) => {
-      const opened = session(etcd(client(server), { callTimeoutMs: CALL_MS }));
-      const own = adaptersClient();
+      const opened = session(etcd(client(server)));
       await putInService(opened);
+      const own = adaptersClient();
       const sent = { reads: 0, writes: 0, largest: 0, refused: 0 };
       const txn = own.kv.txn.bind(own.kv);
       own.kv.txn = (...args: Parameters<typeof txn>) => {

@@ -6,8 +6,6 @@ import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { keysOf, leasesOf, test, TTL_MS } from "./kit.ts";
 
 const MORE = { ttlMs: TTL_MS };
-/** Where many calls at once meet a busy machine. */
-const SLOW = { callTimeoutMs: 10_000 };
 const SHORT = { ttlMs: 5_000, maxTtlMs: 6_000, clockSkewMs: 500, waitMs: 20_000 };
 
 await describeWithServer("etcd-3.5", "a client of the user's own", () => {
@@ -44,7 +42,7 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
   }) => {
     const proxy = await proxyTo(await server("etcd-3.5"));
     const own = client(proxy);
-    const sessions = [0, 1].map(() => session(etcd(own, SLOW)));
+    const sessions = [0, 1].map(() => session(etcd(own)));
     for (const each of sessions) await putInService(each);
     const before = proxy.connections;
     for (const each of sessions) await each.status();
@@ -60,7 +58,7 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
     inService,
   }) => {
     const running = await server("etcd-3.5");
-    const session = await inService(running, SLOW);
+    const session = await inService(running);
     await Promise.all(Array.from({ length: 100 }, (_, i) => grant(session, `k${i}`, MORE)));
     // One for the counters, one for the first lock, and one for the other locks.
     expect(await leasesOf(running)).toBe(3);
@@ -71,7 +69,7 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
 
   test("repeated attempts at a held key make no leases", async ({ server, inService }) => {
     const running = await server("etcd-3.5");
-    const session = await inService(running, SLOW);
+    const session = await inService(running);
     await grant(session, "k", MORE);
     expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("held");
     const before = await leasesOf(running);

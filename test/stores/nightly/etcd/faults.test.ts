@@ -92,7 +92,7 @@ await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses"
     }
     await auth.authEnable();
     const by = (who: { username: string; password: string }): BackendSession =>
-      session(etcd(client(running, { auth: who }), { callTimeoutMs: 5_000 }));
+      session(etcd(client(running, { auth: who })));
     const as = (username: string, password: string): BackendSession => by({ username, password });
     const refused = async (opened: BackendSession, code: BackendErrorCode, words: RegExp): Promise<void> => {
       await eventually(`${code} ${words.source}`, async () => {

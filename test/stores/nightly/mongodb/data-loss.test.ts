@@ -2,13 +2,13 @@
 import { expect } from "vitest";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { backendOn, PATIENT, test, type Document } from "./kit.ts";
+import { backendOn, test, type Document } from "./kit.ts";
 
 await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
   test("foreign documents are refused and not changed", async ({ place, client, session }) => {
     const theirs = client(place);
     const locks = theirs.db(place.database).collection<Document>("locks");
-    const opened = session(backendOn(theirs, place, PATIENT));
+    const opened = session(backendOn(theirs, place));
     await putInService(opened);
     const foreign = { _id: "k", text: "foreign data", retainUntil: new Date(0) };
     await locks.insertOne(foreign);
@@ -28,7 +28,7 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
   }) => {
     const theirs = client(place);
     const locks = theirs.db(place.database).collection<Document>("locks");
-    const opened = session(backendOn(theirs, place, PATIENT), { tokenRetentionMs: 1 });
+    const opened = session(backendOn(theirs, place), { tokenRetentionMs: 1 });
     await putInService(opened);
     expect(await locks.indexes()).toContainEqual(
       expect.objectContaining({ key: { retainUntil: 1 }, expireAfterSeconds: 0 }),

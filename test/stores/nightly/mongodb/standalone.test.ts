@@ -5,7 +5,7 @@ import { mongodb } from "../../../../src/backends/mongodb.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../../tools/kit.ts";
 import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { backendOn, PATIENT, test, type Document } from "./kit.ts";
+import { backendOn, test, type Document } from "./kit.ts";
 
 await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
   test("confirms nothing while its journal is stalled, not even to a retry that finds its own write", async ({
@@ -14,7 +14,7 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
     session,
   }) => {
     const server = await mongoServer("mongodb-8", { args: ["--setParameter", "enableTestCommands=1"] });
-    const opened = session(mongodb(client(server), { requestTimeoutMs: 1_000 }));
+    const opened = session(mongodb(client(server)));
     await putInService(opened);
     await grant(opened, "k");
     await opened.release("k", ALICE);
@@ -37,7 +37,7 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
   }) => {
     const theirs = client(place);
     const locks = theirs.db(place.database).collection<Document>("locks");
-    const opened = session(backendOn(theirs, place, PATIENT));
+    const opened = session(backendOn(theirs, place));
     await putInService(opened);
     await locks.insertMany(Array.from({ length: 2_500 }, (_, n) => ({ _id: `order-${n}` })));
 

@@ -1,0 +1,99 @@
+/** Servers that are asleep, far away or silent. For real packet loss, DNS and TLS, see `nightly/network/`. */
+import { expect, type TestAPI } from "vitest";
+import type { Locker } from "../../../src/api/locker.js";
+import type { Backend } from "../../../src/store/backend.js";
+import { eventually, timed, type Kit } from "../../tools/kit.ts";
+import type { RunningServer } from "../../tools/servers/running-server.ts";
+import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { freshKey } from "./kit.ts";
+import type { Address } from "./store.ts";
+
+export interface SlowSetup {
+  readonly running: RunningServer;
+}
+
+export type Connect = (address: Omit<Address, "place">, after: Kit["after"]) => Backend;
+
+const ASLEEP_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 3_000;
+const DEFAULT_CONNECT_TIMEOUT_MS = 10_000;
+/** For a busy machine, and for the request that follows a failed dial. */
+const SLACK_MS = 3_000;
+
+export function itLocksOverSlowNetworks(
+  serverTest: TestAPI<Kit & SlowSetup>,
+  {
+    connect,
+    hasConnectTimeout = true,
+  }: { readonly connect: Connect; readonly hasConnectTimeout?: boolean | undefined },
+): void {
+  const test = serverTest.extend<{ proxy: TcpProxy; lockerWith: (connectTimeoutMs?: number) => Locker }>({
+    proxy: async ({ proxyTo, running }, use) => use(await proxyTo(running)),
+    lockerWith: async ({ proxy, running, locker, after }, use) => {
+      await use((connectTimeoutMs) => {
+        const address = { host: "127.0.0.1", port: proxy.port, dir: running.dir, connectTimeoutMs };
+        return locker({ backends: [connect(address, after)], maxBlockMs: 0 });
+      });
+    },
+  });
+
+  test("that needs three seconds to wake up grants the first tryAcquire, and is not reported as failed", async ({
+    proxy,
+    lockerWith,
+  }) => {
+    await lockerWith().withLock(freshKey(), () => undefined);
+    proxy.cut();
+    const locker = lockerWith();
+    const said: string[] = [];
+    locker.on("backendError", ({ error }) => said.push(error.message));
+    locker.on("warning", ({ text }) => text.startsWith("waiting") && said.push(text));
+    setTimeout(() => proxy.heal(), ASLEEP_MS);
+
+    expect(await locker.tryAcquire(freshKey())).toHaveProperty("token");
+    expect(said).toEqual([expect.stringMatching(/^waiting to connect to .*: .* has not finished yet$/)]);
+  });
+
+  test("that is 200 ms away grants locks", async ({ proxy, lockerWith }) => {
+    proxy.delayMs = 100;
+    expect(await lockerWith().withLock(freshKey(), () => "granted")).toBe("granted");
+  });
+
+  test("that is silent fails a tryAcquire after the client's connect timeout, and names the step", async ({
+    proxy,
+    lockerWith,
+  }) => {
+    proxy.cut();
+    const locker = lockerWith(CONNECT_TIMEOUT_MS);
+    const timeoutMs = hasConnectTimeout ? CONNECT_TIMEOUT_MS : DEFAULT_CONNECT_TIMEOUT_MS;
+
+    const first = await timed(locker.withLock(freshKey(), { waitMs: 0 }, () => undefined));
+    expect(String(first.error)).toMatch(
+      new RegExp(`gave up waiting for the (login|first query|HTTP/2 handshake).* of ${timeoutMs} ms`),
+    );
+    expect(String(first.error)).not.toContain("may still execute");
+    expect(first.ms).toBeGreaterThanOrEqual(timeoutMs - 300);
+
+    // The server has already failed, so the next call doesn't wait for it.
+    const second = await timed(locker.tryAcquire(freshKey()));
+    expect(second.ms).toBeLessThan(CONNECT_TIMEOUT_MS - 300);
+  });
+
+  test("that is silent extends no positive wait, and an abort ends the wait for it", async ({
+    proxy,
+    lockerWith,
+  }) => {
+    proxy.cut();
+    const locker = lockerWith(60_000);
+    const [waited, aborted] = await Promise.all([
+      timed(locker.acquire(freshKey(), { waitMs: 2_500 })),
+      timed(locker.tryAcquire(freshKey(), { signal: AbortSignal.timeout(1_500) })),
+    ]);
+    expect([waited.error, aborted.error]).toMatchObject([{ code: "NO_QUORUM" }, { code: "ABORTED" }]);
+    expect(String(waited.error)).not.toContain("may still execute");
+    expect(Math.max(waited.ms, aborted.ms)).toBeLessThan(2_500 + SLACK_MS);
+
+    await locker.close();
+    proxy.heal();
+    await eventually("all connections are closed", async () => proxy.connections === 0);
+  });
+}

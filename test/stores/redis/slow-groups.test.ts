@@ -1,0 +1,67 @@
+/** Sentinel groups and Clusters behind a slow network. The clients' `natMap` sends them through the proxy. */
+import { Cluster, Redis } from "ioredis";
+import { afterAll, beforeAll, describe } from "vitest";
+import { redis } from "../../../src/backends/redis.js";
+import { test as plainTest } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startCluster, startSentinel } from "../../tools/servers/redis-server.ts";
+import { itLocksOverSlowNetworks, type Connect, type SlowSetup } from "../every/slow-networks.ts";
+
+function describeGroup<Group extends { stop(): Promise<void> }>(
+  title: string,
+  start: () => Promise<Group>,
+  behindProxy: (group: Group) => SlowSetup["running"],
+  connect: (group: Group, address: Parameters<Connect>[0]) => Redis | Cluster,
+): void {
+  describe.concurrent(title, () => {
+    let group: Group;
+    beforeAll(async () => void (group = await start()));
+    afterAll(() => group.stop());
+    // oxlint-disable-next-line no-empty-pattern -- vitest demands a pattern here
+    const test = plainTest.extend<SlowSetup>({ running: ({}, use) => use(behindProxy(group)) });
+    itLocksOverSlowNetworks(test, {
+      connect: (address) => redis(connect(group, address), { durable: true }),
+    });
+  });
+}
+
+await describeWithServer("redis-7", "a distant", () => {
+  describeGroup(
+    "primary of a Sentinel group",
+    startSentinel,
+    ({ master }) => master,
+    ({ sentinel, master, masterName }, { host, port, connectTimeoutMs = 0 }) =>
+      new Redis({
+        sentinels: [{ host, port: sentinel.port }],
+        name: masterName,
+        natMap: { [`${host}:${master.port}`]: { host, port } },
+        connectTimeout: connectTimeoutMs,
+        lazyConnect: true,
+      }),
+  );
+
+  describeGroup(
+    "Sentinel",
+    startSentinel,
+    ({ sentinel }) => sentinel,
+    ({ masterName }, { host, port, connectTimeoutMs = 0 }) =>
+      new Redis({
+        sentinels: [{ host, port }],
+        name: masterName,
+        connectTimeout: connectTimeoutMs,
+        lazyConnect: true,
+      }),
+  );
+
+  describeGroup(
+    "Cluster",
+    startCluster,
+    ({ nodes }) => nodes[0] as SlowSetup["running"],
+    ({ nodes }, { host, port, connectTimeoutMs = 0 }) =>
+      new Cluster([{ host, port }], {
+        natMap: { [`${host}:${nodes[0]?.port}`]: { host, port } },
+        redisOptions: { connectTimeout: connectTimeoutMs },
+        lazyConnect: true,
+      }),
+  );
+});

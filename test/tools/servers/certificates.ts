@@ -1,0 +1,31 @@
+// Certificates for locks.internal. They are valid for a hundred years, and their authority's key was deleted.
+import { chmodSync, chownSync, cpSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import pg from "pg";
+import type { RunningServer } from "./running-server.ts";
+
+/** The path of a file such as "ca.pem". */
+export function certificate(name: string): string {
+  return fileURLToPath(new URL(`./certificates/${name}`, import.meta.url));
+}
+
+/** From now on, the server only accepts connections with TLS. */
+export async function requirePostgresTls(server: RunningServer): Promise<void> {
+  const data = join(server.dir, "data");
+  const { uid, gid } = statSync(data);
+  for (const name of ["server.key", "server.pem"]) {
+    cpSync(certificate(name), join(data, name));
+    chownSync(join(data, name), uid, gid);
+    chmodSync(join(data, name), 0o600);
+  }
+  writeFileSync(join(data, "pg_hba.conf"), "hostssl all all all trust\n");
+
+  const admin = new pg.Client(server.url);
+  await admin.connect();
+  const settings = { ssl_cert_file: "server.pem", ssl_key_file: "server.key", ssl: "on" };
+  for (const [name, value] of Object.entries(settings))
+    await admin.query(`ALTER SYSTEM SET ${name} = '${value}'`);
+  await admin.query("SELECT pg_reload_conf()");
+  await admin.end();
+}
