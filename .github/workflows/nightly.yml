@@ -10,7 +10,8 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: node:20-bookworm
-      options: --init # reaps the orphans of processes that the tests kill
+      # --init reaps the orphans of processes that the tests kill. The network lab creates namespaces.
+      options: --init --privileged
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
@@ -19,7 +20,7 @@ jobs:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
       # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven zsh
+      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven zsh
       # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
       - uses: actions/setup-go@v5
         with:

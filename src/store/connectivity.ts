@@ -1,6 +1,9 @@
 /** What a store reports about its connection. */
 import type { BackendError } from "../errors/errors.js";
 
+// A store sends no request that has waited for longer than this, since its reply could no longer count.
+export { MAX_REQUEST_DEADLINE_MS } from "../protocol/timing.js";
+
 /**
  * Lets the locker wait for a connection that is slow to open, instead of reporting the backend as unreachable. Requests
  * don't wait for that long, because they would then be sent long after their time.

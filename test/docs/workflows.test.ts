@@ -34,6 +34,7 @@ const PROGRAMS: Readonly<Record<string, Source>> = {
   dpkg: "image",
   find: "image",
   npm: "image",
+  nsenter: "image",
   python3: "image",
   script: "image",
   setpriv: "image",

@@ -1,6 +1,5 @@
 /** Opens a backend's connections, one race at a time, and knows why it has none. */
 import type { BackendError } from "../../errors/errors.js";
-import { unreachable } from "../../protocol/assert.js";
 import { notConnectedFault } from "../../store/backend-errors.js";
 import type { ConnectionState } from "../../store/connectivity.js";
 import { Link, STALL_MS } from "./link.js";
@@ -162,8 +161,6 @@ export class Dialer<Client> {
         const why = `gave up waiting for ${outcome.waitingFor} after the connect timeout of ${this.connectTimeoutMs} ms`;
         return notConnectedFault(this.#options.name, undefined, why);
       }
-      default:
-        return unreachable(outcome);
     }
   }
 

@@ -1,8 +1,11 @@
 /** One connection that carries all requests to a backend, and is replaced when it breaks or a rival overtakes it. */
 import { BackendError } from "../../errors/errors.js";
-import { MAX_REQUEST_DEADLINE_MS } from "../../protocol/timing.js";
 import { closedFault, withBackendName } from "../../store/backend-errors.js";
-import type { ConnectionState, Connectivity } from "../../store/connectivity.js";
+import {
+  MAX_REQUEST_DEADLINE_MS,
+  type ConnectionState,
+  type Connectivity,
+} from "../../store/connectivity.js";
 import { Dialer, type DialOptions } from "./dialer.js";
 import type { Link } from "./link.js";
 import type { Winner } from "./race.js";

@@ -3,7 +3,7 @@
  *
  * A slow server and a dead network path look the same, so silence alone ends nothing. After a second, the link reports
  * that it has stalled, and its owner dials a rival (`dialer.ts`). The link is only abandoned if the rival responds
- * first, or after the client's connect timeout. See "Timeouts" in docs/internals/decisions.md.
+ * first, or after the client's connect timeout. See docs/internals/connections.md.
  */
 import type { Socket } from "node:net";
 import { BackendError } from "../../errors/errors.js";

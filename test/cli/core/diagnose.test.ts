@@ -26,6 +26,7 @@ interface How {
   readonly offsetMs?: number;
   readonly uncertaintyMs?: number;
   readonly latencyMs?: number;
+  readonly connect?: BackendHealth["connect"];
   readonly status?: StatusReply;
   readonly findings?: readonly Finding[];
   readonly capabilities?: Partial<BackendHealth["capabilities"]>;
@@ -39,9 +40,9 @@ function seen(backend: string, how: How = {}): BackendHealth {
   return {
     backend,
     kind: "redis",
-    capabilities: (how.capabilities ?? {}) as BackendHealth["capabilities"],
+    capabilities: { acquireRoundTrips: 1, ...how.capabilities } as BackendHealth["capabilities"],
     status: { kind: "reply", reply: status },
-    connect: undefined,
+    connect: how.connect,
     latencyMs,
     health: { kind: "reply", reply: { server: "Redis 7.0.15", wallMs: 0, findings, ...pause } },
     clock: { offsetMs, uncertaintyMs },
@@ -65,6 +66,39 @@ function bad(report: CheckReport): readonly string[] {
     );
 }
 
+test("a latency that comes close to the limit of a vote is a warning, and one beyond it a problem", () => {
+  const twoTrips = { acquireRoundTrips: 2 };
+  const report = diagnosed(
+    seen("a", { latencyMs: 600 }),
+    seen("b", { latencyMs: 600, capabilities: twoTrips }),
+    seen("c", { latencyMs: 1_100, capabilities: twoTrips }),
+  );
+  expect(bad(report)).toEqual([
+    "warning connection a: takes 600ms to respond",
+    "warning connection b: takes 600ms to respond, so a vote takes about 1.2s, and only counts if it arrives within 2s",
+    "problem connection c: takes 1.1s to respond, so a vote takes about 2.2s, and only counts if it arrives within 2s",
+  ]);
+});
+
+test("a slow connection is a warning near the connect timeout, or if a holder relies on it after a restart", () => {
+  const taking = (tookMs: number, durable: boolean): How => ({
+    connect: { tookMs, timeoutMs: 10_000 },
+    capabilities: { durable },
+  });
+  expect(
+    bad(
+      diagnosed(
+        seen("a", taking(1_400, true)),
+        seen("b", taking(5_100, true)),
+        seen("c", taking(700, false)),
+      ),
+    ),
+  ).toEqual([
+    "warning connection b: takes 5.1s to connect, which is close to the connect timeout of 10s",
+    expect.stringMatching(/^warning connection c: takes 700ms to connect; .* only 1s to reconnect/),
+  ]);
+});
+
 test("clocks that are each near enough to ours may be too far from each other", () => {
   expect(bad(diagnosed(seen("a", { offsetMs: -800 }), seen("b"), seen("c", { offsetMs: 700 })))).toEqual([
     "warning clock a: its clock is 800ms behind this host's; the limit is 1s (--clock-skew)",
@@ -76,7 +110,7 @@ test("clocks that are each near enough to ours may be too far from each other", 
 test("a clock is not blamed for an offset within the uncertainty of a slow response", () => {
   const slow = { offsetMs: 1_400, uncertaintyMs: 1_000, latencyMs: 2_000 };
   expect(bad(diagnosed(seen("a"), seen("b"), seen("c", slow)))).toEqual([
-    "warning connection c: takes 2s to respond",
+    expect.stringMatching(/^problem connection c: takes 2s to respond/),
   ]);
 });
 

@@ -1,7 +1,7 @@
 /** Connections that break, as behind load balancers and firewalls. */
 import { expect, type TestAPI } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
+import { acquire, eventually, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
 import { signsOfLife } from "../../tools/servers/signs-of-life.ts";
 import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.ts";
 import type { Kit } from "./kit.ts";
@@ -98,9 +98,12 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>): void {
     "that is idle sends a keepalive at least every 30 seconds",
     async ({ behindProxy: { proxy, session } }) => {
       await crowd(session);
-      const due = signsOfLife(proxy.port);
-      expect(due.length).toBeGreaterThan(0);
-      expect(Math.max(...due)).toBeLessThanOrEqual(30);
+      // The last connection may still be logging in.
+      await eventually("all are idle", async () => {
+        const due = signsOfLife(proxy.port);
+        expect(due.length).toBeGreaterThan(0);
+        expect(Math.max(...due)).toBeLessThanOrEqual(30);
+      });
     },
   );
 

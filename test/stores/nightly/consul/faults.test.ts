@@ -89,7 +89,10 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
     let requests = 0;
     const other = createServer((socket) => {
       socket.on("error", () => undefined);
-      socket.once("data", () => {
+      socket.on("data", (request) => {
+        // The dial's own read.
+        if (String(request).startsWith("GET"))
+          return void socket.write("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n");
         requests++;
         socket.resetAndDestroy();
       });

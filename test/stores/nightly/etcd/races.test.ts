@@ -31,8 +31,8 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     const other = await inService(running);
     const token = await grant(other, "k", { ttlMs: 2_000 });
     const opened = session(etcd(client(running)));
-    const own = adaptersClient();
     await opened.status();
+    const own = adaptersClient();
     const extend = { key: "k", owner: ALICE, token, mayHeal: false };
     beforeNextWrite(own, () => other.extend({ ...extend, ttlMs: 9_000 }));
     expect((await opened.extend({ ...extend, ttlMs: 4_000 })).kind).toBe("extended");

@@ -141,7 +141,7 @@ await describeWithServer("memcached-1.6.38", "a memcached that cannot be reached
     await expectFault(putInService(without), "BACKEND_UNSUPPORTED", /-C/);
     const text = session(memcached(client(await server("memcached-1.6.38", { args: ["-B", "ascii"] }))));
     const { error } = await timed(acquire(text, "k"));
-    expect((error as { code: string }).code).toMatch(/^BACKEND_(TIMEOUT|DISCONNECTED)$/);
+    expect((error as { code: string }).code).toBe("BACKEND_NOT_CONNECTED");
   });
 
   test("a missing or wrong password is reported", async ({ client, session, after }) => {

@@ -1,0 +1,116 @@
+/** Which calls wait for a connection that is slow to open, and for how long. */
+import { expect, it } from "vitest";
+import { createLocker } from "../../../src/index.js";
+import { notConnectedFault } from "../../../src/store/backend-errors.js";
+import type { Backend } from "../../../src/store/backend.js";
+import type { ConnectionState } from "../../../src/store/connectivity.js";
+import { faulty } from "../../../src/testing/index.js";
+import { createStage, startedClient, type Stage } from "./stage.js";
+
+const CONNECT_TIMEOUT_MS = 10_000;
+const NEVER = Infinity;
+
+/** Its requests fail unsent until `connectMs` have passed. */
+function slowToConnect({ time }: Stage, backend: Backend, connectMs: number): Backend {
+  const link = faulty(backend, { sleep: time.sleep, random: time.random });
+  const fault = notConnectedFault(backend.name, undefined, "still waiting for the login");
+  const startedMs = time.trueMs();
+  let hasEnded = false;
+  link.refuse(fault);
+  const ended = time.sleep(Math.min(connectMs, CONNECT_TIMEOUT_MS)).then(() => {
+    hasEnded = true;
+    if (connectMs === NEVER) return fault;
+    link.refuse(undefined);
+    return undefined;
+  });
+
+  const state = (): ConnectionState => {
+    const forMs = time.trueMs() - startedMs;
+    if (!hasEnded) return { kind: "dialing", forMs, waitingFor: "the login", isPresumedDown: false, ended };
+    if (connectMs === NEVER) return { kind: "closed" };
+    return { kind: "open", forMs: forMs - connectMs, connectMs, connectTimeoutMs: CONNECT_TIMEOUT_MS };
+  };
+  const connectivity = { state, connect: () => undefined };
+  return { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
+}
+
+async function lockerWith(connectMs: readonly number[], { areNew = false } = {}) {
+  const stage = createStage();
+  if (!areNew) await startedClient(stage);
+  const backends = stage.memoryBackends.map((backend, i) => slowToConnect(stage, backend, connectMs[i] ?? 0));
+  const locker = createLocker({ backends, maxTtlMs: 60_000, system: stage.time.process() });
+  const heard: string[] = [];
+  locker.on("backendError", ({ backend }) => heard.push(`failed: ${backend}`));
+  locker.on("warning", ({ text }) => heard.push(text));
+  await stage.time.advance(1);
+  return { stage, locker, heard };
+}
+
+it.for([
+  [[3_000, 3_000, 3_000], 3_000],
+  [[0, 3_000, 9_000], 3_000],
+  [[0, 3_000, NEVER], 3_000],
+  [[0, 0, NEVER], 0],
+] as const)(
+  "with connections that take %j ms, tryAcquire gets the lock after %i ms",
+  async ([connectMs, ms]) => {
+    const { stage, locker } = await lockerWith(connectMs);
+    const trying = locker.tryAcquire("key");
+    expect(await stage.lasting(trying)).toBeCloseTo(ms, -2);
+    expect(await trying).toHaveProperty("token");
+  },
+);
+
+it("the first lock on new servers waits for all of them", async () => {
+  const { stage, locker } = await lockerWith([0, 0, 5_000], { areNew: true });
+  expect(await stage.wait(locker.tryAcquire("key"))).toHaveProperty("token");
+});
+
+it("a quorum that says the key is held settles the call without the slow server", async () => {
+  const { stage, locker } = await lockerWith([0, 0, NEVER]);
+  await stage.wait(locker.acquire("key"));
+  const trying = locker.tryAcquire("key");
+  expect(await stage.lasting(trying)).toBeLessThan(100);
+  expect(await trying).toMatchObject({ reason: "held" });
+});
+
+it.for([50, 2_500])("a wait of %i ms is not extended", async (waitMs) => {
+  const { stage, locker } = await lockerWith([9_000, 9_000, 9_000]);
+  expect(await stage.lasting(locker.acquire("key", { waitMs }))).toBeLessThanOrEqual(waitMs);
+});
+
+it("an abort and close() end the wait at once", async () => {
+  const { stage, locker } = await lockerWith([NEVER, NEVER, NEVER]);
+  const abort = new AbortController();
+  const calls = [locker.tryAcquire("a", { signal: abort.signal }), locker.inspect("b")] as const;
+  for (const call of calls) call.catch(() => undefined);
+  await stage.time.advance(2_000);
+  abort.abort();
+  expect(await stage.lasting(calls[0])).toBeLessThan(10);
+  void locker.close();
+  expect(await stage.lasting(calls[1])).toBeLessThan(10);
+});
+
+it.for([
+  ["inspect", [3_000, 3_000, 3_500], 3_500],
+  ["inspect", [0, 0, NEVER], 1_000],
+  ["checkHealth", [0, 0, 6_000], 6_000],
+] as const)("%s with connections that take %j ms takes %i ms", async ([call, connectMs, ms]) => {
+  const { stage, locker } = await lockerWith(connectMs);
+  expect(await stage.lasting(locker[call]("key"))).toBeCloseTo(ms, -2);
+});
+
+it("a slow connection is explained after a second, and only one that fails is reported as an error", async () => {
+  const { stage, locker, heard } = await lockerWith([0, 3_000, NEVER]);
+  const trying = locker.tryAcquire("key");
+  await stage.time.advance(900);
+  expect(heard).toEqual([]);
+  await stage.wait(trying);
+  const [, second, third] = stage.memoryBackends.map(({ name }) => name);
+  const warnings = [second, third].map(
+    (name) => `waiting to connect to ${name}: the login has not finished yet`,
+  );
+  expect(heard).toEqual(warnings);
+  await stage.time.advance(CONNECT_TIMEOUT_MS);
+  expect(heard).toEqual([...warnings, `failed: ${third}`]);
+});
