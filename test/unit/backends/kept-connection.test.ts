@@ -142,6 +142,16 @@ describe("a request", () => {
     expect(next.value).toBe(1);
   });
 
+  test("is not overtaken by a rival that was dialed before it was sent", async () => {
+    const { network, ask } = await connected();
+    network.loginMs = 2_000;
+    ask(1_200);
+    await pass(1_300);
+    const second = ask(1_900);
+    await pass(2_000);
+    expect(second.value).toBe(0);
+  });
+
   test("whose reply arrives while it is being cancelled still fails", async () => {
     const { kept, ask } = await connected();
     kept.now().link.cancel = () => new Promise((resolve) => setTimeout(resolve, 1_000));

@@ -17,10 +17,13 @@ function slowToConnect({ time }: Stage, backend: Backend, connectMs: number): Ba
   const startedMs = time.trueMs();
   let hasEnded = false;
   link.refuse(fault);
+  // So that the replies of connected backends come first.
+  link.setDelay({ toMs: [0, 0], backMs: [10, 10] });
   const ended = time.sleep(Math.min(connectMs, CONNECT_TIMEOUT_MS)).then(() => {
     hasEnded = true;
     if (connectMs === NEVER) return fault;
     link.refuse(undefined);
+    link.setDelay({ toMs: [0, 0], backMs: [0, 0] });
     return undefined;
   });
 
@@ -63,7 +66,9 @@ it.for([
 
 it("the first lock on new servers waits for all of them", async () => {
   const { stage, locker } = await lockerWith([0, 0, 5_000], { areNew: true });
-  expect(await stage.wait(locker.tryAcquire("key"))).toHaveProperty("token");
+  const trying = locker.tryAcquire("key");
+  expect(await stage.lasting(trying)).toBeCloseTo(5_000, -2);
+  expect(await trying).toHaveProperty("token");
 });
 
 it("a quorum that says the key is held settles the call without the slow server", async () => {
