@@ -22,7 +22,7 @@ export function lateConnections(
   };
   const silent = endpoints.filter(isSilent);
   const late = silent.filter(
-    (endpoint) => endpoint.pendingDial() !== undefined || endpoint.connectedForMs < tookMs,
+    (endpoint) => endpoint.pendingDial() !== undefined || endpoint.connectedForMs <= tookMs,
   );
   const stillOpen = silent.filter(
     (endpoint) => late.includes(endpoint) || votes[endpoint.index]?.vote === "no-answer",
