@@ -7,22 +7,7 @@ import type { DialOptions } from "../shared/dialer.js";
 import { abortedWith, agentOn, connectFaultOf } from "../shared/http-agent.js";
 import type { Link } from "../shared/link.js";
 import { STEP } from "../shared/sockets.js";
-
-/** The part of `fetch` that the adapter uses. */
-export type FetchLike = (
-  url: string,
-  init: {
-    readonly method: "GET" | "PUT";
-    readonly headers: Readonly<Record<string, string>>;
-    readonly body?: string;
-    readonly redirect: "manual";
-    readonly signal: AbortSignal;
-  },
-) => Promise<{
-  readonly status: number;
-  readonly headers: { get(name: string): string | null };
-  text(): Promise<string>;
-}>;
+import type { FetchLike } from "./options.js";
 
 export interface ConnectionSettings {
   readonly name: string;

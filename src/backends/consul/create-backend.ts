@@ -5,23 +5,8 @@ import type { Backend } from "../../store/backend.js";
 import { DURABLE_BY_WALL_CLOCK } from "../shared/capabilities.js";
 import { readOptions } from "../shared/read-options.js";
 import { HttpAgent } from "./agent.js";
-import type { FetchLike } from "./connection.js";
+import type { ConsulBackendOptions } from "./options.js";
 import { accessAdvice, ConsulStore } from "./store.js";
-
-/** Options for `consul`. */
-export interface ConsulBackendOptions {
-  /** The name in messages and logs. Default: host and port. */
-  readonly name?: string | undefined;
-  /** The ACL token, sent as `X-Consul-Token`. It never appears in messages. */
-  readonly token?: string | undefined;
-  /** The prefix of all keys, as in `prefix/keys/…`. Letters, digits, `_`, `-` and `:`. Default "quorum-lock". */
-  readonly prefix?: string | undefined;
-  /**
-   * Sends the requests, for client certificates or proxies. It must not retry them. By default, the backend opens its
-   * own connections. It can't reset those of a custom function, or tell which step of connecting is slow.
-   */
-  readonly fetch?: FetchLike | undefined;
-}
 
 /** The longest that an election takes with Consul's default timing (`raft_multiplier` 5). */
 const ELECTION_MS = 15_000;
