@@ -30,5 +30,5 @@ export function lateConnections(
 
   // New servers don't vote until all of them have been reached.
   const mayBootstrap = membership.mayBootstrap && stillOpen.length === silent.length;
-  return mayBootstrap || count("granted", "held") + stillOpen.length >= membership.quorum ? late : [];
+  return mayBootstrap || count("granted") + stillOpen.length >= membership.quorum ? late : [];
 }

@@ -79,6 +79,42 @@ it("a quorum that says the key is held settles the call without the slow server"
   expect(await trying).toMatchObject({ reason: "held" });
 });
 
+it("so does a reply that leaves too few servers for a quorum", async () => {
+  const stage = createStage({ n: 2 });
+  await stage.wait((await startedClient(stage)).locker.acquire("key"));
+  const backends = stage.memoryBackends.map((each, i) => slowToConnect(stage, each, i === 0 ? 0 : NEVER));
+  const locker = createLocker({ backends, maxTtlMs: 60_000, system: stage.time.process() });
+  await stage.time.advance(1);
+  expect(await stage.lasting(locker.tryAcquire("key"))).toBeLessThan(100);
+});
+
+it("the retry for a late connection doesn't run into the lock of the first attempt", async () => {
+  const stage = createStage({ n: 1 });
+  await startedClient(stage);
+  const { time } = stage;
+  const backend = stage.memoryBackends[0] as Backend;
+  const openAtMs = time.trueMs() + 500;
+  const state = (): ConnectionState => {
+    const forMs = Math.max(0, time.trueMs() - openAtMs);
+    return { kind: "open", forMs, connectMs: 500, connectTimeoutMs: CONNECT_TIMEOUT_MS };
+  };
+
+  // The first grant arrives after the deadline, and the second acquire would overtake its release.
+  const replyMs = [1_200];
+  const open: Backend["open"] = (deployment) => {
+    const session = faulty(backend).open(deployment);
+    return {
+      ...session,
+      connectivity: { state, connect: () => undefined },
+      acquire: (request) => session.acquire(request).finally(() => time.sleep(replyMs.shift() ?? 0)),
+      release: (...request) => time.sleep(600).then(() => session.release(...request)),
+    };
+  };
+  const backends = [{ ...faulty(backend), open }];
+  const locker = createLocker({ backends, maxTtlMs: 60_000, system: time.process() });
+  expect(await stage.wait(locker.tryAcquire("key"))).toHaveProperty("token");
+});
+
 it.for([50, 2_500])("a wait of %i ms is not extended", async (waitMs) => {
   const { stage, locker } = await lockerWith([9_000, 9_000, 9_000]);
   expect(await stage.lasting(locker.acquire("key", { waitMs }))).toBeLessThanOrEqual(waitMs);
