@@ -92,16 +92,28 @@ function clientLike(
     readonly lookup?: unknown;
   };
   const client = new (template.constructor as ClientClass)("mongodb://localhost");
-  const own = { hosts: [...settings.hosts], lookup: settings.lookup ?? sockets.lookup };
-  Object.assign(client.options, settings, SAFE, own);
+  const options = writableOptionsOf(client);
+  const own = {
+    hosts: [...settings.hosts],
+    lookup: settings.lookup ?? sockets.lookup,
+    // The default is the primary. With "secondary", a replica set that has none would never count as connected.
+    readPreference: options["readPreference"],
+  };
+  Object.assign(options, settings, SAFE, own);
 
   if (Connection === undefined) return client;
-  client.options["connectionType"] = class extends Connection {
+  options["connectionType"] = class extends Connection {
     constructor(socket: Socket, options: object) {
       super(sockets.add(socket), options);
     }
   };
   return client;
+}
+
+/** Before version 6.11 of the driver, `options` is a frozen copy. */
+function writableOptionsOf(client: OwnClient): OwnClient["options"] {
+  const key = Object.getOwnPropertySymbols(client).find(({ description }) => description === "options");
+  return key === undefined ? client.options : (Reflect.get(client, key) as OwnClient["options"]);
 }
 
 function closeWith(link: Link, client: OwnClient): void {
