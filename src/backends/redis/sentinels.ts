@@ -43,7 +43,7 @@ export class Sentinels {
   /** Dials and polls ask the same Sentinel. Otherwise two that disagree would make us reconnect without end. */
   readonly #sentinel: KeptConnection<RedisLike>;
   /** The links to the primary, open or not yet, and the address that each was given. */
-  readonly #links = new Map<Link, string>();
+  readonly #links = new Map<Link, { readonly address: string; readonly isConfirmed: boolean }>();
   readonly #timer: NodeJS.Timeout;
   #isPolling = false;
 
@@ -81,20 +81,22 @@ export class Sentinels {
         // The fault would say that a request may have been executed, but none of the caller's was sent.
         throw notConnected(this.#name, sentinel.link.cause ?? "the Sentinel did not name a primary");
       });
-    this.#links.set(link, textOf(primary));
-    link.onClose(() => this.#links.delete(link));
+    const named = { address: textOf(primary), isConfirmed: false };
+    this.#links.set(link, named);
+    link.onClose(() => {
+      const isWithoutPrimary = ![...this.#links.values()].some((each) => each.isConfirmed);
+      // A Sentinel that is cut off from its peers may name a dead primary or a replica. The next may know better.
+      if (this.#links.delete(link) && isWithoutPrimary) sentinel.link.close(link.cause);
+    });
 
     link.sockets.step = () => STEP.login;
     const { enableTLSForSentinelMode, tls } = this.#settings;
     const direct = { sentinels: null, tls: enableTLSForSentinelMode === true ? tls : undefined };
     const client = await dial(this.#user, link, { ...direct, ...this.#translated(primary) });
 
-    if (await this.#isReplica(client)) {
-      // Another Sentinel may know better.
-      const error = new Error(`the Sentinel's primary, ${textOf(primary)}, is a replica`);
-      sentinel.link.close(error);
-      throw error;
-    }
+    if (await this.#isReplica(client))
+      throw new Error(`the Sentinel's primary, ${named.address}, is a replica`);
+    named.isConfirmed = true;
     return client;
   }
 
@@ -146,8 +148,10 @@ export class Sentinels {
     this.#isPolling = true;
     try {
       const primary = textOf(await sentinel.link.request(() => this.#ask(sentinel.client)));
-      for (const [link, address] of this.#links) {
-        if (address !== primary) link.close(new Error(`the primary has moved to ${primary}`));
+      for (const [link, { address }] of this.#links) {
+        if (address === primary) continue;
+        this.#links.delete(link);
+        link.close(new Error(`the primary has moved to ${primary}`));
       }
     } catch (error) {
       sentinel.link.close(error);

@@ -19,6 +19,10 @@ export interface OpenConnection<Client> {
 export interface KeptOptions<Client> extends DialOptions<Client> {
   /** Connect at once, and reconnect after every loss. By default, only a request starts a dial. */
   readonly staysConnected?: boolean;
+  /** The pause after a failed dial starts at 50 ms, and doubles up to this. Default: 500, or 100 if only requests dial. */
+  readonly maxPauseMs?: number;
+  /** The connection leads to several servers with different keys, so a stalled request says nothing about the next. */
+  readonly isSharded?: boolean;
   /** Called for each new connection, before any request is sent on it. */
   readonly onOpen?: (connection: OpenConnection<Client>) => void;
 }
@@ -28,8 +32,7 @@ export interface KeptOptions<Client> extends DialOptions<Client> {
  * would be redialed without a pause.
  */
 const WORKED_MS = 200;
-const RETRY_STEP_MS = 50;
-const MAX_RETRY_DELAY_MS = 500;
+const FIRST_PAUSE_MS = 50;
 
 export class KeptConnection<Client> implements Connectivity {
   /** Undefined while there is no connection. */
@@ -38,8 +41,8 @@ export class KeptConnection<Client> implements Connectivity {
   readonly #dialer: Dialer<Client>;
   readonly #waiters: ((turn: OpenConnection<Client> | Promise<never>) => void)[] = [];
   #failures = 0;
-  /** The pause before the next dial, and the error for the requests that arrive during it. */
-  #pause: { readonly timer: NodeJS.Timeout; readonly fault: BackendError } | undefined;
+  /** The pause before the next dial. Requests that arrive during it fail with `fault`, or wait if there is none. */
+  #pause: { readonly timer: NodeJS.Timeout; readonly fault: BackendError | undefined } | undefined;
   #isClosed = false;
 
   constructor(options: KeptOptions<Client>) {
@@ -67,6 +70,8 @@ export class KeptConnection<Client> implements Connectivity {
     const { current } = this;
     if (current === undefined)
       throw this.#unavailable() ?? this.#options.faultOf(new Error("it is reconnecting"));
+
+    if (this.#options.isSharded === true) return current;
 
     // A request that can't become a vote any more would only add to what the server may execute late.
     const { stalledSince } = current.link;
@@ -123,14 +128,16 @@ export class KeptConnection<Client> implements Connectivity {
 
   #onFailure(fault: BackendError): void {
     this.#rejectWaiters(fault);
-    if (this.#options.staysConnected !== true || this.#dialer.isDialing) return;
+    if (this.#dialer.isDialing) return;
 
+    const { staysConnected = false, maxPauseMs = staysConnected ? 500 : 100 } = this.#options;
     const resume = (): void => {
       this.#pause = undefined;
-      this.connect();
+      if (staysConnected || this.#waiters.length > 0) this.connect();
     };
-    const delayMs = Math.min(RETRY_STEP_MS * ++this.#failures, MAX_RETRY_DELAY_MS);
-    this.#pause = { timer: setTimeout(resume, delayMs), fault };
+    const timer = setTimeout(resume, Math.min(FIRST_PAUSE_MS * 2 ** this.#failures++, maxPauseMs));
+    // Where only requests dial, each deserves a dial that was made after it arrived.
+    this.#pause = { timer, fault: staysConnected ? fault : undefined };
   }
 
   #rejectWaiters(fault: BackendError): void {

@@ -1,9 +1,11 @@
 /** Sentinel groups and Clusters behind a slow network. The clients' `natMap` sends them through the proxy. */
 import { Cluster, Redis } from "ioredis";
-import { afterAll, beforeAll, describe } from "vitest";
+import { afterAll, beforeAll, describe, expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
+import { createLocker } from "../../../src/index.js";
 import { test as plainTest } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { freePort } from "../../tools/servers/free-port.ts";
 import { startCluster, startSentinel } from "../../tools/servers/redis-server.ts";
 import { itLocksOverSlowNetworks, type Connect, type SlowSetup } from "../every/slow-networks.ts";
 
@@ -51,6 +53,29 @@ await describeWithServer("redis-7", "a distant", () => {
         connectTimeout: connectTimeoutMs,
         lazyConnect: true,
       }),
+  );
+
+  plainTest(
+    "Sentinel that still names a dead primary is passed over for the next",
+    async ({ onTestFinished }) => {
+      const [stale, right] = await Promise.all([startSentinel(), startSentinel()]);
+      onTestFinished(async () => void (await Promise.all([stale.stop(), right.stop()])));
+      await stale.sentinel.cli("SENTINEL", "REMOVE", stale.masterName);
+      await stale.sentinel.cli(
+        "SENTINEL",
+        "MONITOR",
+        stale.masterName,
+        "127.0.0.1",
+        `${await freePort()}`,
+        "2",
+      );
+
+      const sentinels = [stale, right].map(({ sentinel }) => ({ host: "127.0.0.1", port: sentinel.port }));
+      const client = new Redis({ sentinels, name: right.masterName, lazyConnect: true });
+      const locker = createLocker({ backends: [redis(client, { durable: true })] });
+      onTestFinished(() => locker.close());
+      await expect(locker.acquire("key", { waitMs: 10_000 })).resolves.toHaveProperty("token");
+    },
   );
 
   describeGroup(

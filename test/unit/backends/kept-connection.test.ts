@@ -190,6 +190,33 @@ describe("a request", () => {
     expect(lost.error).toMatchObject({ code: "BACKEND_TIMEOUT" });
     expect(network.dials[0]?.closedBy).toBe("reset");
   });
+
+  test("that a frozen shard doesn't answer holds back no request for the others", async () => {
+    const { network, ask } = await connected({ isInOrder: false, isSharded: true });
+    network.loginMs = 60_000;
+    ask(60_000);
+    await pass(3_000);
+    const next = ask(1);
+    await pass(10);
+    expect(next).toMatchObject({ value: 0 });
+  });
+});
+
+describe("a connection that only requests dial", () => {
+  test("dials a server that refuses it ten times a second at most, and never fails a request without trying", async () => {
+    const { network, ask } = setUp((each) => each.servers.push("refuses"));
+    for (let ms = 0; ms < 10_000; ms += 5) {
+      ask();
+      await pass(5);
+    }
+    expect(network.dials.length).toBeLessThan(110);
+
+    network.servers.length = 0;
+    const next = ask();
+    await pass(500);
+    expect(next.error).toBeUndefined();
+    expect(network.open).toHaveLength(1);
+  });
 });
 
 describe("a partition", () => {
