@@ -99,15 +99,14 @@ it("the retry for a late connection doesn't run into the lock of the first attem
     return { kind: "open", forMs, connectMs: 500, connectTimeoutMs: CONNECT_TIMEOUT_MS };
   };
 
-  // The first grant arrives after the deadline, and the second acquire would overtake its release.
-  const replyMs = [1_200];
+  // The first grant arrives after the deadline, so its lock is still there when the attempt is lost.
+  const replyMs = [2_200];
   const open: Backend["open"] = (deployment) => {
-    const session = faulty(backend).open(deployment);
+    const { fast: _, ...store } = faulty(backend).open(deployment);
     return {
-      ...session,
+      ...store,
       connectivity: { state, connect: () => undefined },
-      acquire: (request) => session.acquire(request).finally(() => time.sleep(replyMs.shift() ?? 0)),
-      release: (...request) => time.sleep(600).then(() => session.release(...request)),
+      swap: (...request) => store.swap(...request).finally(() => time.sleep(replyMs.shift() ?? 0)),
     };
   };
   const backends = [{ ...faulty(backend), open }];
