@@ -114,6 +114,18 @@ it("the retry for a late connection doesn't run into the lock of the first attem
   expect(await stage.wait(locker.tryAcquire("key"))).toHaveProperty("token");
 });
 
+it("nor does it wait for a frozen server that the quorum doesn't need", async () => {
+  const stage = createStage();
+  await startedClient(stage);
+  const [fast, slow, frozen] = stage.memoryBackends.map((each) => faulty(each));
+  frozen?.hang();
+  const backends = [fast, slowToConnect(stage, slow as Backend, 3_000), frozen] as Backend[];
+  const locker = createLocker({ backends, maxTtlMs: 60_000, system: stage.time.process() });
+  const trying = locker.tryAcquire("key");
+  expect(await stage.lasting(trying)).toBeLessThan(3_500);
+  expect(await trying).toHaveProperty("token");
+});
+
 it.for([50, 2_500])("a wait of %i ms is not extended", async (waitMs) => {
   const { stage, locker } = await lockerWith([9_000, 9_000, 9_000]);
   expect(await stage.lasting(locker.acquire("key", { waitMs }))).toBeLessThanOrEqual(waitMs);
