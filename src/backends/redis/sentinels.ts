@@ -15,6 +15,11 @@ import { dial } from "./dial.js";
 import { faultOf, notConnected } from "./faults.js";
 
 const POLL_INTERVAL_MS = 250;
+/**
+ * A Sentinel that is cut off from its peers may name a dead primary forever. But the next one may be the one that is
+ * cut off, so a single failed dial is no reason to change.
+ */
+const DISTRUST_AFTER_MS = 2_000;
 
 interface Address {
   readonly host: string;
@@ -43,7 +48,9 @@ export class Sentinels {
   /** Dials and polls ask the same Sentinel. Otherwise two that disagree would make us reconnect without end. */
   readonly #sentinel: KeptConnection<RedisLike>;
   /** The links to the primary, open or not yet, and the address that each was given. */
-  readonly #links = new Map<Link, { readonly address: string; readonly isConfirmed: boolean }>();
+  readonly #links = new Map<Link, string>();
+  /** The primary that a Sentinel has named, until a dial reaches it. */
+  #unreached: { readonly sentinel: Link; readonly address: string; readonly since: number } | undefined;
   readonly #timer: NodeJS.Timeout;
   #isPolling = false;
 
@@ -81,23 +88,37 @@ export class Sentinels {
         // The fault would say that a request may have been executed, but none of the caller's was sent.
         throw notConnected(this.#name, sentinel.link.cause ?? "the Sentinel did not name a primary");
       });
-    const named = { address: textOf(primary), isConfirmed: false };
-    this.#links.set(link, named);
-    link.onClose(() => {
-      const isWithoutPrimary = ![...this.#links.values()].some((each) => each.isConfirmed);
-      // A Sentinel that is cut off from its peers may name a dead primary or a replica. The next may know better.
-      if (this.#links.delete(link) && isWithoutPrimary) sentinel.link.close(link.cause);
-    });
+    if (!link.isOpen) throw link.cause;
+    this.#track(link, textOf(primary), sentinel.link);
 
     link.sockets.step = () => STEP.login;
     const { enableTLSForSentinelMode, tls } = this.#settings;
     const direct = { sentinels: null, tls: enableTLSForSentinelMode === true ? tls : undefined };
     const client = await dial(this.#user, link, { ...direct, ...this.#translated(primary) });
 
-    if (await this.#isReplica(client))
-      throw new Error(`the Sentinel's primary, ${named.address}, is a replica`);
-    named.isConfirmed = true;
+    if (await this.#isReplica(client)) {
+      // Another Sentinel may know better.
+      const error = new Error(`the Sentinel's primary, ${textOf(primary)}, is a replica`);
+      sentinel.link.close(error);
+      throw error;
+    }
+    this.#unreached = undefined;
     return client;
+  }
+
+  /** Moves on to the next Sentinel if this one keeps naming a primary that all our dials fail to reach. */
+  #track(link: Link, address: string, sentinel: Link): void {
+    if (this.#unreached?.sentinel !== sentinel || this.#unreached.address !== address) {
+      this.#unreached = { sentinel, address, since: performance.now() };
+    }
+    const unreached = this.#unreached;
+
+    this.#links.set(link, address);
+    link.onClose(() => {
+      this.#links.delete(link);
+      if (this.#links.size > 0 || this.#unreached !== unreached) return;
+      if (performance.now() - unreached.since >= DISTRUST_AFTER_MS) sentinel.close(link.cause);
+    });
   }
 
   close(): Promise<void> {
@@ -148,10 +169,9 @@ export class Sentinels {
     this.#isPolling = true;
     try {
       const primary = textOf(await sentinel.link.request(() => this.#ask(sentinel.client)));
-      for (const [link, { address }] of this.#links) {
-        if (address === primary) continue;
-        this.#links.delete(link);
-        link.close(new Error(`the primary has moved to ${primary}`));
+      if (this.#unreached?.address !== primary) this.#unreached = undefined;
+      for (const [link, address] of this.#links) {
+        if (address !== primary) link.close(new Error(`the primary has moved to ${primary}`));
       }
     } catch (error) {
       sentinel.link.close(error);

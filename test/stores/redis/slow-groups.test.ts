@@ -78,6 +78,20 @@ await describeWithServer("redis-7", "a distant", () => {
     },
   );
 
+  plainTest("Sentinel is not passed over after a single failed dial", async ({ onTestFinished }) => {
+    const [right, stale] = await Promise.all([startSentinel(), startSentinel()]);
+    onTestFinished(async () => void (await Promise.all([stale.stop(), right.stop()])));
+
+    const detours = [{ host: "127.0.0.1", port: await freePort() }];
+    const sentinels = [right, stale].map(({ sentinel }) => ({ host: "127.0.0.1", port: sentinel.port }));
+    const natMap = () => detours.shift() ?? null;
+    const client = new Redis({ sentinels, name: right.masterName, natMap, lazyConnect: true });
+    const locker = createLocker({ backends: [redis(client, { durable: true })] });
+    onTestFinished(() => locker.close());
+    await locker.acquire("key", { waitMs: 10_000 });
+    expect(await stale.master.cli("DBSIZE")).toBe(0);
+  });
+
   describeGroup(
     "Cluster",
     startCluster,
