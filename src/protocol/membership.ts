@@ -9,6 +9,8 @@
  * 2. A vote counts only if the server stores the membership that the client counts by ({@link isVoter}).
  * 3. A bootstrap needs all of its servers ({@link quorumOf}).
  * 4. An empty server never votes until a client installs the membership on it ({@link mayInstall}).
+ * 5. No two servers hold the same member id. So a server keeps its id when its address changes, and an id is never
+ *    given to another server ({@link Membership.addresses}).
  *
  * The model is Raft's cluster configuration (Ongaro 2014, chapter 4). `reconfiguration.ts` changes a membership,
  * and `membership-view.ts` decides which one a client follows.
@@ -17,7 +19,7 @@ import { broken } from "./assert.js";
 
 /** A group of servers; any `quorum` of them can grant a lock. */
 export interface Voters {
-  /** The member ids, which are short hashes of the servers' addresses. */
+  /** The member ids. A bootstrap uses short hashes of the servers' addresses, and later members get random ids. */
   readonly ids: readonly string[];
   readonly quorum: number;
 }
@@ -34,7 +36,19 @@ export interface Membership extends Voters {
   readonly changeId: string;
   /** The last entry is the membership before this one. An entry before that lists servers that were removed earlier. */
   readonly previous: readonly Voters[];
+  /**
+   * The hashed address of each current or former member, unless that equals its id. Addresses only serve to recognize
+   * a server that can't report its id, because it is empty or silent.
+   *
+   * A rename changes this table and nothing else. Suppose it changed the ids instead. Clients carry each new membership
+   * to the servers that lack it, and can't know which new id belongs to which server. Under its old id a server would
+   * have no vote, and after a swap it would vote as another member.
+   */
+  readonly addresses: Addresses;
 }
+
+/** Hashed addresses by member id. */
+export type Addresses = Readonly<Record<string, string>>;
 
 /** The membership as one server stores it. */
 export interface StoredMembership extends Membership {
@@ -55,7 +69,7 @@ const FIRST_FORCED_VERSION = 1_000_000_000;
 /** The membership for a bootstrap. With a single server, there are no other members to wait for. */
 export function initialMembership(deploymentId: string, { ids, quorum }: Voters): Membership {
   const version = ids.length === 1 ? BOOTSTRAPPED : BOOTSTRAPPING;
-  return { deploymentId, version, changeId: FIRST_CHANGE_ID, ids, quorum, previous: [] };
+  return { deploymentId, version, changeId: FIRST_CHANGE_ID, ids, quorum, previous: [], addresses: {} };
 }
 
 /**
@@ -64,7 +78,7 @@ export function initialMembership(deploymentId: string, { ids, quorum }: Voters)
  */
 export function forcedMembership(deploymentId: string, { ids, quorum }: Voters, wallMs: number): Membership {
   const version = Math.max(FIRST_FORCED_VERSION, Math.floor(wallMs / 1_000));
-  return { deploymentId, version, changeId: FIRST_CHANGE_ID, ids, quorum, previous: [] };
+  return { deploymentId, version, changeId: FIRST_CHANGE_ID, ids, quorum, previous: [], addresses: {} };
 }
 
 /** Returns the invariant that a membership violates, if any. */
@@ -76,9 +90,36 @@ export function brokenMembershipInvariantOf({ ids, quorum, version }: Membership
   return undefined;
 }
 
+// Ids and addresses
+
+/** The hashed address at which the membership expects a current or former member. */
+export function addressOf({ addresses }: Membership, id: string): string {
+  return addresses[id] ?? id;
+}
+
+/** The member that the membership expects at a hashed address, if any. */
+export function memberAt(membership: Membership, addressId: string): string | undefined {
+  return membership.ids.find((id) => addressOf(membership, id) === addressId);
+}
+
+/** The ids of the servers that were members once, and are no longer. */
+export function formerIds({ ids, previous }: Membership): readonly string[] {
+  return [...new Set(previous.flatMap((each) => each.ids))].filter((id) => !ids.includes(id));
+}
+
+/** Records the addresses of some members. Entries of other members, and of former ones, are kept. */
+export function withAddresses(membership: Membership, addresses: Addresses): Membership {
+  const known = [...membership.ids, ...formerIds(membership)];
+  const entries = known.map((id) => [id, addresses[id] ?? addressOf(membership, id)] as const);
+  return { ...membership, addresses: Object.fromEntries(entries.filter(([id, address]) => id !== address)) };
+}
+
 // The stored format
 
-/** `DEPLOYMENT/VERSION.CHANGE/SELF/ID.ID.ID/QUORUM`, followed by `/ID.ID/QUORUM` for each previous entry. */
+/**
+ * `DEPLOYMENT/VERSION.CHANGE/SELF/ID.ID.ID/QUORUM`, followed by `/ID.ID/QUORUM` for each previous entry, and by
+ * `/ID=ADDRESS.ID=ADDRESS` if there are any addresses.
+ */
 export function formatMembership(membership: StoredMembership): string {
   // Every membership passes here on its way to a server, where a flaw would outlive this process.
   const invariant = brokenMembershipInvariantOf(membership);
@@ -86,7 +127,9 @@ export function formatMembership(membership: StoredMembership): string {
 
   const { deploymentId, version, changeId, self, ids, quorum, previous } = membership;
   const voters = [{ ids, quorum }, ...previous].map((each) => `${each.ids.join(".")}/${each.quorum}`);
-  return [deploymentId, `${version}.${changeId}`, self, ...voters].join("/");
+  const addresses = Object.entries(membership.addresses).map((entry) => entry.join("="));
+  const table = addresses.length === 0 ? [] : [addresses.sort().join(".")];
+  return [deploymentId, `${version}.${changeId}`, self, ...voters, ...table].join("/");
 }
 
 /** Returns undefined for text in any other format. */
@@ -100,8 +143,13 @@ export function parseMembership(text: string = ""): StoredMembership | undefined
     voters.push({ ids: (rest[i] as string).split("."), quorum: Number(rest[i + 1]) });
   }
 
+  const table = rest.length % 2 === 0 ? [] : (rest.at(-1) as string).split(".");
+  const addresses = Object.fromEntries(table.map((entry) => entry.split("=") as [string, string]));
+
   const [current, ...previous] = voters;
-  return current && { deploymentId, version: Number(version), changeId, self, ...current, previous };
+  return (
+    current && { deploymentId, version: Number(version), changeId, self, ...current, previous, addresses }
+  );
 }
 
 // Within one deployment
@@ -135,7 +183,9 @@ export function upgradeFor(
   ids: readonly string[],
 ): StoredMembership | undefined {
   if (!isNewer(membership, stored)) return undefined;
-  if (!isSameMembership(membership, stored)) return { ...membership, self: stored.self };
+  const isRespelled = isSameMembership(membership, stored) && membership.ids.join() !== stored.ids.join();
+  if (!isRespelled) return { ...membership, self: stored.self };
+
   const self = ids.find((id) => membership.ids.includes(id));
   if (self !== undefined) return { ...membership, self };
   return stored.version < membership.version ? { ...stored, version: membership.version } : undefined;
@@ -279,6 +329,12 @@ export function afterInstall(
   const [before, after] = [parseMembership(stored), parseMembership(incoming)];
   if (before === undefined || after === undefined)
     return { membership: before ? stored : incoming, isReclaimed: false };
+
+  // The client may have read the server's id before `change-servers` corrected it. Writing that id back would let two
+  // servers vote as one member again.
+  if (isNewer(after, before) && !isSameMembership(after, before)) {
+    return { membership: formatMembership({ ...after, self: before.self }), isReclaimed: false };
+  }
 
   const isReclaimed = mayReclaim(after, after.self, before);
   return { membership: isReclaimed || isNewer(after, before) ? incoming : stored, isReclaimed };

@@ -16,16 +16,26 @@
  * 3. The next step waits until every member has stored the current membership for one quarantine, without
  *    restarting. Only consecutive memberships overlap, so all leases that were won under the previous one must have
  *    expired by then.
+ * 4. A new server stores its member id before any step names it. The id is random, so no other server has it.
+ *    Otherwise, the id would have to be derived from an address, which may lead to another server by the time that
+ *    the step is committed.
  */
 import { majority } from "./quorum.js";
-import type { Membership, Voters } from "./membership.js";
+import {
+  addressOf,
+  formerIds,
+  withAddresses,
+  type Addresses,
+  type Membership,
+  type Voters,
+} from "./membership.js";
 
 /** The membership that an operator has asked for. */
 export interface TargetMembership extends Voters {
   /** Servers that the operator has declared permanently stopped. */
   readonly stopped: ReadonlySet<string>;
-  /** Maps the old id of a server whose address has changed to its new id. */
-  readonly renamed: ReadonlyMap<string, string>;
+  /** Where the operator's list has each server, including those that are leaving. Every step records this. */
+  readonly addresses: Addresses;
 }
 
 /** Returns the next step towards `target`, or undefined if `current` is the target. `changeId` must be random. */
@@ -35,20 +45,19 @@ export function nextMembership(
   changeId: string,
 ): Membership | undefined {
   const { deploymentId, version, ids, quorum } = current;
-  const step = (next: Voters): Membership => ({
-    deploymentId,
-    version: version + 1,
-    changeId,
-    ids: [...next.ids].sort(),
-    quorum: next.quorum,
-    previous: [...removedEarlier(current, next.ids), { ids, quorum }],
-  });
-
-  const renamed = ids.map((id) => target.renamed.get(id) ?? id);
-  if (renamed.some((id, i) => id !== ids[i])) return step({ ids: renamed, quorum });
+  const step = (next: Voters): Membership => {
+    const previous = [...removedEarlier(current, next.ids), { ids, quorum }];
+    const voters = { ids: [...next.ids].sort(), quorum: next.quorum };
+    const { addresses } = current;
+    const membership = { deploymentId, version: version + 1, changeId, ...voters, previous, addresses };
+    return withAddresses(membership, target.addresses);
+  };
 
   const isAtTarget = ids.length === target.ids.length && ids.every((id) => target.ids.includes(id));
-  if (isAtTarget && quorum === target.quorum) return undefined;
+  if (isAtTarget && quorum === target.quorum) {
+    const hasMoved = (id: string): boolean => (target.addresses[id] ?? id) !== addressOf(current, id);
+    return ids.some(hasMoved) ? step(current) : undefined;
+  }
 
   // Stopped servers are removed first. They would enlarge the quorum of a joint membership and never vote in it.
   const remaining = ids.filter((id) => !target.stopped.has(id));
@@ -71,8 +80,8 @@ export function nextMembership(
  * The servers that earlier steps removed. Stale endpoint lists may still name them after they have been shut down,
  * and such a client must know that it needn't wait for them. The entry only lists ids, so its quorum is 0.
  */
-function removedEarlier({ previous }: Membership, next: readonly string[]): readonly Voters[] {
-  const ids = [...new Set(previous.flatMap((each) => each.ids))].filter((id) => !next.includes(id));
+function removedEarlier(current: Membership, next: readonly string[]): readonly Voters[] {
+  const ids = formerIds(current).filter((id) => !next.includes(id));
   return ids.length === 0 ? [] : [{ ids, quorum: 0 }];
 }
 

@@ -209,6 +209,7 @@ export class Turn {
       ids,
       quorum: majority(ids.length),
       previous: [],
+      addresses: {},
     };
     for (const [position, self] of ids.entries()) {
       this.#change(position, { membership: formatMembership({ ...membership, self }), isQuarantined: false });

@@ -30,7 +30,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
         "member.stored.membership, pending }",
         "member.stored.membership, pending: undefined }",
       ),
-      edit(CHANGE_SERVERS, "wasMember ? pending : undefined", "undefined"),
+      edit(CHANGE_SERVERS, "wasMember ? pending : server.stored.pending", "undefined"),
       edit(CHANGE_SERVERS, 'if (prepared.some((reply) => reply?.result !== "written")) return;', ""),
     ],
     history: "is finished before the operator reverts it, because a client may have seen it",

@@ -31,6 +31,7 @@ import {
   notAMember,
   problemOf,
   sameServer,
+  twin,
 } from "./problems.js";
 import { MembershipView, type QuorumConfig } from "./view.js";
 
@@ -100,7 +101,8 @@ export class MembershipTracker implements MembershipRequests {
   /** The endpoints that are members, without duplicates. Unlike `view.voters`, it includes those that have lost data. */
   listedMembers(): readonly Endpoint[] {
     return this.#parts.endpoints.filter(
-      ({ index, duplicateOf }) => duplicateOf === undefined && this.view.isMember(index),
+      ({ index, duplicateOf }) =>
+        duplicateOf === undefined && this.view.isMember(index) && !this.view.isTwin(index),
     );
   }
 
@@ -115,6 +117,7 @@ export class MembershipTracker implements MembershipRequests {
     if (endpoint.duplicateOf !== undefined) return sameServer(endpoint, endpoint.duplicateOf);
     // A quarantined reply grants nothing, so it needs no membership, and it explains a failure better than a fault.
     if (isQuarantined(reply) || has(this.view.voters, endpoint.index)) return undefined;
+    if (this.view.isTwin(endpoint.index)) return twin(endpoint);
 
     const fault = this.#notAMemberFaults.get(endpoint) ?? notAMember(endpoint);
     this.#notAMemberFaults.set(endpoint, fault);

@@ -16,7 +16,6 @@
 import * as rules from "../../protocol/membership-view.js";
 import type { EndpointState, Reply, View } from "../../protocol/membership-view.js";
 import {
-  isVoter,
   formatMembership,
   isBootstrapped,
   isSameMembership,
@@ -45,6 +44,8 @@ export interface QuorumConfig {
   /** The endpoints that an acquire is sent to: the members, and those that may be members or obstacles. */
   readonly asked: EndpointSet;
   readonly askedCount: number;
+  /** The endpoints that have no vote, because another one reports the same member id. */
+  readonly twins: EndpointSet;
 }
 
 /**
@@ -101,9 +102,10 @@ export class MembershipView {
     const reply = this.#endpoint(index).reply as Reply;
     if (askedAt < reply.askedAt) return;
 
-    // The time alone can change the outcome of the rules in two cases: an empty server may have served its pause, and
-    // a stale reply may have become fresh.
-    if (reply.stored === undefined || this.isStale(index)) this.#observe(index, { ...reply, askedAt });
+    // The same reply can change the outcome of the rules in three cases: an empty server may have served its pause, a
+    // stale reply may have become fresh, and a failed endpoint is back.
+    if (reply.stored === undefined || this.isStale(index) || this.#endpoint(index).hasFailed)
+      this.#observe(index, { ...reply, askedAt });
     else reply.askedAt = askedAt;
   }
 
@@ -127,7 +129,7 @@ export class MembershipView {
 
     const isSound = this.brokenInvariant === undefined;
     this.isSplitBrainRuledOut = isSound && rules.mayLock(view);
-    this.voters = this.#matching((membership, { reply }) => isVoter(membership, reply?.stored));
+    this.voters = this.#matching(rules.hasVote);
     this.outdated = isSound ? this.#matching(rules.isOutdated) : NO_ENDPOINTS;
     this.stale = view.isPinned ? NO_ENDPOINTS : this.#matching(hasStaleReply);
     this.listMismatch = rules.listMismatchOf(view);
@@ -149,6 +151,7 @@ export class MembershipView {
       quorum: membership === undefined ? this.#ownQuorum : quorumOf(membership),
       asked: this.#where(isAsked),
       askedCount: endpoints.filter(isAsked).length,
+      twins: this.#matching(rules.isTwin),
     };
   }
 
@@ -189,6 +192,10 @@ export class MembershipView {
   isMember(index: number): boolean {
     const { membership, endpoints } = this.#view;
     return membership === undefined || rules.isMember(membership, this.#endpoint(index), endpoints);
+  }
+
+  isTwin(index: number): boolean {
+    return has(this.quorumConfig.twins, index);
   }
 
   isStale(index: number): boolean {
@@ -308,7 +315,7 @@ function hasStaleReply(membership: Membership, endpoint: EndpointState, all: Vie
 }
 
 function isSameQuorumConfig(a: QuorumConfig, b: QuorumConfig): boolean {
-  if (a.quorum !== b.quorum || a.asked !== b.asked) return false;
+  if (a.quorum !== b.quorum || a.asked !== b.asked || a.twins !== b.twins) return false;
   if (a.membership === undefined || b.membership === undefined) return a.membership === b.membership;
   return isSameMembership(a.membership, b.membership) && a.membership.version === b.membership.version;
 }

@@ -383,12 +383,13 @@ describe("changeServers()", () => {
     expect(await memberships(stage)).toEqual(["012", "012", "012", undefined]);
   });
 
-  it("has nothing to do after two servers have swapped their names", async () => {
+  it("records in one step that two servers have swapped their names", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(named(stage, { a: 0, b: 1, c: 2 }).withLock("job", () => undefined));
     const swapped = named(stage, { a: 1, b: 0, c: 2 });
-    expect((await stage.wait(swapped.planServerChange())).steps).toEqual([]);
+    expect((await stage.wait(swapped.planServerChange())).steps).toHaveLength(1);
     await stage.wait(swapped.changeServers());
+    expect((await stage.wait(swapped.planServerChange())).steps).toEqual([]);
   });
 
   it("keeps a server that has since taken the name of a stopped one", async () => {
@@ -419,8 +420,9 @@ async function interruptChange(stage: Stage, of: readonly number[], target: numb
   const client = stage.client({ ...QUICK, of });
   for (const link of client.links.slice(0, -1)) link.setDelay({ toMs: [30, 30], backMs: [30, 30] });
   client.locker.changeServers().catch(() => undefined);
-  for (let i = 0; i < 6_000 && (await memberships(stage))[target] === undefined; i++)
-    await stage.time.advance(5);
+  const isMember = async (): Promise<boolean> =>
+    (await memberships(stage))[target]?.includes(`${target}`) === true;
+  for (let i = 0; i < 6_000 && !(await isMember()); i++) await stage.time.advance(5);
   for (const link of client.links) link.kill();
   client.process.crash();
 }

@@ -20,6 +20,7 @@ const ABC: Membership = {
   ids: ["a", "b", "c"],
   quorum: 2,
   previous: [],
+  addresses: {},
 };
 const alone = (id: string): Membership => ({
   ...ABC,

@@ -19,6 +19,7 @@ const MEMBERSHIP: Membership = {
   ids: ["a", "b", "c"],
   quorum: 2,
   previous: [],
+  addresses: {},
 };
 
 describe("the vote of a server", () => {

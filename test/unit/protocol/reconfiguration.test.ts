@@ -17,7 +17,7 @@ it("the quorums of consecutive memberships intersect, and the target is reached 
         ids,
         quorum: majority(ids.length),
         stopped: new Set<string>(),
-        renamed: new Map<string, string>(),
+        addresses: {},
       };
       let membership: Membership = {
         ...initialMembership("n", { ids: from, quorum: majority(from.length) }),
