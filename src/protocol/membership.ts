@@ -321,10 +321,15 @@ export function mayReclaim(membership: Membership, id: string, stored: Membershi
  * The membership that a server stores after a client asks it to install `incoming`. Requests can arrive late, so the
  * server applies the rules itself: it accepts its first membership, a newer version, or a deployment that may reclaim
  * it. If `isReclaimed`, clients of the other deployment may still hold locks there.
+ *
+ * A server can't know that its own deployment has been abandoned, so the client passes the `leftover` that it saw there.
+ * Only that very text is replaced. If the request is late, and the server's bootstrap has completed meanwhile, it must
+ * not take the server from a live deployment.
  */
 export function afterInstall(
   stored: string | undefined,
   incoming: string,
+  leftover?: string,
 ): { readonly membership: string | undefined; readonly isReclaimed: boolean } {
   const [before, after] = [parseMembership(stored), parseMembership(incoming)];
   if (before === undefined || after === undefined)
@@ -336,6 +341,6 @@ export function afterInstall(
     return { membership: formatMembership({ ...after, self: before.self }), isReclaimed: false };
   }
 
-  const isReclaimed = mayReclaim(after, after.self, before);
+  const isReclaimed = stored === leftover || mayReclaim(after, after.self, before);
   return { membership: isReclaimed || isNewer(after, before) ? incoming : stored, isReclaimed };
 }

@@ -244,9 +244,13 @@ export function metadataBootstrapped(
 export function metadataAfterInstall(
   metadata: Metadata,
   incarnation: string,
-  { incoming, untilMs }: { readonly incoming: string; readonly untilMs: number },
+  {
+    incoming,
+    leftover,
+    untilMs,
+  }: { readonly incoming: string; readonly leftover?: string | undefined; readonly untilMs: number },
 ): Metadata | undefined {
-  const { membership, isReclaimed } = afterInstall(metadata.membership, incoming);
+  const { membership, isReclaimed } = afterInstall(metadata.membership, incoming, leftover);
   if (metadata.incarnation !== incarnation || membership === metadata.membership) return undefined;
 
   const needsQuarantine = isReclaimed && durabilityOf(metadata) !== "off";

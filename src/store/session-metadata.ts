@@ -131,11 +131,12 @@ export class SessionMetadata<Version> {
     );
   }
 
-  installMembership(incarnation: string, membership: string): Promise<StatusReply> {
+  installMembership(incarnation: string, membership: string, leftover?: string): Promise<StatusReply> {
     const { quarantineMs } = this.deployment;
     return this.#change(({ metadata, seen: { now } }) =>
       metadataAfterInstall(metadata, incarnation, {
         incoming: membership,
+        leftover,
         untilMs: now.atMostMs + quarantineMs,
       }),
     );

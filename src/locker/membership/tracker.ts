@@ -302,9 +302,10 @@ export class MembershipTracker implements MembershipRequests {
     const text = this.view.membershipToInstall(index, { hasWaited });
     if (text === undefined) return undefined;
 
+    const leftover = this.view.isLeftover(index) ? identity.membership : undefined;
     // The request names the incarnation, so it has no effect if it is delayed until after another restart.
     const installing = this.ask(endpoint, (session) =>
-      session.installMembership(identity.incarnation, text),
+      session.installMembership(identity.incarnation, text, leftover),
     ).finally(() => this.#installing.delete(endpoint));
     this.#installing.set(endpoint, installing);
     return installing;

@@ -211,10 +211,10 @@ export class MembershipView {
     return rules.isEmpty(this.#endpoint(index));
   }
 
-  /** True if the endpoint stores a membership that has lost its quorum to other deployments. */
+  /** True if the endpoint stores another deployment, which has lost its quorum. */
   isLeftover(index: number): boolean {
-    const stored = this.#endpoint(index).reply?.stored;
-    return stored !== undefined && rules.isAbandoned(stored, this.#view.endpoints);
+    const { membership, endpoints } = this.#view;
+    return membership !== undefined && rules.isLeftover(membership, this.#endpoint(index), endpoints);
   }
 
   /** True if the endpoint belongs to another deployment that can still grant locks. */
