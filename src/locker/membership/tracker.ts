@@ -56,6 +56,8 @@ export class MembershipTracker implements MembershipRequests {
   readonly #notAMemberFaults = new Map<Endpoint, BackendError>();
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #reportedQuarantines = new Map<Endpoint, string>();
+  /** True if the duplicates were still there when {@link MembershipTracker.recheckDuplicates} asked again. */
+  #areDuplicatesConfirmed = false;
   #reportedForeign: EndpointSet = NO_ENDPOINTS;
   #hasReportedListMismatch = false;
 
@@ -234,6 +236,7 @@ export class MembershipTracker implements MembershipRequests {
           other.identity.serverId === each.identity?.serverId,
       );
     }
+    this.#areDuplicatesConfirmed &&= endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
   }
 
   /** Warns once, while locks still work and there is time to act. Warns again only if the two have matched since. */
@@ -330,6 +333,31 @@ export class MembershipTracker implements MembershipRequests {
 
     const hasNewVoter = difference(this.view.voters, votersBefore) !== NO_ENDPOINTS;
     return this.quorumConfig.membership?.changeId !== changeIdBefore || hasNewVoter;
+  }
+
+  /**
+   * Asks the endpoints again that look like duplicates. Returns undefined if there are none, or if they have been asked
+   * again already, so that the error stands.
+   *
+   * Suppose A and B swap addresses while a client is idle. The first reply shows B behind A's address, and the client
+   * still remembers B behind its own. That is no reason to fail with an error that says to fix the configuration.
+   */
+  recheckDuplicates(): Promise<unknown> | undefined {
+    const { endpoints, system } = this.#parts;
+    const pairs = endpoints.flatMap((each) =>
+      each.duplicateOf === undefined ? [] : [each, each.duplicateOf],
+    );
+    if (pairs.length === 0 || this.#areDuplicatesConfirmed) return undefined;
+
+    const recheck = async (endpoint: Endpoint): Promise<void> => {
+      const asked = this.ask(endpoint, (session) => session.status());
+      const hasReplied = await orTimeout(system, endpoint.suspectInMs(system.now(), false), asked);
+      // A late reply identifies the server again.
+      if (hasReplied !== true) this.#identify(endpoint, undefined);
+    };
+    return Promise.all([...new Set(pairs)].map(recheck)).then(() => {
+      this.#areDuplicatesConfirmed = endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
+    });
   }
 
   /** Sends a request that reads or writes the metadata record, and handles its reply. Resolves to false on a fault. */
