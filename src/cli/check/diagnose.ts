@@ -2,12 +2,19 @@
 import type { BackendIdentity, Deployment, Finding } from "../../store/backend.js";
 import { formatList } from "../../errors/format.js";
 import { majority } from "../../protocol/quorum.js";
-import { isVoter, parseMembership, quorumOf, type StoredMembership } from "../../protocol/membership.js";
+import {
+  isBootstrapped,
+  isVoter,
+  parseMembership,
+  quorumOf,
+  type StoredMembership,
+} from "../../protocol/membership.js";
 import { wasInterrupted } from "../../protocol/reconfiguration.js";
 import { canOutlastFailover, maxAttemptMs, reconnectAllowanceMs } from "../../protocol/timing.js";
 import { hostWrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../../errors/errors.js";
 import type { BackendHealth } from "../../admin/check-health.js";
+import { movedText } from "../../locker/membership/problems.js";
 import { formatMs } from "../../config/duration.js";
 import { adviceFor, CAN_RUN, remedyFor, GRANT_PERMISSIONS } from "../../errors/remedies.js";
 
@@ -115,7 +122,7 @@ function overviewOf(
   deployment: CheckedDeployment,
   testLockErrors: TestLockErrors,
 ): Overview {
-  const membership = newestMembership(examined);
+  const membership = followedMembership(examined);
   const quorum = membership === undefined ? deployment.quorum : quorumOf(membership);
   const size = membership?.ids.length ?? examined.length;
 
@@ -169,6 +176,7 @@ function diagnoseDeployment(backends: readonly BackendReport[], overview: Overvi
   // If more backends are configured than are members, their own findings already say how to add them.
   if (examined.length <= size) findings.push(...redundancyFindings(size, examined));
   if (membership !== undefined) findings.push(...reconfigurationFindings(membership, examined));
+  findings.push(...movedFindings(examined));
   findings.push(...backends.flatMap(sameServerFindings));
   if (hostOffsetMs !== 0) findings.push(hostClockFinding(hostOffsetMs, deployment));
   findings.push(...clockSpreadFindings(clocks, deployment));
@@ -460,18 +468,21 @@ function storedBy(each: BackendHealth): StoredMembership | undefined {
   return parseMembership(identityOf(each)?.membership);
 }
 
-/**
- * The stored membership with the highest version, or undefined if no backend reported one.
- *
- * Within one deployment, that is the current membership. After a split brain, the locker may choose differently
- * (`bestCandidate` in protocol/membership-view.ts), using the order of replies, which a health report doesn't
- * include. The locker's opinion of each backend arrives here as `isForeign` and `isMember`.
- */
-function newestMembership(examined: readonly BackendHealth[]): StoredMembership | undefined {
-  return examined.flatMap((each) => storedBy(each) ?? []).toSorted((a, b) => b.version - a.version)[0];
+/** The membership that the locker has chosen, as any client would. Of its copies, one whose bootstrap is complete. */
+function followedMembership(examined: readonly BackendHealth[]): StoredMembership | undefined {
+  const copies = examined.flatMap((each) => (each.isCurrent ? (storedBy(each) ?? []) : []));
+  return copies.find(isBootstrapped) ?? copies[0];
 }
 
 const RECONFIGURE = "run quorum-lock change-servers with your clients' options";
+
+function movedFindings(examined: readonly BackendHealth[]): readonly CheckFinding[] {
+  const names = examined.filter(({ hasMoved }) => hasMoved).map(({ backend }) => backend);
+  if (names.length === 0) return [];
+  return [
+    warning("membership", movedText(names), `if the addresses have changed for all clients, ${RECONFIGURE}`),
+  ];
+}
 
 function reconfigurationFindings(
   membership: StoredMembership,

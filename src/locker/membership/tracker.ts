@@ -28,6 +28,7 @@ import {
   LIST_WARNING,
   listMismatchText,
   membershipHint,
+  movedWarning,
   notAMember,
   problemOf,
   sameServer,
@@ -60,6 +61,7 @@ export class MembershipTracker implements MembershipRequests {
   #areDuplicatesConfirmed = false;
   #reportedForeign: EndpointSet = NO_ENDPOINTS;
   #hasReportedListMismatch = false;
+  #hasReportedMove = false;
 
   constructor(parts: LockerParts, holdsLease: () => boolean) {
     const { endpoints, resolved, clockBounds } = parts;
@@ -245,6 +247,11 @@ export class MembershipTracker implements MembershipRequests {
     if (differs && !this.#hasReportedListMismatch)
       this.#parts.reporter.alert(`${LIST_WARNING} ${this.listMismatch()}`);
     this.#hasReportedListMismatch = differs;
+
+    const hasMoved = this.view.moved !== NO_ENDPOINTS;
+    if (hasMoved && !this.#hasReportedMove)
+      this.#parts.reporter.alert(movedWarning(this.#parts.endpoints, this.view));
+    this.#hasReportedMove = hasMoved;
   }
 
   #reportChange(before: Membership | undefined): void {

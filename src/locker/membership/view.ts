@@ -70,6 +70,8 @@ export class MembershipView {
   foreign: EndpointSet = NO_ENDPOINTS;
   /** The endpoints that looked unused before we heard of the deployment. They must reply again before we join it. */
   stale: EndpointSet = NO_ENDPOINTS;
+  /** The members that the membership expects at other addresses than this locker uses. */
+  moved: EndpointSet = NO_ENDPOINTS;
   /** The indexes of the endpoints that are not members; undefined while the endpoint list matches the membership. */
   listMismatch: readonly number[] | undefined;
   /** Recorded instead of thrown, because a bug in this library must not crash the application. */
@@ -132,6 +134,7 @@ export class MembershipView {
     this.voters = this.#matching(rules.hasVote);
     this.outdated = isSound ? this.#matching(rules.isOutdated) : NO_ENDPOINTS;
     this.stale = view.isPinned ? NO_ENDPOINTS : this.#matching(hasStaleReply);
+    this.moved = this.#matching(rules.hasMoved);
     this.listMismatch = rules.listMismatchOf(view);
 
     // A client that is neither pinned nor holds a lease doesn't carry on next to another deployment. It gets an error.
@@ -186,6 +189,13 @@ export class MembershipView {
   /** The id of the deployment that the endpoint stores. */
   deploymentOf(index: number): string | undefined {
     return this.#endpoint(index).reply?.stored?.deploymentId;
+  }
+
+  /** True if the endpoint stores the membership that this locker follows, whether or not it is a member. */
+  isCurrent(index: number): boolean {
+    const { membership } = this.#view;
+    const stored = this.#endpoint(index).reply?.stored;
+    return membership !== undefined && stored !== undefined && isSameMembership(membership, stored);
   }
 
   /** While no membership is known, every endpoint counts as a member. */
@@ -250,6 +260,11 @@ export class MembershipView {
 
   get ids(): readonly string[] {
     return this.#view.endpoints.map((_, index) => this.idOf(index));
+  }
+
+  /** The empty endpoints that may be members under other addresses. */
+  get unrecognized(): EndpointSet {
+    return this.#matching(rules.isUnrecognized);
   }
 
   /** A stale reply doesn't count, since its endpoint has to be asked again. */

@@ -47,6 +47,8 @@ function seen(backend: string, how: How = {}): BackendHealth {
     clock: { offsetMs, uncertaintyMs },
     sameServerAs: [],
     isForeign: false,
+    isCurrent: true,
+    hasMoved: false,
     isMember: true,
   };
 }

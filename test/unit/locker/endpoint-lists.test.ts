@@ -21,11 +21,12 @@ function createForgetfulStage(n: number): Stage {
   return stage;
 }
 
+/** Leaves out the warning that every client with aliases gets; see `addresses.test.ts`. */
 const warningsOf = (client: Client): readonly string[] =>
   client
     .events("warning")
     .map(({ text }) => text)
-    .filter((text) => text.startsWith(LIST_WARNING));
+    .filter((text) => text.startsWith(LIST_WARNING) && !text.includes("the membership knows"));
 
 const FAULTS: Readonly<Record<string, (link: FaultyBackend) => void>> = {
   "is down": (link) => link.kill(),
@@ -38,7 +39,7 @@ describe.each([
   { n: 5, failing: [1, 4], aliases: [0, 1, 2, 3, 4] },
 ])("a new process with aliases for $aliases of $n servers", ({ n, failing, aliases }) => {
   it.each(Object.entries(FAULTS))(
-    "gets a lock at once, without a warning, while a minority %s",
+    "gets a lock at once, and takes no server for a non-member, while a minority %s",
     async (_, fail) => {
       const stage = createForgetfulStage(n);
       await startedClient(stage, OPTIONS);
@@ -178,7 +179,7 @@ describe("a client with aliases that started while a member was dead", () => {
     }
   });
 
-  it("is not warned if the other clients have switched to new addresses", async () => {
+  it("takes no server for a removed one if the other clients have switched to new addresses", async () => {
     const stage = createForgetfulStage(3);
     await startedClient(stage, OPTIONS);
     await stage.wait(stage.client({ ...OPTIONS, aliases: [0, 1, 2] }).locker.changeServers());
