@@ -1,11 +1,11 @@
-/** Reads and writes the record of a job on a quorum of servers. Every function rejects only with `CLOSED`. */
+/** Reads and writes the record of a job on a quorum of servers. Unless noted, functions reject only with `CLOSED`. */
 import { isDeepStrictEqual } from "node:util";
 import type { BackendSession } from "../store/backend.js";
 import { InvalidKeyError, formatValue } from "../errors/errors.js";
 import { checkKey } from "../keys.js";
 import { mayBeHeld } from "../locker/query/holders.js";
-import { gather } from "../locker/query/query.js";
-import { jobRequest } from "../locker/endpoint/endpoint.js";
+import { gather, pagesOn } from "../locker/query/query.js";
+import { jobRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
 import type { LockerCore } from "../locker/core.js";
 import type { JobObservation } from "../locker/report/job.js";
 import type { JobCopy, JobUpdate } from "../protocol/job-copy.js";
@@ -20,6 +20,7 @@ import {
   type RunRequest,
   type RunVerdict,
 } from "../protocol/last-run.js";
+import { isPauseInDoubt } from "../protocol/pause-doubt.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
 
 export interface ReadOptions {
@@ -49,6 +50,8 @@ export interface JobSnapshot {
   /** Describes the first corrupt copy. */
   readonly corruption: string | undefined;
   readonly claimAgeMs: number;
+  /** The job is paused, but the servers may have lost a resume. Always false for a read-only read. */
+  readonly isPauseInDoubt: boolean;
   readonly readAt: Instant;
 }
 
@@ -112,6 +115,8 @@ export function readJob(core: LockerCore, name: string, options: ReadOptions): P
         : [],
     );
     const claimAgeMs = agreedClaimAgeMs(replies, merged, clocks.wallMs);
+    const times = { nowMs: clocks.timeOfDayMs, clockSkewMs: clocks.clockSkewMs };
+    const pauseFacts = { record: merged, copies, size: replies.length, quorum, ...times };
     return {
       record: merged,
       verdict,
@@ -119,9 +124,21 @@ export function readJob(core: LockerCore, name: string, options: ReadOptions): P
       copies,
       corruption,
       claimAgeMs,
+      isPauseInDoubt: !isReadOnly && isPauseInDoubt(pauseFacts),
       readAt,
     };
   });
+}
+
+/** Rejects with the backend's fault, or with `CLOSED`. */
+export async function jobNamesOn(core: LockerCore, endpoint: Endpoint): Promise<readonly string[]> {
+  const names: string[] = [];
+  for await (const page of pagesOn(core, endpoint, (session, request) =>
+    jobRequest(session.listJobs(request)),
+  )) {
+    names.push(...page);
+  }
+  return names;
 }
 
 export interface WriteResult {

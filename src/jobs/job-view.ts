@@ -21,7 +21,7 @@ import type { CronSchedule } from "./cron.js";
 import { observeJob, readJob, writeBack, type JobSnapshot } from "./job-store.js";
 import type { ResolvedSchedule } from "./schedule-options.js";
 import { hasSchedule, otherScheduleText, withNextRun, withSchedule } from "./stored-schedule.js";
-import { warnAboutJob } from "./warn.js";
+import { warnAboutJob, warnIfPauseInDoubt } from "./warn.js";
 
 /** For this long after a rollout has stored a new schedule, the hosts with the old one leave it in place. */
 const ROLLOUT_GRACE_MS = 1_800_000;
@@ -91,6 +91,8 @@ export class JobView {
       const what =
         "was paused again because the backends lost its paused state. If you had resumed it, resume it again";
       warnAboutJob(this.#core, this.#name, what);
+    } else {
+      warnIfPauseInDoubt(this.#core, this.#name, snapshot);
     }
 
     const dueMs = request?.identity.kind === "scheduled" ? request.identity.atMs : undefined;

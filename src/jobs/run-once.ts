@@ -32,7 +32,7 @@ import { jobQueueOf, type Slot } from "./job-queue.js";
 import { checkJobName, readJob, writeBack, type JobSnapshot } from "./job-store.js";
 import { resolveRun, type ResolvedRun, type RunOnceOptions } from "./run-once-options.js";
 import { RunTracker, type ScheduleHooks } from "./run-tracker.js";
-import { warnIfHostLocal } from "./warn.js";
+import { warnIfHostLocal, warnIfPauseInDoubt } from "./warn.js";
 
 /** The outcome of `runOnce`. */
 export type RunOutcome<T> =
@@ -260,6 +260,8 @@ async function readRecord(run: Run): Promise<JobSnapshot> {
   const { core, name, hooks } = run;
   const snapshot = await readJob(core, name, { request: run, known: hooks?.known(), waitFor: "quorum" });
   hooks?.onRecord(snapshot.record);
+  // A schedule warns when it syncs.
+  if (hooks === undefined) warnIfPauseInDoubt(core, name, snapshot);
   return snapshot;
 }
 

@@ -1,12 +1,32 @@
 /** Warnings about scheduled jobs. No caller waits for such a job, so these must reach an operator some other way. */
 import { describeError, describeStack, formatValue } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
+import type { JobSnapshot } from "./job-store.js";
 
 /** Emits a `warning`, or a Node process warning if there is neither a listener nor a logger. */
 export function warnAboutJob({ reporter }: LockerCore, name: string, what: string, error?: unknown): void {
   const text = `job ${formatValue(name)} ${what}${error === undefined ? "" : `: ${describeError(error)}`}`;
   if (reporter.hasListeners("warning")) reporter.emit("warning", () => ({ text, error }));
   else process.emitWarning(text, { code: "QUORUM_LOCK_JOB", detail: describeStack(error) });
+}
+
+/** The revision of the pause that each locker last warned about, by job. */
+const doubtedPauses = new WeakMap<LockerCore, Map<string, number>>();
+
+/** Warns once per locker and pause; see `protocol/pause-doubt.ts`. */
+export function warnIfPauseInDoubt(
+  core: LockerCore,
+  name: string,
+  { record, isPauseInDoubt }: JobSnapshot,
+): void {
+  const warned = doubtedPauses.get(core) ?? new Map<string, number>();
+  if (!isPauseInDoubt || record.pause === undefined || warned.get(name) === record.pause.revision) return;
+
+  doubtedPauses.set(core, warned.set(name, record.pause.revision));
+  const what =
+    `has been paused since ${formatTime(record.pause.pausedMs)}, but the backends have restarted since then and may have ` +
+    "lost a resume. Run quorum-lock jobs with --resume to resume it, or with --pause to confirm the pause";
+  warnAboutJob(core, name, what);
 }
 
 const warnedAboutFallback = new WeakSet<LockerCore>();

@@ -44,6 +44,8 @@ export interface Pause {
   readonly pausedMs: number;
   /** Undefined while the job is paused. */
   readonly resumedMs: number | undefined;
+  /** The last time at which the pause was known to be in force, if later than `pausedMs`; see `pause-doubt.ts`. */
+  readonly confirmedMs?: number | undefined;
   readonly label: string;
   readonly revision: number;
 }
@@ -294,7 +296,11 @@ function compareSchedules(a: StoredSchedule, b: StoredSchedule): number {
 
 function comparePauses(a: Pause, b: Pause): number {
   const textOf = ({ label, pausedMs, resumedMs }: Pause): string => `${label} ${pausedMs} ${resumedMs}`;
-  return a.revision - b.revision || compareTexts(textOf(a), textOf(b));
+  return (
+    a.revision - b.revision ||
+    compareTexts(textOf(a), textOf(b)) ||
+    (a.confirmedMs ?? 0) - (b.confirmedMs ?? 0)
+  );
 }
 
 function mergeTombstones(a: Tombstone | undefined, b: Tombstone | undefined): Tombstone | undefined {

@@ -36,6 +36,7 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
     pause: pause && {
       pausedAt: isoOf(pause.pausedMs),
       resumedAt: isoOf(pause.resumedMs),
+      confirmedAt: isoOf(pause.confirmedMs),
       label: pause.label,
       revision: pause.revision,
     },
@@ -100,6 +101,7 @@ function recordIn(fields: Fields): JobRecord {
     pause: fields.optional("pause", (pause) => ({
       pausedMs: pause.time("pausedAt"),
       resumedMs: pause.optionalTime("resumedAt"),
+      ...(pause.has("confirmedAt") && { confirmedMs: pause.time("confirmedAt") }),
       label: storedLabel(pause.text("label")),
       revision: pause.number("revision"),
     })),

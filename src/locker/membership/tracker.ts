@@ -46,6 +46,8 @@ const HANG_CODES: ReadonlySet<BackendErrorCode | undefined> = new Set([
 
 export class MembershipTracker implements MembershipRequests {
   readonly view: MembershipView;
+  /** Called when a member that has lost data stores the membership again, once for each of its incarnations. */
+  onRejoin: (() => void) | undefined;
   readonly #parts: LockerParts;
   readonly #bootstrapper: Bootstrapper;
   /** How long a member's confirmation of the membership is trusted; see {@link MembershipTracker.isAwaited}. */
@@ -57,6 +59,8 @@ export class MembershipTracker implements MembershipRequests {
   readonly #notAMemberFaults = new Map<Endpoint, BackendError>();
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #reportedQuarantines = new Map<Endpoint, string>();
+  /** The incarnation of each endpoint that last rejoined. */
+  readonly #rejoined = new Map<Endpoint, string>();
   /** True if the duplicates were still there when {@link MembershipTracker.recheckDuplicates} asked again. */
   #areDuplicatesConfirmed = false;
   #reportedForeign: EndpointSet = NO_ENDPOINTS;
@@ -282,12 +286,25 @@ export class MembershipTracker implements MembershipRequests {
 
   // Methods that also send requests, and may write to the backends
 
+  #reportRejoin(endpoint: Endpoint): void {
+    const incarnation = endpoint.identity?.incarnation;
+    if (incarnation === undefined || this.#rejoined.get(endpoint) === incarnation) return;
+    if (!has(this.view.voters, endpoint.index)) return;
+
+    this.#rejoined.set(endpoint, incarnation);
+    this.onRejoin?.();
+  }
+
   /** Does what {@link MembershipTracker.recordReply} does, and then starts to repair any outdated members. */
   handleReply(endpoint: Endpoint, askedAt: Instant, reply: IdentifiedReply): BackendError | undefined {
     const refusal = this.recordReply(endpoint, askedAt, reply);
 
     if (this.view.outdated !== NO_ENDPOINTS) void this.install(this.view.outdated);
-    if (isQuarantined(reply)) this.#reportQuarantine(endpoint, reply);
+    if (isQuarantined(reply)) {
+      this.#reportQuarantine(endpoint, reply);
+      // A server that restarts from a snapshot needs no install, so its quarantine is the only sign.
+      this.#reportRejoin(endpoint);
+    }
     if (this.view.foreign !== this.#reportedForeign) this.#reportForeign();
     return refusal;
   }
@@ -313,10 +330,14 @@ export class MembershipTracker implements MembershipRequests {
     if (text === undefined) return undefined;
 
     const leftover = this.view.isLeftover(index) ? identity.membership : undefined;
+    const hasLostData = this.view.hasLostData(index) && !this.view.isBootstrapping;
     // The request names the incarnation, so it has no effect if it is delayed until after another restart.
     const installing = this.ask(endpoint, (session) =>
       session.installMembership(identity.incarnation, text, leftover),
-    ).finally(() => this.#installing.delete(endpoint));
+    ).finally(() => {
+      this.#installing.delete(endpoint);
+      if (hasLostData) this.#reportRejoin(endpoint);
+    });
     this.#installing.set(endpoint, installing);
     return installing;
   }

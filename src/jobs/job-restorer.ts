@@ -1,0 +1,42 @@
+/** Restores the job records on a member that has lost data. It works in the background, so no lock waits for it. */
+import type { LockerCore } from "../locker/core.js";
+import { orTimeout } from "../locker/time/waiting.js";
+import { copyJobs } from "./copy-jobs.js";
+
+/** How long closing waits for the copy. A process that only runs one short command may be the only client there is. */
+const MAX_CLOSE_DELAY_MS = 1_000;
+
+export class JobRestorer {
+  readonly #core: LockerCore;
+  #running: Promise<void> | undefined;
+  #isDue = false;
+
+  constructor(core: LockerCore) {
+    this.#core = core;
+    core.membership.onRejoin = () => this.#start();
+  }
+
+  /** Resolves when the copy has finished, or has had its time. Undefined if none is under way. */
+  finish(): Promise<unknown> | undefined {
+    return this.#running && orTimeout(this.#core.system, MAX_CLOSE_DELAY_MS, this.#running);
+  }
+
+  #start(): void {
+    this.#isDue = true;
+    this.#running ??= this.#run().finally(() => (this.#running = undefined));
+  }
+
+  /** Starts over if another member has rejoined meanwhile. */
+  async #run(): Promise<void> {
+    const { membership, closing } = this.#core;
+    while (this.#isDue && !closing.interrupted()) {
+      this.#isDue = false;
+      // The records of another deployment say nothing about this one.
+      const members = membership.listedMembers().filter(({ index }) => !membership.view.isForeign(index));
+      if (members.length < 2) return;
+
+      // Only the locker's closing makes this reject. After a fault, other clients and the job's hosts repair the copy.
+      await copyJobs(this.#core, { members }).catch(() => undefined);
+    }
+  }
+}
