@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import ts from "typescript-6";
 import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.ts";
 import { MUTANTS } from "../simulation/mutants.ts";
+import { ADDRESS_BUGS } from "./address-bugs.ts";
 import { applyEdit, type Edit } from "./edit.ts";
 import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
 import { SCHEDULE_BUGS } from "./schedule-bugs.ts";
@@ -19,7 +20,7 @@ export interface PlantedBug {
 export const ALL_BUGS: readonly PlantedBug[] = [
   ...MUTANTS,
   ...[...MEMBERSHIP_BUGS, ...EXHAUSTIVE_BUGS].map(({ without, edits }) => ({ name: without, edits })),
-  ...Object.entries(SCHEDULE_BUGS).map(([name, edits]) => ({ name, edits })),
+  ...Object.entries({ ...SCHEDULE_BUGS, ...ADDRESS_BUGS }).map(([name, edits]) => ({ name, edits })),
   ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },
 ];

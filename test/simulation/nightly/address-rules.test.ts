@@ -1,0 +1,16 @@
+/** Plants one bug for each rule about addresses, and expects the worlds of `addresses.test.ts` to find it. */
+import { expect, test } from "vitest";
+import { ADDRESS_BUGS } from "../../planted/address-bugs.ts";
+import { failedWith } from "../../tools/vitest/run-planted.ts";
+
+const SIMULATION = "test/simulation/addresses.test.ts";
+
+test.each(Object.entries(ADDRESS_BUGS))(
+  "without the rule that %s, the simulation fails",
+  async (_, edits) => {
+    const failed = await failedWith(edits, [SIMULATION, "--bail=1"], "core", {
+      QUORUM_LOCK_ADDRESS_WORLDS: "256",
+    });
+    expect(failed).not.toEqual([]);
+  },
+);
