@@ -380,8 +380,11 @@ export class MembershipTracker implements MembershipRequests {
     const recheck = async (endpoint: Endpoint): Promise<void> => {
       const asked = this.ask(endpoint, (session) => session.status());
       const hasReplied = await orTimeout(system, endpoint.suspectInMs(system.now(), false), asked);
-      // A late reply identifies the server again.
-      if (hasReplied !== true) this.#identify(endpoint, undefined);
+      if (hasReplied === true) return;
+
+      // The server may have moved away from this address. A late reply identifies it again.
+      this.view.failed(endpoint.index);
+      this.#identify(endpoint, undefined);
     };
     return Promise.all([...new Set(pairs)].map(recheck)).then(() => {
       this.#areDuplicatesConfirmed = endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
