@@ -41,6 +41,13 @@ export const ADDRESS_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: CHANGE_SERVERS, find: "view.isTwin(index) || view.isLeftover(index)", put: "false" },
     { file: PLAN, find: " || withoutVote.length > 0", put: "" },
   ],
+  "a client looks for a member at its other endpoints before it repairs an empty server": [
+    {
+      file: "src/locker/membership/tracker",
+      find: "const installed = mayBeSpare",
+      put: "const installed = false",
+    },
+  ],
   "two backends that look like one server are asked again": [
     { file: "src/locker/membership/tracker", find: "pairs.length === 0 ||", put: "true ||" },
   ],

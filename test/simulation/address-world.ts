@@ -76,8 +76,17 @@ const INCIDENTS: Readonly<Record<string, (world: Simulation) => Promise<void>>> 
     // Each swap takes another step, so they must stop at some point.
     let swapsLeft = 3;
     await world.changeServers([], async () => {
-      if (world.chance(0.5) && swapsLeft-- > 0) await world.swap("between processes");
+      if (world.chance(0.5) && swapsLeft-- > 0) await world.swap();
     });
+  },
+
+  async "a member swaps addresses with a server that is about to join"(world) {
+    const [member = ""] = world.shuffled(world.list);
+    const joining = world.newAddresses(1);
+    await world.rollOut([...world.list, ...joining]);
+    await world.time.advance(RECOVERY_MS);
+    await world.swap([member, ...joining]);
+    await world.changeServers();
   },
 
   async "a new server gets the old address of a renamed one"(world) {
@@ -100,9 +109,8 @@ const INCIDENTS: Readonly<Record<string, (world: Simulation) => Promise<void>>> 
   },
 
   async "all servers are wiped under a lease, while a new client starts"(world) {
-    // Removed servers would still store the membership, and volatile ones are repaired during the bootstrap pause.
-    if (!world.isDurable || world.list.length < 3) return;
-    await world.wipeAllUnderLease();
+    // Volatile servers are repaired during the bootstrap pause.
+    if (world.isDurable) await world.wipeAllUnderLease();
   },
 };
 
@@ -146,7 +154,7 @@ class Simulation {
     this.#servers = Array.from({ length: SERVER_COUNT }, (_, i) =>
       memory({ name: `s${i}`, clock: this.time.backendClock(), newIncarnation: () => `i${++incarnations}` }),
     );
-    this.isDurable = seed % 2 === 1;
+    this.isDurable = seed % 2 === 0;
   }
 
   async start(): Promise<void> {
@@ -188,15 +196,11 @@ class Simulation {
     });
   }
 
-  /**
-   * Swaps two listed addresses. Their connections break, and clients reconnect or are restarted. A running client could
-   * take a new, empty server for the member whose address it gets (assumption A6), so those swap "between processes".
-   */
-  async swap(when?: "between processes"): Promise<readonly string[]> {
-    const [one, other] = this.shuffled(this.list);
+  /** Swaps two listed addresses. Their connections break, and clients reconnect or are restarted. */
+  async swap([one, other] = this.shuffled(this.list)): Promise<readonly string[]> {
     if (one === undefined || other === undefined) return [];
 
-    const mustRestart = when !== undefined || this.chance(0.3);
+    const mustRestart = this.chance(0.3);
     if (mustRestart) this.#stopClients();
     const links = this.#clients.flatMap(({ links }) => [one, other].flatMap((each) => links.get(each) ?? []));
     for (const link of links) link.kill();
@@ -354,6 +358,7 @@ class Simulation {
     const holder = this.#connect({ delaysMs: [1, 2, 4] });
     await this.#wait(holder.locker.acquire("leader", { keepAlive: true, waitMs: RECOVERY_MS }));
     for (const address of this.list) this.wipe(address);
+    this.#leases = [];
 
     const starting = this.#connect({ delaysMs: [1, 2, 4] });
     const work = ({ locker }: Client): Promise<unknown> =>

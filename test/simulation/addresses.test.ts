@@ -3,15 +3,14 @@ import { expect, test } from "vitest";
 import { INCIDENT_NAMES, runAddressWorld } from "./address-world.js";
 
 const WORLDS = Number(
-  process.env["QUORUM_LOCK_ADDRESS_WORLDS"] ?? (process.env["QUORUM_LOCK_NIGHTLY"] === "1" ? 256 : 4),
+  process.env["QUORUM_LOCK_ADDRESS_WORLDS"] ?? (process.env["QUORUM_LOCK_NIGHTLY"] === "1" ? 324 : 9),
 );
 
-/** Four worlds have every incident once. Later worlds have all other pairs, on durable and on volatile servers. */
+/** The first worlds have one incident each. The others have every pair, on volatile and on durable servers. */
 function incidentsOf(seed: number): readonly string[] {
   const { length } = INCIDENT_NAMES;
-  const round = Math.floor(seed / 4);
-  const first = 2 * seed + Math.floor(round / 2);
-  return [first, first + 1 + Math.floor(round / 4)].map((index) => INCIDENT_NAMES[index % length] as string);
+  const indexes = seed < length ? [seed] : [seed, Math.floor(seed / (2 * length))];
+  return indexes.map((index) => INCIDENT_NAMES[index % length] as string);
 }
 
 test.each(Array.from({ length: WORLDS }, (_, seed) => seed))(

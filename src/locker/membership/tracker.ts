@@ -52,6 +52,8 @@ export class MembershipTracker implements MembershipRequests {
   readonly #bootstrapper: Bootstrapper;
   /** How long a member's confirmation of the membership is trusted; see {@link MembershipTracker.isAwaited}. */
   readonly #confirmationMs: number;
+  /** How long a repair may look for the member elsewhere. A holder must finish it well within the bootstrap pause. */
+  readonly #searchMs: number;
   /** The endpoints whose metadata record was written by clients with different settings. */
   readonly #mismatches = new Map<Endpoint, BackendError>();
   readonly #installing = new Map<Endpoint, Promise<unknown>>();
@@ -74,6 +76,7 @@ export class MembershipTracker implements MembershipRequests {
     this.view = new MembershipView(addressIds, resolved.deployment.quorum, holdsLease);
     this.#bootstrapper = new Bootstrapper(parts, this.view, this);
     this.#confirmationMs = bootstrapPauseMs(resolved.deployment, clockBounds.driftPpm) / 2;
+    this.#searchMs = this.#confirmationMs / 5;
   }
 
   // Methods that only read
@@ -319,6 +322,26 @@ export class MembershipTracker implements MembershipRequests {
   }
 
   #installOn(endpoint: Endpoint): Promise<unknown> | undefined {
+    const send = this.#installRequestFor(endpoint);
+    if (send === undefined) return undefined;
+
+    // Suppose the list names A, B, C and a spare server X, and A and X swap addresses. X then looks like A after a restart.
+    // If it got A's id, four servers would vote. So first look for the member at the other endpoints, briefly.
+    const { endpoints } = this.#parts;
+    const others = endpoints.filter((other) => other !== endpoint);
+    const mayBeSpare =
+      this.view.hasLostData(endpoint.index) && endpoints.some(({ index }) => !this.view.isMember(index));
+    const installed = mayBeSpare
+      ? this.#askBriefly(others, this.#searchMs).then(() => this.#installRequestFor(endpoint)?.())
+      : send();
+
+    const installing = installed.finally(() => this.#installing.delete(endpoint));
+    this.#installing.set(endpoint, installing);
+    return installing;
+  }
+
+  /** A function that installs the membership on the endpoint. Undefined if it needs none, or if we may not install one. */
+  #installRequestFor(endpoint: Endpoint): (() => Promise<boolean>) | undefined {
     const { identity, quarantine, index, duplicateOf } = endpoint;
     if (identity === undefined || duplicateOf !== undefined) return undefined;
 
@@ -332,14 +355,22 @@ export class MembershipTracker implements MembershipRequests {
     const leftover = this.view.isLeftover(index) ? identity.membership : undefined;
     const hasLostData = this.view.hasLostData(index) && !this.view.isBootstrapping;
     // The request names the incarnation, so it has no effect if it is delayed until after another restart.
-    const installing = this.ask(endpoint, (session) =>
-      session.installMembership(identity.incarnation, text, leftover),
-    ).finally(() => {
-      this.#installing.delete(endpoint);
-      if (hasLostData) this.#reportRejoin(endpoint);
-    });
-    this.#installing.set(endpoint, installing);
-    return installing;
+    return () =>
+      this.ask(endpoint, (session) =>
+        session.installMembership(identity.incarnation, text, leftover),
+      ).finally(() => {
+        if (hasLostData) this.#reportRejoin(endpoint);
+      });
+  }
+
+  /** Asks for the endpoints' status, and resolves when all have replied or are overdue. A late reply is still handled. */
+  #askBriefly(endpoints: readonly Endpoint[], limitMs = Infinity): Promise<unknown> {
+    const { system } = this.#parts;
+    const replies = Promise.all(
+      endpoints.map((endpoint) => this.ask(endpoint, (session) => session.status())),
+    );
+    const lateInMs = endpoints.map((endpoint) => endpoint.suspectInMs(system.now(), false));
+    return orTimeout(system, Math.min(limitMs, Math.max(0, ...lateInMs)), replies);
   }
 
   /**
@@ -349,15 +380,11 @@ export class MembershipTracker implements MembershipRequests {
    * believes that A is the only member, and only B can correct that.
    */
   async askNonMembers(): Promise<boolean> {
-    const { endpoints, system } = this.#parts;
+    const { endpoints } = this.#parts;
     const changeIdBefore = this.quorumConfig.membership?.changeId;
     const votersBefore = this.view.voters;
 
-    const skipped = endpoints.filter((endpoint) => !this.isAsked(endpoint));
-    const replies = Promise.all(skipped.map((endpoint) => this.ask(endpoint, (session) => session.status())));
-    const lateInMs = skipped.map((endpoint) => endpoint.suspectInMs(system.now(), false));
-    // A reply that misses this timeout still helps the next attempt.
-    await orTimeout(system, Math.max(0, ...lateInMs), replies);
+    await this.#askBriefly(endpoints.filter((endpoint) => !this.isAsked(endpoint)));
 
     const hasNewVoter = difference(this.view.voters, votersBefore) !== NO_ENDPOINTS;
     return this.quorumConfig.membership?.changeId !== changeIdBefore || hasNewVoter;

@@ -9,7 +9,7 @@ test.each(Object.entries(ADDRESS_BUGS))(
   "without the rule that %s, the simulation fails",
   async (_, edits) => {
     const failed = await failedWith(edits, [SIMULATION, "--bail=1"], "core", {
-      QUORUM_LOCK_ADDRESS_WORLDS: "256",
+      QUORUM_LOCK_ADDRESS_WORLDS: "324",
     });
     expect(failed).not.toEqual([]);
   },
