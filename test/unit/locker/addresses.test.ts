@@ -9,6 +9,7 @@ import {
   parseMembership,
   type StoredMembership,
 } from "../../../src/protocol/membership.js";
+import { LIST_WARNING } from "../../../src/locker/membership/problems.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { openSession } from "../../../src/store/session.js";
 import { faulty, type FaultyBackend } from "../../../src/testing/index.js";
@@ -36,7 +37,7 @@ function clientOf(
   });
   const locker = createLocker({ ...QUICK, fanOut: "all", backends: links, system: stage.time.process() });
   const warnings: string[] = [];
-  locker.on("warning", ({ text }) => warnings.push(text));
+  locker.on("warning", ({ text }) => text.startsWith(LIST_WARNING) && warnings.push(text));
   return { locker, links, warnings };
 }
 
@@ -120,6 +121,51 @@ it("a client that was idle during a rename doesn't take a new server at the old 
   expect(await storedOn(stage, 0)).toBeUndefined();
 });
 
+it("a client with aliases doesn't give a removed server the id of the one that replaced it", async () => {
+  const stage = createStage({ n: 4 });
+  await used(stage, ABC);
+  const old = await used(stage, RENAMED);
+  await stage.wait(clientOf(stage, { b: 1, c: 2 }).locker.changeServers({ othersAreStopped: true }));
+  await stage.wait(clientOf(stage, { a: 3, b: 1, c: 2 }).locker.changeServers());
+
+  stage.memoryBackends[0]?.restart("lost");
+  await stage.wait(old.locker.withLock("job", () => stage.time.sleep(1_000)));
+  expect(await storedOn(stage, 0)).toBeUndefined();
+});
+
+it("change-servers waits while two addresses lead to one server, and changes no id", async () => {
+  const stage = createStage();
+  await used(stage, ABC);
+  const [a, b] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend];
+  const { self } = await storedOn(stage, 1);
+  let target = a;
+  const open: MemoryBackend["open"] = (deployment) => {
+    const [own, other] = [a.open(deployment), b.open(deployment)];
+    const store = (): typeof own => (target === a ? own : other);
+    const { fast: _fast, ...slow } = own;
+    return {
+      ...slow,
+      read: (...args) => store().read(...args),
+      swapMetadata: (...args) => store().swapMetadata(...args),
+    };
+  };
+  const backends = [{ ...a, open }, ...stage.memoryBackends.slice(1)].map((each, i) => ({
+    ...each,
+    name: "abz"[i] as string,
+  }));
+  const locker = createLocker({ ...QUICK, backends, system: stage.time.process() });
+  const changed = locker.changeServers();
+
+  await stage.time.advance(500);
+  target = b;
+  for (let i = 0; i < 20; i++) {
+    await stage.time.advance(100);
+    expect((await storedOn(stage, 1)).self).toBe(self);
+  }
+  target = a;
+  await stage.wait(changed);
+});
+
 describe("an empty server that was mistaken for a member, whose address it took over", () => {
   const MOVED = { a: 3, b: 1, c: 2, x: 0 };
 
@@ -139,6 +185,19 @@ describe("an empty server that was mistaken for a member, whose address it took 
 
     const outcomes = await stage.wait(Promise.all(clients.map(({ locker }) => locker.tryAcquire("job"))));
     expect(outcomes.filter(({ acquired }) => acquired)).toHaveLength(1);
+  });
+
+  it("causes a warning that names change-servers, in the client and in check", async () => {
+    const stage = createStage();
+    await used(stage, ABC);
+    stage.memoryBackends[0]?.restart("lost");
+    await used(stage, { b: 0, c: 2 });
+    await stage.time.advance(5_000);
+
+    const client = await used(stage, { a: 1, b: 0, c: 2 });
+    expect(client.warnings).toEqual([expect.stringContaining("change-servers")]);
+    const findings = findingsOf(await check(stage, client)).map(({ finding }) => finding);
+    expect(findings.filter(({ topic }) => topic === "membership")).toHaveLength(1);
   });
 
   it("forms no quorum with that member, whichever of them replies first", async () => {

@@ -6,11 +6,18 @@ import {
   initialView,
   listMismatchOf,
   mayLock,
+  membershipToInstall,
   observe,
   standingOf,
+  type Reply,
   type View,
 } from "../../../src/protocol/membership-view.js";
-import { initialMembership, quorumOf, type Membership } from "../../../src/protocol/membership.js";
+import {
+  initialMembership,
+  quorumOf,
+  type Membership,
+  type StoredMembership,
+} from "../../../src/protocol/membership.js";
 import { instant } from "../../../src/protocol/time.js";
 
 const ABC: Membership = {
@@ -120,6 +127,39 @@ describe("the last endpoint of a list", () => {
     const last = endpointAt(view, list.length - 1);
     expect(standingOf(view.membership as Membership, last, view.endpoints)).toBe(standing);
     expect(mayLock(view)).toBe(isAllowed);
+  });
+});
+
+describe("after two servers have swapped addresses", () => {
+  /** Endpoint `index` replies later than all earlier ones. */
+  function later(view: View, index: number, stored: StoredMembership | undefined, atMs: number): View {
+    const at = instant(atMs);
+    return observe(
+      view,
+      index,
+      { stored, firstAskedAt: at, askedAt: at, receivedAt: at, pauseEndsAt: at },
+      true,
+    );
+  }
+
+  it("one server's old and new replies don't make a client join its deployment", () => {
+    const refused = after("ab", ["a", alone("a")], ["b", alone("b")]);
+    const reply = {
+      ...(endpointAt(refused, 1).reply as Reply),
+      firstAskedAt: instant(1),
+      askedAt: instant(1),
+    };
+    expect(mayLock(observe(refused, 0, reply, false))).toBe(false);
+  });
+
+  it("a holder repairs its member at the new address", () => {
+    let view = after("ab", ["a", alone("a")], ["b", "empty"]);
+    view = later(later(view, 0, undefined, 1), 1, { ...alone("a"), self: "a" }, 1);
+    view = later(view, 1, undefined, 2);
+    const installs = [0, 1].map((index) =>
+      membershipToInstall(view, index, { holdsLease: true, hasWaited: false }),
+    );
+    expect(installs).toMatchObject([undefined, { self: "a" }]);
   });
 });
 
