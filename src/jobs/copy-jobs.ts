@@ -17,14 +17,21 @@ import { agreedClaimAgeMs, copiesIn, mergeCopies } from "../protocol/last-run.js
 import { withPauseConfirmed } from "../protocol/pause-doubt.js";
 import { jobNamesOn } from "./job-store.js";
 
-/** Few, so that lock requests don't queue behind them. */
-const JOBS_AT_ONCE = 4;
+/** Limited, so that lock requests don't queue behind them. */
+const JOBS_AT_ONCE = 8;
 
 const ABSENT: ReadonlySet<BackendErrorCode> = new Set([
   "BACKEND_TIMEOUT",
   "BACKEND_NOT_CONNECTED",
   "BACKEND_UNRESPONSIVE",
 ]);
+
+export interface CopyRequest {
+  readonly members: readonly Endpoint[];
+  readonly joining?: readonly Endpoint[];
+  /** Called once the number of jobs is known. */
+  readonly onListed?: (jobCount: number) => void;
+}
 
 export interface CopyResult {
   /** The members whose jobs can't be listed, if the other members may not know every job. */
@@ -36,10 +43,7 @@ export interface CopyResult {
 /** Copies from the members to each other, and to the servers that are `joining`. Rejects only with `CLOSED`. */
 export async function copyJobs(
   core: LockerCore,
-  {
-    members,
-    joining = [],
-  }: { readonly members: readonly Endpoint[]; readonly joining?: readonly Endpoint[] },
+  { members, joining = [], onListed }: CopyRequest,
 ): Promise<CopyResult> {
   const faults: BackendError[] = [];
   const noteFault = (error: unknown): readonly string[] => {
@@ -50,7 +54,8 @@ export async function copyJobs(
 
   const listing = members.filter(({ backend }) => backend.capabilities.lists);
   const listings = await Promise.all(listing.map((endpoint) => jobNamesOn(core, endpoint).catch(noteFault)));
-  const names = [...new Set(listings.flat())];
+  const names = missingFirst(listings);
+  onListed?.(names.length);
 
   // A server that has failed is not asked again, or each job would wait for its timeout.
   const isUp = ({ backend }: Endpoint): boolean =>
@@ -70,6 +75,13 @@ export async function copyJobs(
     faults,
     jobCount: names.length,
   };
+}
+
+/** Starts with the jobs that some member lacks. Otherwise, short-lived processes would all copy the same few jobs. */
+function missingFirst(listings: readonly (readonly string[])[]): readonly string[] {
+  const copies = new Map<string, number>();
+  for (const name of listings.flat()) copies.set(name, (copies.get(name) ?? 0) + 1);
+  return [...copies].sort(([, a], [, b]) => a - b).map(([name]) => name);
 }
 
 /** Resolves to the faults that occurred. */

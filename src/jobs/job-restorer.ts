@@ -6,10 +6,15 @@ import { copyJobs } from "./copy-jobs.js";
 /** How long closing waits for the copy. A process that only runs one short command may be the only client there is. */
 const MAX_CLOSE_DELAY_MS = 1_000;
 
+const UNFINISHED =
+  "job records were not all copied to a restarted backend before this client closed. If you restart more backends, " +
+  "check with quorum-lock jobs that paused jobs stay paused";
+
 export class JobRestorer {
   readonly #core: LockerCore;
   #running: Promise<void> | undefined;
   #isDue = false;
+  #jobCount = 0;
 
   constructor(core: LockerCore) {
     this.#core = core;
@@ -18,7 +23,12 @@ export class JobRestorer {
 
   /** Resolves when the copy has finished, or has had its time. Undefined if none is under way. */
   finish(): Promise<unknown> | undefined {
-    return this.#running && orTimeout(this.#core.system, MAX_CLOSE_DELAY_MS, this.#running);
+    const { system, reporter } = this.#core;
+    if (this.#running === undefined) return undefined;
+
+    return orTimeout(system, MAX_CLOSE_DELAY_MS, this.#running).then(() => {
+      if (this.#running !== undefined && this.#jobCount > 0) reporter.alert(UNFINISHED, "QUORUM_LOCK_JOB");
+    });
   }
 
   #start(): void {
@@ -36,7 +46,9 @@ export class JobRestorer {
       if (members.length < 2) return;
 
       // Only the locker's closing makes this reject. After a fault, other clients and the job's hosts repair the copy.
-      await copyJobs(this.#core, { members }).catch(() => undefined);
+      await copyJobs(this.#core, { members, onListed: (count) => (this.#jobCount = count) }).catch(
+        () => undefined,
+      );
     }
   }
 }

@@ -24,7 +24,7 @@ export function warnIfPauseInDoubt(
 
   doubtedPauses.set(core, warned.set(name, record.pause.revision));
   const what =
-    `has been paused since ${formatTime(record.pause.pausedMs)}, but the backends have restarted since then and may have ` +
+    `has been paused since ${formatTime(record.pause.pausedMs)}, but the backends have restarted or changed since then and may have ` +
     "lost a resume. Run quorum-lock jobs with --resume to resume it, or with --pause to confirm the pause";
   warnAboutJob(core, name, what);
 }

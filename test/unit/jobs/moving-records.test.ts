@@ -123,6 +123,29 @@ describe("a rolling restart, with one short lock on another key after each resta
     expect(await cron(stage, ALL)).toEqual(["ran"]);
   });
 
+  it("continues a copy that an earlier process had no time to finish, and warned about", async () => {
+    const stage = createStage();
+    const names = Array.from({ length: 80 }, (_, i) => `job ${i}`);
+    const slow = { ...QUICK, maxTtlMs: 30_000, ttlMs: 10_000 };
+    await command(stage, slow, ({ locker }) =>
+      Promise.all(names.map((name) => locker.runOnce(name, { everyMs: HOUR }, () => undefined))),
+    );
+    const [server] = stage.memoryBackends as readonly [MemoryBackend];
+    server.restart("lost");
+
+    const warnings: string[] = [];
+    for (let i = 0; i < 3; i++) {
+      const { locker, links } = stage.client(slow);
+      locker.on("warning", ({ text }) => warnings.push(text));
+      for (const link of links) link.setDelay({ toMs: [40, 40], backMs: [40, 40] });
+      await stage.wait(locker.withLock("other", () => undefined));
+      await stage.wait(locker.close());
+    }
+    const { keys } = await server.open(ANY_DEPLOYMENT).listJobs({ cursor: undefined, pageSize: 100 });
+    expect(keys).toHaveLength(names.length);
+    expect(warnings).toContainEqual(expect.stringContaining("job records were not all copied"));
+  });
+
   it("delays no lock, even if the job records never arrive, and delays closing by a second at most", async () => {
     const stage = await withPausedJob(3, ALL);
     for (const server of stage.memoryBackends) {
