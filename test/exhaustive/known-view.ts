@@ -25,12 +25,17 @@ export class KnownView {
   readonly id = known.size;
   readonly view: rules.View;
   readonly mayLock: boolean;
+  readonly isTwin: readonly boolean[];
   readonly #next = new Map<string, KnownView>();
   readonly #toInstall = new Map<string, string | undefined>();
 
   private constructor(view: rules.View) {
     this.view = view;
     this.mayLock = rules.mayLock(view);
+    const { membership, endpoints } = view;
+    this.isTwin = endpoints.map(
+      (each) => membership !== undefined && rules.isTwin(membership, each, endpoints),
+    );
   }
 
   /** Equal views are the same object. */
@@ -76,13 +81,29 @@ export class KnownView {
     });
   }
 
-  toInstall(index: number, holdsLease: boolean): string | undefined {
-    const key = `${index} ${holdsLease}`;
+  afterFailure(index: number, holdsLease: boolean): KnownView {
+    return this.#after(`${index} failed ${holdsLease}`, () =>
+      rules.observe(this.view, index, "failed", holdsLease),
+    );
+  }
+
+  toInstall(index: number, holdsLease: boolean, hasWaited: boolean): string | undefined {
+    const key = `${index} ${holdsLease} ${hasWaited}`;
     if (!this.#toInstall.has(key)) {
-      const stored = rules.membershipToInstall(this.view, index, { holdsLease, hasWaited: true });
+      const stored = rules.membershipToInstall(this.view, index, { holdsLease, hasWaited });
       this.#toInstall.set(key, stored && formatMembership(stored));
     }
     return this.#toInstall.get(key);
+  }
+
+  /** The text that the endpoint last showed, if that is the membership of an abandoned deployment. */
+  leftoverAt(index: number): string | undefined {
+    const { membership, endpoints } = this.view;
+    const endpoint = rules.endpointAt(this.view, index);
+    const stored = endpoint.reply?.stored;
+    return membership && stored && rules.isLeftover(membership, endpoint, endpoints)
+      ? formatMembership(stored)
+      : undefined;
   }
 
   #after(event: string, compute: () => rules.View): KnownView {

@@ -7,6 +7,7 @@ itKeepsThePromises([
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 2 },
   { servers: "AB", lists: ["AB", "ab"], q: "service", restarts: 2, steps: 5 },
   { servers: "ABC", lists: ["ABC", "abc"], q: "cron", restarts: 1, steps: 4 },
+  { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 1, swaps: 1, interruptions: 1, steps: 4 },
 ]);
 
 // These also show that the search can find two holders.

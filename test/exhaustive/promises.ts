@@ -1,5 +1,6 @@
 /** What the membership rules promise to clients with identical endpoint lists, as questions about one state. */
 import { expect, test } from "vitest";
+import { quorumOf } from "../../src/protocol/membership.js";
 import { search, type Bounds } from "./search.ts";
 import { newClient, serverIndex, storedOn, Turn, type Client, type Server, type World } from "./world.ts";
 
@@ -41,9 +42,11 @@ function healthyQuorum(world: World, { list }: Client, deployment: string): read
   const healthy = servers.flatMap((server, position) => {
     const stored = storedOn(server);
     return stored?.deploymentId === deployment && !server.isQuarantined
-      ? [{ position, quorum: stored.quorum }]
+      ? [{ position, id: stored.self, quorum: quorumOf(stored) }]
       : [];
   });
+  // Of two servers with one id, only one votes.
+  if (new Set(healthy.map(({ id }) => id)).size < healthy.length) return undefined;
   const quorum = healthy[0]?.quorum ?? Infinity;
   return healthy.length < quorum ? undefined : healthy.slice(0, quorum).map(({ position }) => position);
 }

@@ -1,5 +1,16 @@
 /** A breadth-first search through every history of a small world, so the first history that it finds is a shortest one. */
-import { newClient, newServer, Turn, type Client, type List, type Replies, type World } from "./world.ts";
+import {
+  isFounder,
+  newClient,
+  newServer,
+  storedOn,
+  Turn,
+  type Client,
+  type List,
+  type Replies,
+  type Server,
+  type World,
+} from "./world.ts";
 
 export interface Bounds {
   /** Such as "ABC". */
@@ -13,6 +24,10 @@ export interface Bounds {
   readonly q: "cron" | "service";
   /** How many times a server may restart empty, in total. */
   readonly restarts: number;
+  /** How many times two servers may swap addresses. Default 0. */
+  readonly swaps?: number;
+  /** How many bootstraps may be interrupted. Default 0. */
+  readonly interruptions?: number;
   /** The longest history. Default: any length, so that the search visits all states. */
   readonly steps?: number;
 }
@@ -34,7 +49,7 @@ type Step = readonly [description: string, next: World];
 export function search(bounds: Bounds, isLookedFor: (world: World) => boolean): Result {
   const [p, q] = bounds.lists;
   const servers = bounds.servers.split("").map((name) => newServer(name));
-  const start = { servers, clients: [newClient("P", p), newClient("Q", q)] };
+  const start = { swaps: 0, interruptions: 0, servers, clients: [newClient("P", p), newClient("Q", q)] };
 
   const seen = new Set([keyOf(start)]);
   let frontier: readonly Visit[] = [{ world: start }];
@@ -45,6 +60,8 @@ export function search(bounds: Bounds, isLookedFor: (world: World) => boolean): 
         const key = keyOf(world);
         if (seen.has(key)) continue;
         seen.add(key);
+
+        if (world.servers.some(isImpostor)) continue;
 
         const visit = { world, step, previous };
         if (isLookedFor(world)) return { states: seen.size, history: historyOf(visit) };
@@ -70,6 +87,9 @@ function* stepsFrom(world: World, bounds: Bounds): Generator<Step> {
     ];
   }
 
+  if (world.swaps < (bounds.swaps ?? 0)) yield* swapsIn(world);
+  if (world.interruptions < (bounds.interruptions ?? 0)) yield* interruptedBootstrapsIn(world, bounds);
+
   if (world.servers.some(({ isPausing }) => isPausing)) yield ["the pause ends", afterPause(world)];
   if (world.servers.some(({ isQuarantined }) => isQuarantined))
     yield ["the quarantine ends", afterQuarantine(world)];
@@ -82,6 +102,45 @@ function* stepsFrom(world: World, bounds: Bounds): Generator<Step> {
       `${name} restarts empty`,
       { ...world, servers: world.servers.with(index, newServer(name, own + 1)) },
     ];
+  }
+}
+
+/**
+ * Assumption A6 excludes that a server loses its address and its data at once, so holders notice a swap before the next
+ * restart. A client that finds its members' addresses empty starts over, so nothing is promised to it until it rejoins.
+ */
+function* swapsIn(world: World): Generator<Step> {
+  if (world.servers.some(({ isPausing }) => isPausing)) return;
+  const clients = world.clients.map((client) => ({ ...client, joined: undefined }));
+  for (const [i, one] of world.servers.entries()) {
+    for (const [j, other] of world.servers.slice(0, i).entries()) {
+      const servers = world.servers.with(i, other).with(j, one);
+      if (areRivals(one, other) && clients.some(({ known }) => known.view.isPinned)) continue;
+      yield [
+        `${other.name} and ${one.name} swap addresses`,
+        withEachHolder({ ...world, servers, clients, swaps: world.swaps + 1 }, (turn) => turn.heartbeat()),
+      ];
+    }
+  }
+}
+
+/** A pinned client would take the swap for the loss of its member to the other deployment (assumption A6). */
+function areRivals(one: Server, other: Server): boolean {
+  const [ours, theirs] = [storedOn(one), storedOn(other)];
+  return ours !== undefined && theirs !== undefined && ours.deploymentId !== theirs.deploymentId;
+}
+
+function* interruptedBootstrapsIn(world: World, bounds: Bounds): Generator<Step> {
+  for (const list of subsetsOf(bounds.servers)) {
+    for (const reached of subsetsOf(list).slice(0, -1)) {
+      const positions = reached.split("").map((address) => list.indexOf(address));
+      const next = new Turn(world, newClient("passing", list)).interruptBootstrap(positions).world;
+      if (next.servers.every((server, i) => server === world.servers[i])) continue;
+      yield [
+        `a process with ${list} only bootstraps ${reached}`,
+        { ...next, interruptions: world.interruptions + 1 },
+      ];
+    }
   }
 }
 
@@ -99,6 +158,12 @@ function* stepsOf(client: Client, world: World): Generator<Step> {
   }
   const clients = world.clients.map((each) => (each === client ? newClient(name, list) : each));
   yield [`${name} is restarted`, { ...world, clients }];
+}
+
+/** Assumption A6 excludes that another server takes over the address of a member, and is mistaken for it. */
+function isImpostor(server: Server): boolean {
+  const stored = storedOn(server);
+  return stored !== undefined && !isFounder(server, stored);
 }
 
 function withNewQ(world: World): World {
@@ -142,10 +207,10 @@ function subsetsOf(servers: string): readonly List[] {
   return all.slice(1);
 }
 
-function keyOf({ servers, clients }: World): string {
-  let key = "";
-  for (const { membership, restarts, isPausing, isQuarantined, lockedBy } of servers) {
-    key += `${membership ?? ""} ${restarts}${Number(isPausing)}${Number(isQuarantined)}${lockedBy ?? ""};`;
+function keyOf({ swaps, interruptions, servers, clients }: World): string {
+  let key = `${swaps}${interruptions}`;
+  for (const { name, membership, restarts, isPausing, isQuarantined, lockedBy } of servers) {
+    key += `${name}${membership ?? ""} ${restarts}${Number(isPausing)}${Number(isQuarantined)}${lockedBy ?? ""};`;
   }
   for (const { known, holdsLock, presumedWrongly, joined } of clients) {
     key += `${known.id} ${Number(holdsLock)}${Number(presumedWrongly)}${joined ?? ""};`;

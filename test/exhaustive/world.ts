@@ -4,7 +4,7 @@
  *
  * An acquire is one atomic step here, in which any subset of the servers replies in any order. Time passes in two
  * steps: the bootstrap pause and the quarantine. During both, a holder reaches all of its servers (assumption A5).
- * Reconfiguration and forced or interrupted bootstraps are left to the TLA+ specification.
+ * Reconfiguration and forced bootstraps are left to the TLA+ specification.
  */
 import { endpointAt, initialView, mustAsk, standingOf } from "../../src/protocol/membership-view.js";
 import { majority } from "../../src/protocol/quorum.js";
@@ -13,11 +13,12 @@ import {
   formatMembership,
   parseMembership,
   afterInstall,
+  quorumOf,
   type Membership,
 } from "../../src/protocol/membership.js";
 import { KnownView, type Status } from "./known-view.ts";
 
-/** Servers are named A, B, C. A list such as "AB" names them by these addresses, and "ab" by aliases. */
+/** Servers are named A, B, C, after their first addresses. A list such as "AB" has these addresses, and "ab" aliases. */
 export type List = string;
 
 export interface Server extends Status {
@@ -39,6 +40,10 @@ export interface Client {
 }
 
 export interface World {
+  /** How many swaps and interrupted bootstraps there have been. */
+  readonly swaps: number;
+  readonly interruptions: number;
+  /** In the order of their addresses. */
   readonly servers: readonly Server[];
   readonly clients: readonly Client[];
 }
@@ -98,20 +103,26 @@ export class Turn {
   get world(): World {
     const { client } = this;
     const clients = this.#before.clients.map((each) => (each.name === client.name ? client : each));
-    return { servers: this.#servers, clients };
+    return { ...this.#before, servers: this.#servers, clients };
   }
 
   /** Asks the servers, repairs them, and bootstraps them if all are empty. That is all a passing process does. */
   connect(): this {
     this.#askAndRepair("as needed");
     // A client without a quorum also asks the endpoints that it took for non-members.
-    if (this.#voters().length < (this.#membership()?.quorum ?? Infinity)) this.#askAndRepair("all");
+    if (this.#voters().length < this.#quorum()) this.#askAndRepair("all");
 
     const isAllEmpty = this.#replying.length === this.#client.list.length && this.#membership() === undefined;
     if (isAllEmpty && this.#positions.every((each) => this.#isUnused(each))) {
       this.#bootstrap();
       this.#askAndRepair("all");
     }
+    return this;
+  }
+
+  /** Finds all servers unused, and dies after writing the initial membership to some of them. */
+  interruptBootstrap(reached: readonly number[]): this {
+    if (this.#positions.every((each) => this.#isUnused(each))) this.#bootstrap(reached);
     return this;
   }
 
@@ -125,7 +136,7 @@ export class Turn {
     const isHeldElsewhere = asked.some((each) => this.#serverAt(each).isQuarantined && !this.#isFree(each));
     const granting = asked.filter((each) => !this.#serverAt(each).isQuarantined && this.#isFree(each));
     const votes = this.#voters().filter((each) => granting.includes(each));
-    if (isHeldElsewhere || votes.length < membership.quorum) return this;
+    if (isHeldElsewhere || votes.length < this.#quorum()) return this;
 
     for (const each of granting) this.#change(each, { lockedBy: this.#client.name });
     const hasHeardAll = this.#replying.length === this.#client.list.length;
@@ -149,7 +160,7 @@ export class Turn {
   extend(): this {
     this.heartbeat();
     const confirming = this.#voters().filter((each) => this.#isFree(each));
-    if (confirming.length < (this.#membership()?.quorum ?? Infinity)) return this.release();
+    if (confirming.length < this.#quorum()) return this.release();
 
     for (const each of confirming) this.#change(each, { lockedBy: this.#client.name });
     return this;
@@ -174,6 +185,9 @@ export class Turn {
       let known = before;
       for (const each of replying)
         if (asked.includes(each)) known = known.afterReply(each, this.#serverAt(each), holdsLock);
+      // Failures only matter between twins, so recording others would just multiply the states.
+      const silent = known.isTwin.includes(true) ? asked.filter((each) => !replying.includes(each)) : [];
+      for (const each of silent) known = known.afterFailure(each, holdsLock);
       this.#client = { ...this.#client, known };
 
       const installed = replying.filter((each) => this.#install(each));
@@ -183,11 +197,12 @@ export class Turn {
 
   /** Returns whether the server has changed. */
   #install(position: number): boolean {
-    const text = this.#client.known.toInstall(position, this.#client.holdsLock);
+    const { known, holdsLock } = this.#client;
+    const server = this.#serverAt(position);
+    const text = known.toInstall(position, holdsLock, !server.isQuarantined);
     if (text === undefined) return false;
 
-    const server = this.#serverAt(position);
-    const { membership, isReclaimed } = afterInstall(server.membership, text);
+    const { membership, isReclaimed } = afterInstall(server.membership, text, known.leftoverAt(position));
     this.#change(position, {
       membership,
       isPausing: false,
@@ -196,7 +211,7 @@ export class Turn {
     return membership !== server.membership;
   }
 
-  #bootstrap(): void {
+  #bootstrap(reached = this.#positions): void {
     const ids = this.#client.list.split("");
     // As in the locker, the id of a deployment follows from the incarnations of its servers.
     const deploymentId = this.#positions
@@ -204,25 +219,25 @@ export class Turn {
       .join("");
     const membership = {
       deploymentId,
-      version: 2,
+      version: reached.length === ids.length ? 2 : 1,
       changeId: "0",
       ids,
       quorum: majority(ids.length),
       previous: [],
       addresses: {},
     };
-    for (const [position, self] of ids.entries()) {
+    for (const position of reached) {
+      const self = ids[position] as string;
       this.#change(position, { membership: formatMembership({ ...membership, self }), isQuarantined: false });
     }
   }
 
   #presumesWrongly(membership: Membership): boolean {
     const { view } = this.#client.known;
-    const memberNames = membership.ids.map((id) => id.toUpperCase());
     return this.#positions.some(
       (each) =>
         standingOf(membership, endpointAt(view, each), view.endpoints) === "presumed-member" &&
-        !memberNames.includes(this.#serverAt(each).name),
+        !isFounder(this.#serverAt(each), membership),
     );
   }
 
@@ -230,12 +245,20 @@ export class Turn {
     return this.#client.known.view.membership;
   }
 
+  #quorum(): number {
+    const membership = this.#membership();
+    return membership === undefined ? Infinity : quorumOf(membership);
+  }
+
   /** The endpoints that were asked, have replied, and store the client's membership. */
   #voters(): readonly number[] {
     const membership = this.#membership();
     if (membership === undefined) return [];
     return this.#replying.filter(
-      (each) => this.#isAsked(each) && isVoter(membership, storedOn(this.#serverAt(each))),
+      (each) =>
+        this.#isAsked(each) &&
+        !this.#client.known.isTwin[each] &&
+        isVoter(membership, storedOn(this.#serverAt(each))),
     );
   }
 
@@ -261,6 +284,11 @@ export class Turn {
   #change(position: number, change: Partial<Server>): void {
     this.#servers[serverIndex(this.#client.list, position)] = { ...this.#serverAt(position), ...change };
   }
+}
+
+/** True for the servers that a deployment was bootstrapped on, whatever their addresses are now. */
+export function isFounder({ name }: Server, { deploymentId }: Membership): boolean {
+  return deploymentId.includes(name);
 }
 
 export function serverIndex(list: List, position: number): number {
