@@ -5,7 +5,7 @@
    A rename is a swap with an address that no member has.  A client that installs the membership on an empty server has
    heard from all servers; assumption A6 says what happens otherwise. *)
 EXTENDS Protocol, TLC
-CONSTANTS Servers,       \* how many there are.  Server n starts at address n, and the bootstrap gives it the id n
+CONSTANTS Server,        \* 1, 2 and so on.  Server n starts at address n, and the bootstrap gives it the id n
           Members,       \* how many of them are members at first
           Versions,      \* the highest membership version
           Swaps, Losses  \* the maximum number of each
@@ -17,12 +17,11 @@ VARIABLES address,       \* of each server
           lastId, swaps, losses
 vars == <<address, stored, self, current, planned, wanted, lastId, swaps, losses>>
 
-Server == 1..Servers
 Ids == DOMAIN current.addresses
 Init == /\ address = [s \in Server |-> s] /\ self = [s \in Server |-> IF s <= Members THEN s ELSE 0]
         /\ stored = [s \in Server |-> IF s <= Members THEN 2 ELSE 0] /\ planned = [s \in Server |-> 0]
         /\ current = [version |-> 2, addresses |-> [id \in 1..Members |-> id]] /\ wanted = 1..Members
-        /\ lastId = Servers /\ swaps = 0 /\ losses = 0
+        /\ lastId = MaxOf(Server) /\ swaps = 0 /\ losses = 0
 
 Store(s, id) == stored' = [stored EXCEPT ![s] = current.version] /\ self' = [self EXCEPT ![s] = id]
 

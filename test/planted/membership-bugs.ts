@@ -132,6 +132,49 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     edits: [edit(MEMBERSHIP_RULES, "return isFirst || (", "return (")],
     history: "by two names at once has one holder, and each server is known by one name afterwards",
   },
+  {
+    without: "a twin has no vote",
+    edits: [edit(VIEW, "storedIdIn(membership, other) === id && isStronger(other)", "false")],
+    history: "doesn't vote beside that member",
+  },
+  {
+    without: "a server keeps its id when a client upgrades it",
+    edits: [edit(MEMBERSHIP_RULES, "{ ...after, self: before.self }", "after")],
+    history: "is told apart by change-servers, and a client that remembers the old id doesn't write it back",
+  },
+  {
+    without: "a client forgets which member an endpoint was once that member has another address",
+    edits: [edit(VIEW, "isElsewhere ? undefined : memberAt(membership, reported.addressId)", "reported.id")],
+    history:
+      "a client that was idle during a rename doesn't take a new server at the old address for the member",
+  },
+  {
+    without: "a reply is stale once another endpoint has reported its id",
+    edits: [edit(VIEW, 'if (mayHaveMovedAway(membership, endpoint, endpoints)) return "stale";', "")],
+    history: "one server's old and new replies don't make a client join its deployment",
+  },
+  {
+    without: "an endpoint forgets an id that another one reports",
+    edits: [
+      edit(
+        VIEW,
+        "withoutLostId(membership, withReportedId(membership, each, all), all)",
+        "withReportedId(membership, each, all)",
+      ),
+    ],
+    history: "a holder repairs its member at the new address",
+  },
+  {
+    without: "only the very leftover that a client saw is replaced",
+    edits: [
+      edit(
+        MEMBERSHIP_RULES,
+        "stored === leftover",
+        "before.deploymentId === parseMembership(leftover)?.deploymentId",
+      ),
+    ],
+    history: "is not taken by a late request, if its bootstrap has completed meanwhile",
+  },
 ];
 
 /** The exhaustive search in `test/exhaustive` must find these. */

@@ -208,7 +208,7 @@ describe("an empty server that was mistaken for a member, whose address it took 
     ]) {
       const { locker, links } = clientOf(stage, MOVED, delaysMs);
       for (const link of links.slice(1, 3)) link.kill();
-      expect((await stage.error(locker.acquire("job", { waitMs: 0 }))).code).toBe("NO_QUORUM");
+      expect((await stage.error(locker.acquire("job", { waitMs: 500 }))).code).toBe("NO_QUORUM");
     }
   });
 
