@@ -13,6 +13,17 @@ function incidentsOf(seed: number): readonly string[] {
   return indexes.map((index) => INCIDENT_NAMES[index % length] as string);
 }
 
+/** A wipe only leaves two deployments behind in about one world of ten, so it gets worlds of its own. Even seeds are durable. */
+const WIPE_SEEDS = Array.from({ length: Math.ceil(WORLDS / 10) }, (_, i) => 14 + 2 * i);
+
+test.each(WIPE_SEEDS)(
+  "in world %i, all servers vote again after they were wiped under a lease",
+  async (seed) => {
+    const wipes = INCIDENT_NAMES.filter((name) => name.includes("wiped"));
+    expect(await runAddressWorld(seed, wipes)).toEqual([]);
+  },
+);
+
 test.each(Array.from({ length: WORLDS }, (_, seed) => seed))(
   "in world %i, the lock has one holder, locking goes on, and the right servers vote",
   async (seed) => {
