@@ -28,9 +28,11 @@ import {
   LIST_WARNING,
   listMismatchText,
   membershipHint,
+  movedWarning,
   notAMember,
   problemOf,
   sameServer,
+  twin,
 } from "./problems.js";
 import { MembershipView, type QuorumConfig } from "./view.js";
 
@@ -44,10 +46,14 @@ const HANG_CODES: ReadonlySet<BackendErrorCode | undefined> = new Set([
 
 export class MembershipTracker implements MembershipRequests {
   readonly view: MembershipView;
+  /** Called when a member that has lost data stores the membership again, once for each of its incarnations. */
+  onRejoin: (() => void) | undefined;
   readonly #parts: LockerParts;
   readonly #bootstrapper: Bootstrapper;
   /** How long a member's confirmation of the membership is trusted; see {@link MembershipTracker.isAwaited}. */
   readonly #confirmationMs: number;
+  /** How long a repair may look for the member elsewhere. A holder must finish it well within the bootstrap pause. */
+  readonly #searchMs: number;
   /** The endpoints whose metadata record was written by clients with different settings. */
   readonly #mismatches = new Map<Endpoint, BackendError>();
   readonly #installing = new Map<Endpoint, Promise<unknown>>();
@@ -55,8 +61,13 @@ export class MembershipTracker implements MembershipRequests {
   readonly #notAMemberFaults = new Map<Endpoint, BackendError>();
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #reportedQuarantines = new Map<Endpoint, string>();
+  /** The incarnation of each endpoint that last rejoined. */
+  readonly #rejoined = new Map<Endpoint, string>();
+  /** True if the duplicates were still there when {@link MembershipTracker.recheckDuplicates} asked again. */
+  #areDuplicatesConfirmed = false;
   #reportedForeign: EndpointSet = NO_ENDPOINTS;
   #hasReportedListMismatch = false;
+  #hasReportedMove = false;
 
   constructor(parts: LockerParts, holdsLease: () => boolean) {
     const { endpoints, resolved, clockBounds } = parts;
@@ -65,6 +76,7 @@ export class MembershipTracker implements MembershipRequests {
     this.view = new MembershipView(addressIds, resolved.deployment.quorum, holdsLease);
     this.#bootstrapper = new Bootstrapper(parts, this.view, this);
     this.#confirmationMs = bootstrapPauseMs(resolved.deployment, clockBounds.driftPpm) / 2;
+    this.#searchMs = this.#confirmationMs / 5;
   }
 
   // Methods that only read
@@ -100,7 +112,8 @@ export class MembershipTracker implements MembershipRequests {
   /** The endpoints that are members, without duplicates. Unlike `view.voters`, it includes those that have lost data. */
   listedMembers(): readonly Endpoint[] {
     return this.#parts.endpoints.filter(
-      ({ index, duplicateOf }) => duplicateOf === undefined && this.view.isMember(index),
+      ({ index, duplicateOf }) =>
+        duplicateOf === undefined && this.view.isMember(index) && !this.view.isTwin(index),
     );
   }
 
@@ -115,6 +128,7 @@ export class MembershipTracker implements MembershipRequests {
     if (endpoint.duplicateOf !== undefined) return sameServer(endpoint, endpoint.duplicateOf);
     // A quarantined reply grants nothing, so it needs no membership, and it explains a failure better than a fault.
     if (isQuarantined(reply) || has(this.view.voters, endpoint.index)) return undefined;
+    if (this.view.isTwin(endpoint.index)) return twin(endpoint);
 
     const fault = this.#notAMemberFaults.get(endpoint) ?? notAMember(endpoint);
     this.#notAMemberFaults.set(endpoint, fault);
@@ -231,6 +245,7 @@ export class MembershipTracker implements MembershipRequests {
           other.identity.serverId === each.identity?.serverId,
       );
     }
+    this.#areDuplicatesConfirmed &&= endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
   }
 
   /** Warns once, while locks still work and there is time to act. Warns again only if the two have matched since. */
@@ -239,6 +254,11 @@ export class MembershipTracker implements MembershipRequests {
     if (differs && !this.#hasReportedListMismatch)
       this.#parts.reporter.alert(`${LIST_WARNING} ${this.listMismatch()}`);
     this.#hasReportedListMismatch = differs;
+
+    const hasMoved = this.view.moved !== NO_ENDPOINTS;
+    if (hasMoved && !this.#hasReportedMove)
+      this.#parts.reporter.alert(movedWarning(this.#parts.endpoints, this.view));
+    this.#hasReportedMove = hasMoved;
   }
 
   #reportChange(before: Membership | undefined): void {
@@ -269,12 +289,25 @@ export class MembershipTracker implements MembershipRequests {
 
   // Methods that also send requests, and may write to the backends
 
+  #reportRejoin(endpoint: Endpoint): void {
+    const incarnation = endpoint.identity?.incarnation;
+    if (incarnation === undefined || this.#rejoined.get(endpoint) === incarnation) return;
+    if (!has(this.view.voters, endpoint.index)) return;
+
+    this.#rejoined.set(endpoint, incarnation);
+    this.onRejoin?.();
+  }
+
   /** Does what {@link MembershipTracker.recordReply} does, and then starts to repair any outdated members. */
   handleReply(endpoint: Endpoint, askedAt: Instant, reply: IdentifiedReply): BackendError | undefined {
     const refusal = this.recordReply(endpoint, askedAt, reply);
 
     if (this.view.outdated !== NO_ENDPOINTS) void this.install(this.view.outdated);
-    if (isQuarantined(reply)) this.#reportQuarantine(endpoint, reply);
+    if (isQuarantined(reply)) {
+      this.#reportQuarantine(endpoint, reply);
+      // A server that restarts from a snapshot needs no install, so its quarantine is the only sign.
+      this.#reportRejoin(endpoint);
+    }
     if (this.view.foreign !== this.#reportedForeign) this.#reportForeign();
     return refusal;
   }
@@ -289,6 +322,26 @@ export class MembershipTracker implements MembershipRequests {
   }
 
   #installOn(endpoint: Endpoint): Promise<unknown> | undefined {
+    const send = this.#installRequestFor(endpoint);
+    if (send === undefined) return undefined;
+
+    // Suppose the list names A, B, C and a spare server X, and A and X swap addresses. X then looks like A after a restart.
+    // If it got A's id, four servers would vote. So first look for the member at the other endpoints, briefly.
+    const { endpoints } = this.#parts;
+    const others = endpoints.filter((other) => other !== endpoint);
+    const mayBeSpare =
+      this.view.hasLostData(endpoint.index) && endpoints.some(({ index }) => !this.view.isMember(index));
+    const installed = mayBeSpare
+      ? this.#askBriefly(others, this.#searchMs).then(() => this.#installRequestFor(endpoint)?.())
+      : send();
+
+    const installing = installed.finally(() => this.#installing.delete(endpoint));
+    this.#installing.set(endpoint, installing);
+    return installing;
+  }
+
+  /** A function that installs the membership on the endpoint. Undefined if it needs none, or if we may not install one. */
+  #installRequestFor(endpoint: Endpoint): (() => Promise<boolean>) | undefined {
     const { identity, quarantine, index, duplicateOf } = endpoint;
     if (identity === undefined || duplicateOf !== undefined) return undefined;
 
@@ -299,12 +352,25 @@ export class MembershipTracker implements MembershipRequests {
     const text = this.view.membershipToInstall(index, { hasWaited });
     if (text === undefined) return undefined;
 
+    const leftover = this.view.isLeftover(index) ? identity.membership : undefined;
+    const hasLostData = this.view.hasLostData(index) && !this.view.isBootstrapping;
     // The request names the incarnation, so it has no effect if it is delayed until after another restart.
-    const installing = this.ask(endpoint, (session) =>
-      session.installMembership(identity.incarnation, text),
-    ).finally(() => this.#installing.delete(endpoint));
-    this.#installing.set(endpoint, installing);
-    return installing;
+    return () =>
+      this.ask(endpoint, (session) =>
+        session.installMembership(identity.incarnation, text, leftover),
+      ).finally(() => {
+        if (hasLostData) this.#reportRejoin(endpoint);
+      });
+  }
+
+  /** Asks for the endpoints' status, and resolves when all have replied or are overdue. A late reply is still handled. */
+  #askBriefly(endpoints: readonly Endpoint[], limitMs = Infinity): Promise<unknown> {
+    const { system } = this.#parts;
+    const replies = Promise.all(
+      endpoints.map((endpoint) => this.ask(endpoint, (session) => session.status())),
+    );
+    const lateInMs = endpoints.map((endpoint) => endpoint.suspectInMs(system.now(), false));
+    return orTimeout(system, Math.min(limitMs, Math.max(0, ...lateInMs)), replies);
   }
 
   /**
@@ -314,18 +380,42 @@ export class MembershipTracker implements MembershipRequests {
    * believes that A is the only member, and only B can correct that.
    */
   async askNonMembers(): Promise<boolean> {
-    const { endpoints, system } = this.#parts;
+    const { endpoints } = this.#parts;
     const changeIdBefore = this.quorumConfig.membership?.changeId;
     const votersBefore = this.view.voters;
 
-    const skipped = endpoints.filter((endpoint) => !this.isAsked(endpoint));
-    const replies = Promise.all(skipped.map((endpoint) => this.ask(endpoint, (session) => session.status())));
-    const lateInMs = skipped.map((endpoint) => endpoint.suspectInMs(system.now(), false));
-    // A reply that misses this timeout still helps the next attempt.
-    await orTimeout(system, Math.max(0, ...lateInMs), replies);
+    await this.#askBriefly(endpoints.filter((endpoint) => !this.isAsked(endpoint)));
 
     const hasNewVoter = difference(this.view.voters, votersBefore) !== NO_ENDPOINTS;
     return this.quorumConfig.membership?.changeId !== changeIdBefore || hasNewVoter;
+  }
+
+  /**
+   * Asks the endpoints again that look like duplicates. Returns undefined if there are none, or if they have been asked
+   * again already, so that the error stands.
+   *
+   * Suppose A and B swap addresses while a client is idle. The first reply shows B behind A's address, and the client
+   * still remembers B behind its own. That is no reason to fail with an error that says to fix the configuration.
+   */
+  recheckDuplicates(): Promise<unknown> | undefined {
+    const { endpoints, system } = this.#parts;
+    const pairs = endpoints.flatMap((each) =>
+      each.duplicateOf === undefined ? [] : [each, each.duplicateOf],
+    );
+    if (pairs.length === 0 || this.#areDuplicatesConfirmed) return undefined;
+
+    const recheck = async (endpoint: Endpoint): Promise<void> => {
+      const asked = this.ask(endpoint, (session) => session.status());
+      const hasReplied = await orTimeout(system, endpoint.suspectInMs(system.now(), false), asked);
+      if (hasReplied === true) return;
+
+      // The server may have moved away from this address. A late reply identifies it again.
+      this.view.failed(endpoint.index);
+      this.#identify(endpoint, undefined);
+    };
+    return Promise.all([...new Set(pairs)].map(recheck)).then(() => {
+      this.#areDuplicatesConfirmed = endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
+    });
   }
 
   /** Sends a request that reads or writes the metadata record, and handles its reply. Resolves to false on a fault. */

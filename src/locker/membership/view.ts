@@ -16,7 +16,6 @@
 import * as rules from "../../protocol/membership-view.js";
 import type { EndpointState, Reply, View } from "../../protocol/membership-view.js";
 import {
-  isVoter,
   formatMembership,
   isBootstrapped,
   isSameMembership,
@@ -45,6 +44,8 @@ export interface QuorumConfig {
   /** The endpoints that an acquire is sent to: the members, and those that may be members or obstacles. */
   readonly asked: EndpointSet;
   readonly askedCount: number;
+  /** The endpoints that have no vote, because another one reports the same member id. */
+  readonly twins: EndpointSet;
 }
 
 /**
@@ -69,6 +70,8 @@ export class MembershipView {
   foreign: EndpointSet = NO_ENDPOINTS;
   /** The endpoints that looked unused before we heard of the deployment. They must reply again before we join it. */
   stale: EndpointSet = NO_ENDPOINTS;
+  /** The members that the membership expects at other addresses than this locker uses. */
+  moved: EndpointSet = NO_ENDPOINTS;
   /** The indexes of the endpoints that are not members; undefined while the endpoint list matches the membership. */
   listMismatch: readonly number[] | undefined;
   /** Recorded instead of thrown, because a bug in this library must not crash the application. */
@@ -101,9 +104,10 @@ export class MembershipView {
     const reply = this.#endpoint(index).reply as Reply;
     if (askedAt < reply.askedAt) return;
 
-    // The time alone can change the outcome of the rules in two cases: an empty server may have served its pause, and
-    // a stale reply may have become fresh.
-    if (reply.stored === undefined || this.isStale(index)) this.#observe(index, { ...reply, askedAt });
+    // The same reply can change the outcome of the rules in three cases: an empty server may have served its pause, a
+    // stale reply may have become fresh, and a failed endpoint is back.
+    if (reply.stored === undefined || this.isStale(index) || this.#endpoint(index).hasFailed)
+      this.#observe(index, { ...reply, askedAt });
     else reply.askedAt = askedAt;
   }
 
@@ -127,9 +131,10 @@ export class MembershipView {
 
     const isSound = this.brokenInvariant === undefined;
     this.isSplitBrainRuledOut = isSound && rules.mayLock(view);
-    this.voters = this.#matching((membership, { reply }) => isVoter(membership, reply?.stored));
+    this.voters = this.#matching(rules.hasVote);
     this.outdated = isSound ? this.#matching(rules.isOutdated) : NO_ENDPOINTS;
     this.stale = view.isPinned ? NO_ENDPOINTS : this.#matching(hasStaleReply);
+    this.moved = this.#matching(rules.hasMoved);
     this.listMismatch = rules.listMismatchOf(view);
 
     // A client that is neither pinned nor holds a lease doesn't carry on next to another deployment. It gets an error.
@@ -149,6 +154,7 @@ export class MembershipView {
       quorum: membership === undefined ? this.#ownQuorum : quorumOf(membership),
       asked: this.#where(isAsked),
       askedCount: endpoints.filter(isAsked).length,
+      twins: this.#matching(rules.isTwin),
     };
   }
 
@@ -185,10 +191,21 @@ export class MembershipView {
     return this.#endpoint(index).reply?.stored?.deploymentId;
   }
 
+  /** True if the endpoint stores the membership that this locker follows, whether or not it is a member. */
+  isCurrent(index: number): boolean {
+    const { membership } = this.#view;
+    const stored = this.#endpoint(index).reply?.stored;
+    return membership !== undefined && stored !== undefined && isSameMembership(membership, stored);
+  }
+
   /** While no membership is known, every endpoint counts as a member. */
   isMember(index: number): boolean {
     const { membership, endpoints } = this.#view;
     return membership === undefined || rules.isMember(membership, this.#endpoint(index), endpoints);
+  }
+
+  isTwin(index: number): boolean {
+    return has(this.quorumConfig.twins, index);
   }
 
   isStale(index: number): boolean {
@@ -204,10 +221,10 @@ export class MembershipView {
     return rules.isEmpty(this.#endpoint(index));
   }
 
-  /** True if the endpoint stores a membership that has lost its quorum to other deployments. */
+  /** True if the endpoint stores another deployment, which has lost its quorum. */
   isLeftover(index: number): boolean {
-    const stored = this.#endpoint(index).reply?.stored;
-    return stored !== undefined && rules.isAbandoned(stored, this.#view.endpoints);
+    const { membership, endpoints } = this.#view;
+    return membership !== undefined && rules.isLeftover(membership, this.#endpoint(index), endpoints);
   }
 
   /** True if the endpoint belongs to another deployment that can still grant locks. */
@@ -243,6 +260,11 @@ export class MembershipView {
 
   get ids(): readonly string[] {
     return this.#view.endpoints.map((_, index) => this.idOf(index));
+  }
+
+  /** The empty endpoints that may be members under other addresses. */
+  get unrecognized(): EndpointSet {
+    return this.#matching(rules.isUnrecognized);
   }
 
   /** A stale reply doesn't count, since its endpoint has to be asked again. */
@@ -308,7 +330,7 @@ function hasStaleReply(membership: Membership, endpoint: EndpointState, all: Vie
 }
 
 function isSameQuorumConfig(a: QuorumConfig, b: QuorumConfig): boolean {
-  if (a.quorum !== b.quorum || a.asked !== b.asked) return false;
+  if (a.quorum !== b.quorum || a.asked !== b.asked || a.twins !== b.twins) return false;
   if (a.membership === undefined || b.membership === undefined) return a.membership === b.membership;
   return isSameMembership(a.membership, b.membership) && a.membership.version === b.membership.version;
 }

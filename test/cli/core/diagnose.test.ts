@@ -48,6 +48,8 @@ function seen(backend: string, how: How = {}): BackendHealth {
     clock: { offsetMs, uncertaintyMs },
     sameServerAs: [],
     isForeign: false,
+    isCurrent: true,
+    hasMoved: false,
     isMember: true,
   };
 }
