@@ -1,5 +1,6 @@
 /** Restores the job records on a member that has lost data. It works in the background, so no lock waits for it. */
 import type { LockerCore } from "../locker/core.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { orTimeout } from "../locker/time/waiting.js";
 import { copyJobs } from "./copy-jobs.js";
 
@@ -45,10 +46,26 @@ export class JobRestorer {
       const members = membership.listedMembers().filter(({ index }) => !membership.view.isForeign(index));
       if (members.length < 2) return;
 
-      // Only the locker's closing makes this reject. After a fault, other clients and the job's hosts repair the copy.
-      await copyJobs(this.#core, { members, onListed: (count) => (this.#jobCount = count) }).catch(
-        () => undefined,
-      );
+      const copied = this.#copy(members);
+      await this.#copyAroundSilent(members, copied);
+      await copied;
     }
+  }
+
+  /** A silent member holds up the copy for longer than a short command lives, so the others go ahead without it. */
+  async #copyAroundSilent(members: readonly Endpoint[], copied: Promise<true>): Promise<void> {
+    const { system } = this.#core;
+    const overdueInMs = (endpoint: Endpoint): number => endpoint.suspectInMs(system.now(), false);
+    if (await orTimeout(system, Math.max(0, ...members.map(overdueInMs)) + 1, copied)) return;
+
+    const responsive = members.filter((endpoint) => overdueInMs(endpoint) > 0);
+    if (responsive.length > 1 && responsive.length < members.length) await this.#copy(responsive);
+  }
+
+  async #copy(members: readonly Endpoint[]): Promise<true> {
+    const onListed = (count: number): void => void (this.#jobCount = count);
+    // Only the locker's closing makes this reject. After a fault, other clients and the job's hosts repair the copy.
+    await copyJobs(this.#core, { members, onListed }).catch(() => undefined);
+    return true;
   }
 }

@@ -112,6 +112,28 @@ describe("a rolling restart, with one short lock on another key after each resta
     expect(await cron(stage, ALL)).toEqual(["paused"]);
   });
 
+  it("keeps a job paused while another member is frozen", async () => {
+    // With a long TTL, a request to the frozen member takes longer to time out than closing may take.
+    const long = { maxTtlMs: 10_000, ttlMs: 10_000, waitMs: 60_000 };
+    const stage = createStage({ n: 5 });
+    await command(stage, long, ({ locker }) => locker.runOnce("job", { everyMs: 1_000 }, () => undefined));
+    await command(stage, long, ({ locker }) => locker.pauseJob("job"));
+    const withoutLast = <T>(call: (client: Client) => Promise<T>): Promise<T> =>
+      command(stage, long, (client) => {
+        client.links[4]?.hang();
+        return call(client);
+      });
+    for (const server of stage.memoryBackends.slice(0, 4)) {
+      server.restart("lost");
+      await withoutLast(({ locker }) => locker.withLock("other", () => undefined));
+      await stage.time.advance(30_000);
+    }
+    const outcome = await withoutLast(({ locker }) =>
+      locker.runOnce("job", { everyMs: 1_000 }, () => undefined),
+    );
+    expect(outcome).toMatchObject({ ran: false, reason: "paused" });
+  });
+
   it("keeps a resume if the servers restart from snapshots with the pause", async () => {
     const stage = await withPausedJob(3, ALL);
     const restarts = await Promise.all(stage.memoryBackends.map(snapshotOf));
