@@ -332,7 +332,9 @@ export class MembershipTracker implements MembershipRequests {
     const mayBeSpare =
       this.view.hasLostData(endpoint.index) && endpoints.some(({ index }) => !this.view.isMember(index));
     const installed = mayBeSpare
-      ? this.#askBriefly(others, this.#searchMs).then(() => this.#installRequestFor(endpoint)?.())
+      ? this.#askBriefly(others, { limitMs: this.#searchMs, repairs: false }).then(() =>
+          this.#installRequestFor(endpoint)?.(),
+        )
       : send();
 
     const installing = installed.finally(() => this.#installing.delete(endpoint));
@@ -363,12 +365,22 @@ export class MembershipTracker implements MembershipRequests {
       });
   }
 
-  /** Asks for the endpoints' status, and resolves when all have replied or are overdue. A late reply is still handled. */
-  #askBriefly(endpoints: readonly Endpoint[], limitMs = Infinity): Promise<unknown> {
+  /**
+   * Asks for the endpoints' status, and resolves when all have replied or are overdue. A late reply still counts. The
+   * replies to a repair's own search start no repair, or one that keeps failing would be repeated without end.
+   */
+  #askBriefly(endpoints: readonly Endpoint[], { limitMs = Infinity, repairs = true } = {}): Promise<unknown> {
     const { system } = this.#parts;
-    const replies = Promise.all(
-      endpoints.map((endpoint) => this.ask(endpoint, (session) => session.status())),
-    );
+    const askedAt = system.now();
+    const ask = (endpoint: Endpoint): Promise<unknown> =>
+      new Promise((resolve) => {
+        const onReply = (reply: StatusReply): void =>
+          resolve(
+            repairs ? this.handleReply(endpoint, askedAt, reply) : this.recordReply(endpoint, askedAt, reply),
+          );
+        endpoint.call((session) => session.status(), onReply, resolve);
+      });
+    const replies = Promise.all(endpoints.map(ask));
     const lateInMs = endpoints.map((endpoint) => endpoint.suspectInMs(system.now(), false));
     return orTimeout(system, Math.min(limitMs, Math.max(0, ...lateInMs)), replies);
   }
@@ -399,9 +411,7 @@ export class MembershipTracker implements MembershipRequests {
    */
   recheckDuplicates(): Promise<unknown> | undefined {
     const { endpoints, system } = this.#parts;
-    const pairs = endpoints.flatMap((each) =>
-      each.duplicateOf === undefined ? [] : [each, each.duplicateOf],
-    );
+    const pairs = duplicatePairsOf(endpoints);
     if (pairs.length === 0 || this.#areDuplicatesConfirmed) return undefined;
 
     const recheck = async (endpoint: Endpoint): Promise<void> => {
@@ -414,7 +424,9 @@ export class MembershipTracker implements MembershipRequests {
       this.#identify(endpoint, undefined);
     };
     return Promise.all([...new Set(pairs)].map(recheck)).then(() => {
-      this.#areDuplicatesConfirmed = endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
+      // If three servers have rotated, the replies may reveal another pair, which must be asked too.
+      const remaining = duplicatePairsOf(endpoints);
+      this.#areDuplicatesConfirmed = remaining.length > 0 && remaining.every((each) => pairs.includes(each));
     });
   }
 
@@ -437,6 +449,10 @@ export class MembershipTracker implements MembershipRequests {
   bootstrap(isOperator = false): Promise<unknown> | undefined {
     return this.#bootstrapper.start(isOperator);
   }
+}
+
+function duplicatePairsOf(endpoints: readonly Endpoint[]): readonly Endpoint[] {
+  return endpoints.flatMap((each) => (each.duplicateOf === undefined ? [] : [each, each.duplicateOf]));
 }
 
 function isQuarantined(reply: IdentifiedReply): reply is Quarantined {

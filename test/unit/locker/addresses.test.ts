@@ -133,6 +133,41 @@ it("a client with aliases doesn't give a removed server the id of the one that r
   expect(await storedOn(stage, 0)).toBeUndefined();
 });
 
+it.each([[[1, 10, 30]], [[10, 1, 30]], [[30, 1, 10]], [[30, 10, 1]]])(
+  "a client with delays of %j ms recovers after three addresses rotate while one server is frozen",
+  async (delaysMs) => {
+    const stage = createStage();
+    let routes = [0, 1, 2];
+    const links = stage.memoryBackends.map((backend, i) => {
+      const open: MemoryBackend["open"] = (deployment) => {
+        const stores = stage.memoryBackends.map((each) => each.open(deployment));
+        const store = () => stores[routes[i] ?? i] as (typeof stores)[number];
+        const { fast: _fast, ...slow } = store();
+        return {
+          ...slow,
+          read: (...args) => store().read(...args),
+          swap: (...args) => store().swap(...args),
+          swapMetadata: (...args) => store().swapMetadata(...args),
+        };
+      };
+      const link = faulty({ ...backend, open }, stage.time);
+      const ms = delaysMs[i] ?? 0;
+      link.setDelay({ toMs: [ms, ms], backMs: [ms, ms] });
+      return link;
+    });
+    const locker = createLocker({ ...QUICK, backends: links, system: stage.time.process() });
+    const lock = (): Promise<unknown> => stage.wait(locker.withLock("job", () => "ran").catch(String));
+    await lock();
+    await stage.time.advance(3_000);
+
+    routes = [1, 2, 0];
+    links[1]?.hang();
+    await lock();
+    await stage.time.advance(5_000);
+    expect(await lock()).toBe("ran");
+  },
+);
+
 it("change-servers waits while two addresses lead to one server, and changes no id", async () => {
   const stage = createStage();
   await used(stage, ABC);
