@@ -325,14 +325,34 @@ describe("a host that is disturbed at any moment of its start", () => {
 
   it("doesn't repeat a period that a host with a slow clock has run in the meantime", async () => {
     for (const momentMs of MOMENTS_MS) {
-      const { stage, one, two, ran } = await twoHosts(15_000);
-      const options = { everyMs: HOUR, waitMs: 30_000, ran };
+      const { stage, one, two, ran } = await twoHosts(900);
+      // The clock is too close to be corrected, and yet a whole TTL behind.
+      const options = { everyMs: HOUR, ttlMs: 400, waitMs: 30_000, ran };
       const first = start(stage, one, options);
       await stage.time.advance(momentMs);
       for (const link of one.links) link.kill();
       await stage.wait(start(stage, two, options));
       for (const link of one.links) link.revive();
       await stage.wait(first.catch(() => undefined));
+      expect(ran, `cut off after ${momentMs} ms`).toHaveLength(1);
+    }
+  });
+
+  it("doesn't shorten a period that a host with a slow clock has started in the meantime", async () => {
+    for (const momentMs of MOMENTS_MS) {
+      const { stage, one, two, ran } = await twoHosts(HOUR);
+      const options = { everyMs: 60_000, waitMs: 50_000, ran };
+      const first = start(stage, one, options);
+      await stage.time.advance(momentMs);
+      for (const link of one.links) link.kill();
+      await stage.time.advance(30_000);
+      const { ran: hasTakenOver } = await stage.wait(start(stage, two, options));
+      for (const link of one.links) link.revive();
+      await stage.wait(first.catch(() => undefined));
+      if (!hasTakenOver) continue;
+
+      await stage.time.advance(40_000);
+      await stage.wait(start(stage, one, options));
       expect(ran, `cut off after ${momentMs} ms`).toHaveLength(1);
     }
   });
