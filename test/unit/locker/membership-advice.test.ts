@@ -1,5 +1,6 @@
 /** Every error about the membership names a remedy, and following that remedy leads to a lock. */
 import { expect, it } from "vitest";
+import { QuarantinedError } from "../../../src/index.js";
 import { diagnose, findingsOf } from "../../../src/cli/check/diagnose.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js";
 
@@ -290,3 +291,16 @@ it.each([
     expect(await check()).toEqual([]);
   },
 );
+
+it("doesn't just blame a restart if a new backend is too slow to be bootstrapped", async () => {
+  const stage = createStage({ n: 1 });
+  const { locker, links } = stage.client({ ttlMs: 10_000, waitMs: 20_000 });
+  links[0]?.setDelay({ toMs: [1_500, 3_000], backMs: [1_500, 3_000] });
+  const calls = Array.from({ length: 200 }, (_, i) =>
+    locker.acquire(`key ${i}`).catch((error: unknown) => error),
+  );
+  const quarantined = (await stage.wait(Promise.all(calls))).filter(
+    (each) => each instanceof QuarantinedError,
+  );
+  expect(quarantined[0]?.message).toContain("if these backends are new, they are initialized as soon as");
+});
