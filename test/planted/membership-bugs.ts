@@ -7,7 +7,7 @@ interface Bug {
   readonly edits: readonly Edit[];
 }
 
-interface BugWithHistory extends Bug {
+export interface BugWithHistory extends Bug {
   /** The name of the test that must fail. */
   readonly history: string;
 }

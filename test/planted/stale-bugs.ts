@@ -8,6 +8,7 @@ import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.ts";
 import { MUTANTS } from "../simulation/mutants.ts";
 import { ADDRESS_BUGS } from "./address-bugs.ts";
 import { applyEdit, type Edit } from "./edit.ts";
+import { LATE_BUGS } from "./late-bugs.ts";
 import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
 import { RETENTION_BUGS } from "./retention-bugs.ts";
 import { REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.ts";
@@ -20,7 +21,10 @@ export interface PlantedBug {
 
 export const ALL_BUGS: readonly PlantedBug[] = [
   ...MUTANTS,
-  ...[...MEMBERSHIP_BUGS, ...EXHAUSTIVE_BUGS].map(({ without, edits }) => ({ name: without, edits })),
+  ...[...MEMBERSHIP_BUGS, ...EXHAUSTIVE_BUGS, ...LATE_BUGS].map(({ without, edits }) => ({
+    name: without,
+    edits,
+  })),
   ...Object.entries({ ...SCHEDULE_BUGS, ...REQUEST_BUGS, ...ADDRESS_BUGS }).map(([name, edits]) => ({
     name,
     edits,

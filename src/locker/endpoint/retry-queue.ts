@@ -35,6 +35,7 @@ export class RetryQueue {
   readonly #system: System;
   readonly #endpoint: Caller;
   readonly #deliveries = new Map<string, Delivery>();
+  readonly #postponed = new Set<Timer>();
   #timer: Timer | undefined;
   #delayMs = MIN_RETRY_DELAY_MS;
   #closed = false;
@@ -62,6 +63,16 @@ export class RetryQueue {
     else this.#send(delivery);
   }
 
+  /** Calls `run` after a delay, unless the queue is closed first. */
+  after(delayMs: number, run: () => void): void {
+    if (this.#closed) return;
+    const timer = this.#system.startTimer("watch", delayMs, () => {
+      this.#postponed.delete(timer);
+      run();
+    });
+    this.#postponed.add(timer);
+  }
+
   retryNow(): void {
     if (!this.isEmpty) this.#retryIn(0);
   }
@@ -80,6 +91,8 @@ export class RetryQueue {
   close(): void {
     this.#closed = true;
     if (this.#timer !== undefined) this.#system.cancelTimer(this.#timer);
+    for (const timer of this.#postponed) this.#system.cancelTimer(timer);
+    this.#postponed.clear();
     this.#deliveries.clear();
   }
 

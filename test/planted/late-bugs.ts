@@ -1,0 +1,38 @@
+/** Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need these rules. */
+import type { BugWithHistory } from "./membership-bugs.ts";
+
+const ATTEMPT = "src/locker/vote/attempt";
+
+/** `unit/locker/nightly/late-rules.test.ts` runs the history of each bug. */
+export const LATE_BUGS: readonly BugWithHistory[] = [
+  {
+    without: "an acquire that was never answered is released again later",
+    edits: [{ file: ATTEMPT, find: "NEVER_ANSWERED.has(fault.code)", put: "false" }],
+    history: "is released long before its TTL is over",
+  },
+  {
+    without: "a later release spares a lease",
+    edits: [
+      {
+        file: ATTEMPT,
+        find: "this.#hasFailed || claim.over ? releaseDelivery(",
+        put: "true ? releaseDelivery(",
+      },
+    ],
+    history: "keeps its lock if the other servers have granted the lease",
+  },
+  {
+    without: "a withdrawn claim doesn't hide a later run",
+    edits: [
+      { file: "src/protocol/last-run", find: "isRecent && hidesLaterRun(merged, claim)", put: "false" },
+    ],
+    history: "doesn't repeat a period that a host with a slow clock has run in the meantime",
+  },
+  {
+    without: "a period is claimed by the corrected clock",
+    edits: [
+      { file: "src/jobs/run-once", find: "core.clockWatch.correctedWallMs()", put: "core.system.wallMs()" },
+    ],
+    history: "doesn't shorten a period that a host with a slow clock has started in the meantime",
+  },
+];
