@@ -6,8 +6,9 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 const SLOW = [
   /\/stores\/(core\/)?(conformance|faults|recipes)\.test\.ts$/,
-  /\/simulation\/(worlds|determinism)\.test\.ts$/,
+  /\/simulation\/worlds\.test\.ts$/,
   /\/(exhaustive|specification)\/[\w-]+\.test\.ts$/,
+  /\/(exhaustive\/nightly\/membership|nightly\/schedule-rules)\.test\.ts$/,
 ];
 
 export class SlowestFirst extends BaseSequencer {
