@@ -7,8 +7,8 @@ const ATTEMPT = "src/locker/vote/attempt";
 export const LATE_BUGS: readonly BugWithHistory[] = [
   {
     without: "an acquire that was never answered is released again later",
-    edits: [{ file: ATTEMPT, find: "NEVER_ANSWERED.has(fault.code)", put: "false" }],
-    history: "is released long before its TTL is over",
+    edits: [{ file: "src/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" }],
+    history: "is released if a resent acquire has won, and its lease is already over",
   },
   {
     without: "a later release spares a lease",
@@ -19,7 +19,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
         put: "true ? releaseDelivery(",
       },
     ],
-    history: "keeps its lock if the other servers have granted the lease",
+    history: "keeps its lock while the lease is held",
   },
   {
     without: "a withdrawn claim doesn't hide a later run",
@@ -34,5 +34,10 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
       { file: "src/jobs/run-once", find: "core.clockWatch.correctedWallMs()", put: "core.system.wallMs()" },
     ],
     history: "doesn't shorten a period that a host with a slow clock has started in the meantime",
+  },
+  {
+    without: "only intact servers prove that a run request has started nothing",
+    edits: [{ file: "src/admin/request-run", find: '!isCancelled || verdict !== "due"', put: "false" }],
+    history: "doesn't deny a run whose record was lost while its sender was frozen",
   },
 ];

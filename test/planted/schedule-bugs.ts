@@ -107,9 +107,6 @@ export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a host looks for a cancellation after it has taken a request": [
     { file: TAKE, find: "hasLock && obstacle === undefined", put: "hasLock" },
   ],
-  "only intact servers prove that a request has started nothing": [
-    { file: "src/admin/request-run", find: '!isCancelled || verdict !== "due"', put: "false" },
-  ],
   "the operator cancels a request that a host has withdrawn": [
     {
       file: "src/admin/request-run",

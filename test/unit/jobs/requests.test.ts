@@ -73,6 +73,22 @@ describe("requestRun", () => {
     expect(await time.until(result, LIMIT)).toMatchObject({ reason: "unknown" });
   });
 
+  it("doesn't deny a run whose record was lost while its sender was frozen", async () => {
+    const { time, host, hosts, backends, periods, until } = await hourlyJob([]);
+    await time.advance(60_000);
+    const operator = host();
+    const result = operator.locker.admin.requestRun("report").catch((error: unknown) => error);
+    await time.advance(1_000);
+    operator.process.suspend(120_000);
+    await time.advance(60_000);
+    expect(periods).toEqual(["never..00:31"]);
+
+    // A running host would restore the record.
+    await until(Promise.all(hosts.map(({ locker }) => locker.close())));
+    for (const backend of backends) backend.restart("lost");
+    expect(await until(result)).toMatchObject({ reason: "unknown" });
+  });
+
   it("repeats a manual run that failed", async () => {
     const { time, periods, request } = await hourlyJob(["01:30"]);
     await time.advance(HOUR);
