@@ -76,6 +76,9 @@ export function storedAfter(parsed: ParsedJob, update: JobUpdate, wallMs: number
 
   // A claim keeps its age. If every repair renewed it, a job with a period would never become due again.
   const isSameClaim = record.claim?.scheduledMs === before.record.claim?.scheduledMs;
-  const claimedMs = isSameClaim ? before.claimedMs : Math.ceil(wallMs - update.claimAgeMs);
+  // An old claim that arrives late can replace that of a host with a slow clock. The period still counts from the later run.
+  const notBeforeMs = Math.min(before.claimedMs ?? -Infinity, wallMs);
+  const madeMs = Math.ceil(Math.max(wallMs - update.claimAgeMs, notBeforeMs));
+  const claimedMs = isSameClaim ? before.claimedMs : madeMs;
   return { record, claimedMs, rebuiltMs: before.rebuiltMs };
 }

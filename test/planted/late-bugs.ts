@@ -15,11 +15,16 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: ATTEMPT,
-        find: "this.#hasFailed || claim.over ? releaseDelivery(",
+        find: "this.#hasFailed || claim.released ? releaseDelivery(",
         put: "true ? releaseDelivery(",
       },
     ],
     history: "keeps its lock while the lease is held",
+  },
+  {
+    without: "a later release spares a lost lease",
+    edits: [{ file: ATTEMPT, find: "claim.released ?", put: "claim.over ?" }],
+    history: "keeps the long lock of a lease that was lost but not released",
   },
   {
     without: "a withdrawn claim doesn't hide a later run",
@@ -29,10 +34,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     history: "doesn't repeat a period that a host with a slow clock has run in the meantime",
   },
   {
-    without: "a period is claimed by the corrected clock",
-    edits: [
-      { file: "src/jobs/run-once", find: "core.clockWatch.correctedWallMs()", put: "core.system.wallMs()" },
-    ],
+    without: "a late claim doesn't make the record older",
+    edits: [{ file: "src/protocol/job-copy", find: "before.claimedMs ?? -Infinity", put: "-Infinity" }],
     history: "doesn't shorten a period that a host with a slow clock has started in the meantime",
   },
   {

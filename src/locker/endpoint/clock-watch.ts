@@ -42,11 +42,6 @@ export class ClockWatch {
     return Math.round(calendarOf(this.#system).wallMs() + hostWrongByMs(this.#offsets, this.#allowedMs));
   }
 
-  /** The system's wall clock with the same correction. Unlike the time of day, it ignores a test's fake `Date`. */
-  correctedWallMs(): number {
-    return this.#system.wallMs() + hostWrongByMs(this.#offsets, this.#allowedMs);
-  }
-
   #check(): void {
     const hostMs = hostWrongByMs(this.#offsets, this.#allowedMs);
     const [only = ""] = this.#names;

@@ -377,6 +377,17 @@ describe("a host that is disturbed at any moment of its start", () => {
   });
 });
 
+it("keeps to its period after the servers' clocks, which were an hour ahead, have been set right", async () => {
+  const stage = createStage();
+  stage.aheadMs.fill(HOUR);
+  const host = await startedClient(stage);
+  const options = { everyMs: 60_000, ran: [] };
+  await stage.wait(start(stage, host, options));
+  stage.aheadMs.fill(0);
+  await stage.time.advance(300_000);
+  expect(await stage.wait(start(stage, host, options))).toMatchObject({ ran: true });
+});
+
 describe("a run that no backend can record because it is out of memory, while the lock is extended", () => {
   let isFull = true;
   const full = (): Stage => {
