@@ -76,7 +76,8 @@ export function storedAfter(parsed: ParsedJob, update: JobUpdate, wallMs: number
 
   // A claim keeps its age. If every repair renewed it, a job with a period would never become due again.
   const isSameClaim = record.claim?.scheduledMs === before.record.claim?.scheduledMs;
-  // An old claim that arrives late can replace that of a host with a slow clock. The period still counts from the later run.
+  // A claim's time never moves back. A host with a slow clock gives its run an early scheduled time, so an older claim
+  // that was delayed on the network can still replace it. The period must nevertheless count from the more recent run.
   const notBeforeMs = Math.min(before.claimedMs ?? -Infinity, wallMs);
   const madeMs = Math.ceil(Math.max(wallMs - update.claimAgeMs, notBeforeMs));
   const claimedMs = isSameClaim ? before.claimedMs : madeMs;

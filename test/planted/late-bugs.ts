@@ -15,7 +15,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: ATTEMPT,
-        find: "this.#hasFailed || claim.released ? releaseDelivery(",
+        find: "this.#isGivenUp ? releaseDelivery(",
         put: "true ? releaseDelivery(",
       },
     ],
@@ -23,8 +23,18 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a later release spares a lost lease",
-    edits: [{ file: ATTEMPT, find: "claim.released ?", put: "claim.over ?" }],
+    edits: [{ file: ATTEMPT, find: "this.#claim.released", put: "this.#claim.over" }],
     history: "keeps the long lock of a lease that was lost but not released",
+  },
+  {
+    without: "a late grant spares a lost lease",
+    edits: [{ file: ATTEMPT, find: "this.#claim.released", put: "this.#claim.over" }],
+    history: "to a lease that was lost but not released keeps its lock",
+  },
+  {
+    without: "a late extension spares a lost lease",
+    edits: [{ file: "src/locker/vote/extend", find: "claim.released && reply", put: "claim.over && reply" }],
+    history: "that recreated the long lock of a lost lease keeps it until the lease is released",
   },
   {
     without: "a withdrawn claim doesn't hide a later run",
