@@ -79,7 +79,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
 const REQUEST = "src/protocol/run-request";
 const TAKE = "src/jobs/take-request";
 
-/** One bug for each rule of run requests, for the worlds of `simulation/requests.test.ts`. */
+/** One bug for each rule of run requests, for the worlds of `simulation/slow/requests.test.ts`. */
 export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a request is marked as taken": [
     { file: "src/jobs/run-tracker", find: "{ ...request, isTaken: true }", put: "request" },

@@ -18,6 +18,6 @@ itKeepsThePromises([
 ]);
 
 test.for(EXHAUSTIVE_BUGS)("without $without, the small search fails", async ({ edits }) => {
-  const failed = await failedWith(edits, ["test/exhaustive", "--bail", "1", "-t", "identical lists"], "rest");
+  const failed = await failedWith(edits, ["test/exhaustive", "--bail", "1", "-t", "identical lists"]);
   expect(failed).not.toEqual([]);
 });

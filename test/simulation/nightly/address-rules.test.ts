@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { ADDRESS_BUGS } from "../../planted/address-bugs.ts";
 import { failedWith } from "../../tools/vitest/run-planted.ts";
 
-const SIMULATION = "test/simulation/addresses.test.ts";
+const SIMULATION = "test/simulation/slow/addresses.test.ts";
 
 test.each(Object.entries(ADDRESS_BUGS))(
   "without the rule that %s, the simulation fails",
   async (_, edits) => {
-    const failed = await failedWith(edits, [SIMULATION, "--bail=1"], "core", {
+    const failed = await failedWith(edits, [SIMULATION, "--bail=1"], {
       QUORUM_LOCK_ADDRESS_WORLDS: "324",
     });
     expect(failed).not.toEqual([]);

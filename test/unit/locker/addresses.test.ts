@@ -1,4 +1,4 @@
-/** Servers whose addresses change. `simulation/addresses.test.ts` tries the same in random orders. */
+/** Servers whose addresses change. `simulation/slow/addresses.test.ts` tries the same in random orders. */
 import { describe, expect, it } from "vitest";
 import { hasWork } from "../../../src/admin/server-change-plan.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";

@@ -8,7 +8,7 @@ import { MEMBERSHIP_BUGS } from "../../../planted/membership-bugs.ts";
 import { failedWith } from "../../../tools/vitest/run-planted.ts";
 
 const FILES = [
-  "change-servers.test.ts",
+  "admin/slow/change-servers.test.ts",
   "reclaimed.test.ts",
   "endpoint-lists.test.ts",
   "locker/addresses.test.ts",

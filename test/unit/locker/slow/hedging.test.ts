@@ -1,6 +1,6 @@
 /** Which backends an attempt asks first, and when it asks the others. */
 import { describe, expect, it } from "vitest";
-import type { FanOut } from "../../../src/options/locker.js";
+import type { FanOut } from "../../../../src/options/locker.js";
 import {
   createStage,
   startedClient,
@@ -8,8 +8,8 @@ import {
   type Client,
   type ClientOptions,
   type Stage,
-} from "./stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+} from "../stage.js";
+import { tryWithDetails } from "../../../tools/try-with-details.ts";
 
 const QUICK = { toMs: [1, 1], backMs: [1, 1] } as const;
 

@@ -1,6 +1,6 @@
 /** Judges the worlds of `address-world.ts`. `nightly/address-rules.test.ts` plants bugs, and expects them to be found here. */
 import { expect, test } from "vitest";
-import { INCIDENT_NAMES, runAddressWorld } from "./address-world.js";
+import { INCIDENT_NAMES, runAddressWorld } from "../address-world.js";
 
 const WORLDS = Number(
   process.env["QUORUM_LOCK_ADDRESS_WORLDS"] ?? (process.env["QUORUM_LOCK_NIGHTLY"] === "1" ? 324 : 9),

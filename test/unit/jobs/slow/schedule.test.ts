@@ -1,12 +1,12 @@
 /** Scheduled jobs in virtual time: daylight saving time, overlaps, rollouts, retries and catch-up. */
 import { describe, expect, it, vi } from "vitest";
-import { createLocker } from "../../../src/api/create-locker.js";
-import { memory } from "../../../src/backends/memory.js";
-import type { ScheduledFunction } from "../../../src/jobs/schedule-options.js";
-import { BackendError } from "../../../src/errors/errors.js";
-import { changed } from "../../tools/vitest/changed.js";
-import { HOUR, LIMIT, START, text, world, type Host } from "./world.ts";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { createLocker } from "../../../../src/api/create-locker.js";
+import { memory } from "../../../../src/backends/memory.js";
+import type { ScheduledFunction } from "../../../../src/jobs/schedule-options.js";
+import { BackendError } from "../../../../src/errors/errors.js";
+import { changed } from "../../../tools/vitest/changed.js";
+import { HOUR, LIMIT, START, text, world, type Host } from "../world.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.ts";
 
 describe("a scheduled job", () => {
   it("runs once at each scheduled time, including when daylight saving time starts and ends", async () => {

@@ -1,8 +1,8 @@
-/** A seed determines its world. This tries every eighth profile, and `nightly/determinism.test.ts` tries them all. */
+/** A seed determines its world. This tries every eighth profile, and `../nightly/determinism.test.ts` tries them all. */
 import { describe, expect, it } from "vitest";
-import { itIsDeterministicIn, PROFILE_NAMES, trace } from "./determinism.js";
-import { judge } from "./judge.js";
-import { drawPlan } from "./plan.js";
+import { itIsDeterministicIn, PROFILE_NAMES, trace } from "../determinism.js";
+import { judge } from "../judge.js";
+import { drawPlan } from "../plan.js";
 
 describe("a seed", () => {
   itIsDeterministicIn(PROFILE_NAMES.filter((_, i) => i % 8 === 0));

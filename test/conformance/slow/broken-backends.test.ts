@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { conformanceCases, missingNeeds } from "../../src/testing/conformance.js";
-import { brokenBackend, FAULTS } from "./broken-backends.js";
-import { virtualSetup, type MakeBackend } from "./virtual-context.js";
+import { conformanceCases, missingNeeds } from "../../../src/testing/conformance.js";
+import { brokenBackend, FAULTS } from "../broken-backends.js";
+import { virtualSetup, type MakeBackend } from "../virtual-context.js";
 
 /** The names of the cases that fail. */
 async function failures(make: MakeBackend): Promise<readonly string[]> {

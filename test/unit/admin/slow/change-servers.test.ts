@@ -1,14 +1,14 @@
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
-import { openSession } from "../../../src/store/session.js";
+import { openSession } from "../../../../src/store/session.js";
 import { describe, expect, it, vi } from "vitest";
-import type { MemoryBackend } from "../../../src/backends/memory.js";
-import { createLocker, type Lease, type Locker } from "../../../src/index.js";
-import { type ChangeServersOptions } from "../../../src/admin/index.js";
-import { BackendError } from "../../../src/errors/errors.js";
-import { faulty, type FaultyBackend } from "../../../src/testing/index.js";
-import { parseMetadata } from "../../../src/protocol/metadata.js";
-import { parseMembership } from "../../../src/protocol/membership.js";
+import type { MemoryBackend } from "../../../../src/backends/memory.js";
+import { createLocker, type Lease, type Locker } from "../../../../src/index.js";
+import { type ChangeServersOptions } from "../../../../src/admin/index.js";
+import { BackendError } from "../../../../src/errors/errors.js";
+import { faulty, type FaultyBackend } from "../../../../src/testing/index.js";
+import { parseMetadata } from "../../../../src/protocol/metadata.js";
+import { parseMembership } from "../../../../src/protocol/membership.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
@@ -16,8 +16,8 @@ import {
   startedClient,
   type Client,
   type Stage,
-} from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+} from "../../locker/stage.js";
+import { tryWithDetails } from "../../../tools/try-with-details.ts";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0 } as const;
 

@@ -1,14 +1,14 @@
 /** Timeouts, history, pauses, events and `stop()`, in virtual time. */
 import { once } from "node:events";
 import { describe, expect, it } from "vitest";
-import { createLocker } from "../../../src/api/create-locker.js";
-import type { LockerEvents } from "../../../src/index.js";
-import type { JobReport } from "../../../src/admin/index.js";
-import type { ScheduledFunction } from "../../../src/jobs/schedule-options.js";
-import { createMetricsExporter } from "../../../src/prometheus.js";
-import { DEPLOYMENT } from "../../conformance/virtual-context.js";
-import { createStage, startedClient } from "../locker/stage.ts";
-import { HOUR, LIMIT, text, world } from "./world.ts";
+import { createLocker } from "../../../../src/api/create-locker.js";
+import type { LockerEvents } from "../../../../src/index.js";
+import type { JobReport } from "../../../../src/admin/index.js";
+import type { ScheduledFunction } from "../../../../src/jobs/schedule-options.js";
+import { createMetricsExporter } from "../../../../src/prometheus.js";
+import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
+import { createStage, startedClient } from "../../locker/stage.ts";
+import { HOUR, LIMIT, text, world } from "../world.ts";
 
 const MINUTE = 60_000;
 const DAILY = { cron: "0 3 * * *" };

@@ -1,9 +1,9 @@
-/** Running a job on request, and pausing it for a while. `simulation/requests.test.ts` adds the faults. */
+/** Running a job on request, and pausing it for a while. `simulation/slow/requests.test.ts` adds the faults. */
 import { describe, expect, it } from "vitest";
-import type { ScheduledRun } from "../../../src/index.js";
-import type { RequestRunOptions } from "../../../src/admin/index.js";
-import { createRunCoordinator } from "../../../src/node-cron.js";
-import { HOUR, LIMIT, text, world, type Host } from "./world.ts";
+import type { ScheduledRun } from "../../../../src/index.js";
+import type { RequestRunOptions } from "../../../../src/admin/index.js";
+import { createRunCoordinator } from "../../../../src/node-cron.js";
+import { HOUR, LIMIT, text, world, type Host } from "../world.ts";
 
 const HOURLY = { cron: "0 * * * *" };
 const at = (time: string): Date => new Date(`2027-01-20T${time}Z`);

@@ -1,10 +1,10 @@
 /** `runConformance`, as the author of an adapter uses it. */
 import { expect, it } from "vitest";
-import { memory } from "../../src/backends/memory.js";
-import type { Backend } from "../../src/index.js";
-import { conformanceCases } from "../../src/testing/conformance.js";
-import { runConformance } from "../../src/testing/index.js";
-import { changed } from "../tools/vitest/changed.js";
+import { memory } from "../../../src/backends/memory.js";
+import type { Backend } from "../../../src/index.js";
+import { conformanceCases } from "../../../src/testing/conformance.js";
+import { runConformance } from "../../../src/testing/index.js";
+import { changed } from "../../tools/vitest/changed.js";
 
 const only = "of several swaps on one read";
 

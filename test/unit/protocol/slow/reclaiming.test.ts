@@ -4,9 +4,9 @@
  * attempts down. It never succeeds with all rules in place, and soon does if any one is removed.
  */
 import { expect, it } from "vitest";
-import { dueRaises } from "../../../src/protocol/tally.js";
-import { createDice, type Dice } from "../../simulation/kernel.js";
-import { layTable, type Player, type Table, type TableOptions } from "./table.js";
+import { dueRaises } from "../../../../src/protocol/tally.js";
+import { createDice, type Dice } from "../../../simulation/kernel.js";
+import { layTable, type Player, type Table, type TableOptions } from "../table.js";
 
 const WORLDS = 1_000;
 const STEPS = 60;

@@ -8,8 +8,8 @@ import {
   runWorld,
   type JobName,
   type World,
-} from "./schedule-world.js";
-import { attemptsOf, judgeRuns, reportedTimes } from "./scheduled-runs.js";
+} from "../schedule-world.js";
+import { attemptsOf, judgeRuns, reportedTimes } from "../scheduled-runs.js";
 
 const PERIODS_PER_WORLD = 25;
 /** With two jobs, the 80 worlds of a night have 4,000 scheduled times. */

@@ -1,8 +1,8 @@
 /** Proof that the comparison with the model finds a difference. */
 import { expect, it } from "vitest";
-import { expectAnswersOfModel } from "./beside-model.js";
-import { brokenBackend, FAULTS } from "./broken-backends.js";
-import { virtualSetup } from "./virtual-context.js";
+import { expectAnswersOfModel } from "../beside-model.js";
+import { brokenBackend, FAULTS } from "../broken-backends.js";
+import { virtualSetup } from "../virtual-context.js";
 
 it.each([
   "lengthens the lock for a duplicate",

@@ -1,8 +1,8 @@
 /** Judges the worlds of `request-world.ts`. `nightly/schedule-rules.test.ts` plants a bug for each rule, and expects it to be found here. */
 import { expect, test } from "vitest";
-import { deniesRun, JOB, runRequestWorld, type RequestIncident } from "./request-world.js";
-import { PERIOD_MS } from "./schedule-world.js";
-import { judgeRuns } from "./scheduled-runs.js";
+import { deniesRun, JOB, runRequestWorld, type RequestIncident } from "../request-world.js";
+import { PERIOD_MS } from "../schedule-world.js";
+import { judgeRuns } from "../scheduled-runs.js";
 
 const WORLDS = Number(
   process.env["QUORUM_LOCK_SCHEDULE_WORLDS"] ?? (process.env["QUORUM_LOCK_NIGHTLY"] === "1" ? 80 : 2),
