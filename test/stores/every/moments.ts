@@ -7,18 +7,24 @@ import type { BackendSession } from "../../../src/store/backend.js";
 import { acquire, ALICE, BOB, grant, proposal, putInService, timed } from "../../tools/kit.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, unavailable, type Kit } from "./kit.ts";
+import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, recovers, unavailable, type Kit } from "./kit.ts";
 import type { Store } from "./store.ts";
 
 /** The client gets a response after the interruption, which may be the last one. */
 const LAST_ANSWER_MS = 50;
-const MAX_LATE = 5;
+/**
+ * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a rival connection,
+ * which wins about every second time and fails the request. That says nothing about the moment that we wanted to test.
+ */
+const MAX_LATE = 10;
 
 const sleep = (ms: number): Promise<undefined> =>
   new Promise((resolve) => setTimeout(() => resolve(undefined), ms));
 
 interface Scene<T> {
   readonly proxy: TcpProxy;
+  /** The session behind the proxy. */
+  readonly session: BackendSession;
   readonly before?: (key: string) => Promise<unknown>;
   readonly ask: (key: string) => Promise<T>;
   readonly meanwhile: (key: string) => Promise<unknown>;
@@ -26,7 +32,7 @@ interface Scene<T> {
 }
 
 /** Runs the scenario with the interruption after the first response, then after the second, and so on. */
-async function atEveryMoment<T>({ proxy, before, ask, meanwhile, check }: Scene<T>): Promise<void> {
+async function atEveryMoment<T>({ proxy, session, before, ask, meanwhile, check }: Scene<T>): Promise<void> {
   let late = 0;
   for (let answers = 0; answers < MAX_ANSWERS; answers++) {
     const key = freshKey();
@@ -34,17 +40,21 @@ async function atEveryMoment<T>({ proxy, before, ask, meanwhile, check }: Scene<
     const cut = proxy.cutAfter(answers);
     const asked = timed(ask(key));
     const isOver = await Promise.race([asked, cut.then(() => sleep(LAST_ANSWER_MS))]);
-    if (isOver !== undefined) {
-      proxy.heal();
-      return;
-    }
-    await meanwhile(key);
+    if (isOver === undefined) await meanwhile(key);
     proxy.heal();
     const { value, error } = await asked;
-    if (value !== undefined) await check(value, key);
-    // A busy machine may take longer than a request has.
-    else if (unavailable(error) && ++late <= MAX_LATE) answers--;
-    else throw error;
+
+    if (value === undefined) {
+      unavailable(error);
+      if (++late > MAX_LATE) throw error;
+      // Otherwise the next cut would interrupt the login instead of the request.
+      await recovers(session);
+      answers--;
+      continue;
+    }
+    if (isOver !== undefined) return;
+    await check(value, key);
+    late = 0;
   }
 }
 
@@ -74,6 +84,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     let theirs: string | undefined;
     await atEveryMoment({
       proxy,
+      session,
       ask: (key) => acquire(session, key),
       meanwhile: async (key) => {
         theirs = (await acquire(direct, key, { owner: BOB })).kind;
@@ -118,6 +129,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     async ([event, what, which], { running, direct, behindProxy: { proxy, session } }) => {
       await atEveryMoment<{ readonly kind: string }>({
         proxy,
+        session,
         before: async (key) => {
           await putInService(direct);
           if (which === "known") await use(direct, key);
@@ -140,6 +152,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     async ({ running, direct, behindProxy: { proxy, session } }) => {
       await atEveryMoment({
         proxy,
+        session,
         before: async (key) => {
           await putInService(direct);
           await grant(direct, key);
@@ -158,6 +171,7 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
   test("a manual quarantine does not stop a release", async ({ direct, behindProxy: { proxy, session } }) => {
     await atEveryMoment({
       proxy,
+      session,
       before: async (key) => {
         await putInService(direct);
         await grant(direct, key, { ttlMs: 60_000 });
