@@ -32,6 +32,11 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     history: "to a lease that was lost but not released keeps its lock",
   },
   {
+    without: "a late grant spares an abandoned lease",
+    edits: [{ file: ATTEMPT, find: "this.#claim.released", put: "this.#claim.over" }],
+    history: "to an abandoned lease keeps its lock",
+  },
+  {
     without: "a late extension spares a lost lease",
     edits: [{ file: "src/locker/vote/extend", find: "claim.released && reply", put: "claim.over && reply" }],
     history: "that recreated the long lock of a lost lease keeps it until the lease is released",
