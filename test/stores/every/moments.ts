@@ -14,7 +14,7 @@ import type { Store } from "./store.ts";
 const LAST_ANSWER_MS = 50;
 /**
  * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a rival connection,
- * which wins about every second time and fails the request. That says nothing about the moment that we wanted to test.
+ * which may win and so fail the request. That says nothing about the moment that we wanted to test.
  */
 const MAX_LATE = 10;
 
