@@ -41,8 +41,8 @@ async function runAll() {
   if (!(await buildOnce())) return false;
   // A filter may leave a project without files.
   const args = [...others, "--passWithNoTests"];
-  const nightly = isNightly ? ["nightly", "oldest clients", "site"] : [];
-  const passed = await vitest(["rest", ...nightly], args);
+  const projects = isNightly ? ["core", "rest", "nightly", "oldest clients", "site"] : ["rest"];
+  const passed = await vitest(projects, args);
   return (!isCi() || (await run(["scripts/test-newest-node.mjs"]))) && passed;
 }
 
