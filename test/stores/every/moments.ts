@@ -10,7 +10,7 @@ import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, recovers, unavailable, type Kit } from "./kit.ts";
 import type { Store } from "./store.ts";
 
-/** The client gets a response after the interruption, which may be the last one. */
+/** How long to wait for a reply after the cut, since the server may already have the whole request. */
 const LAST_ANSWER_MS = 50;
 /**
  * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a rival connection,
@@ -39,8 +39,16 @@ async function atEveryMoment<T>({ proxy, session, before, ask, meanwhile, check 
     await before?.(key);
     const cut = proxy.cutAfter(answers);
     const asked = timed(ask(key));
-    const isOver = await Promise.race([asked, cut.then(() => sleep(LAST_ANSWER_MS))]);
-    if (isOver === undefined) await meanwhile(key);
+    const isPending = async (): Promise<boolean> =>
+      (await Promise.race([asked, cut.then(() => sleep(LAST_ANSWER_MS))])) === undefined;
+
+    let isInterrupted = await isPending();
+    if (isInterrupted) {
+      await meanwhile(key);
+      // A slow server may have had the whole request before the cut, and so have executed it first. Its reply then
+      // arrives although nothing more can be sent.
+      isInterrupted = await isPending();
+    }
     proxy.heal();
     const { value, error } = await asked;
 
@@ -52,7 +60,7 @@ async function atEveryMoment<T>({ proxy, session, before, ask, meanwhile, check 
       answers--;
       continue;
     }
-    if (isOver !== undefined) return;
+    if (!isInterrupted) return;
     await check(value, key);
     late = 0;
   }
