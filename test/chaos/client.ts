@@ -11,8 +11,6 @@ import type * as PostgresGuard from "../../src/guard/postgres.js";
 import type * as RedisGuard from "../../src/guard/redis.js";
 import type * as QuorumLock from "../../src/index.js";
 import type { Lease, Locker, LockerOptions } from "../../src/index.js";
-import type { System } from "../../src/protocol/time.js";
-import type * as ProcessSystem from "../../src/locker/time/system.js";
 import { seededRandom } from "../../src/testing/random.js";
 import type { ClientOrders, ClientTask } from "./client-task.ts";
 import type { Line } from "./history.js";
@@ -23,6 +21,7 @@ import { RECIPES, recipesOf, type Recipe } from "./recipes.ts";
 const WORKERS = 3;
 const HEARTBEAT_MS = 10;
 const MIN_STALL_MS = 10;
+const PLANTED_DELAY_MS = 300;
 const MAX_LOOK_MS = 0.5;
 const MAX_LOOKS = 20;
 
@@ -81,7 +80,6 @@ const options: Omit<LockerOptions, "backends"> = {
   ...task.locker,
   ...(task.plant === "minority" ? { quorum: 1 } : {}),
   ...(task.plant === "restart-guard-off" ? { restartGuard: "off" as const } : {}),
-  ...(task.plant === "late-signal" ? { system: await sluggish() } : {}),
 };
 /** Leases in use, by key and token: events of the locker know no other name. */
 const inUse = new Map<string, { readonly name: string; readonly lease: Lease }>();
@@ -112,14 +110,13 @@ async function deploy(named: number): Promise<void> {
 const guardClient = new Redis({ host: "127.0.0.1", port: task.resources.redisPort, maxRetriesPerRequest: 1 });
 guardClient.on("error", () => undefined);
 
-/** A planted fault: watches of leases fire late. */
-async function sluggish(): Promise<System> {
-  const { processSystem } = await library<typeof ProcessSystem>("locker/time/system.js");
-  return {
-    ...processSystem,
-    startTimer: (purpose, delayMs, run) =>
-      processSystem.startTimer(purpose, purpose === "watch" ? delayMs + 300 : delayMs, run),
-  };
+/**
+ * A planted fault. The delay is counted in heartbeats, so that stalls add to it rather than excuse it. Delaying
+ * the locker's timer would not do, because leases share that timer and restart it for one another.
+ */
+async function callLate(listener: () => void): Promise<void> {
+  for (let ms = 0; ms < PLANTED_DELAY_MS; ms += HEARTBEAT_MS) await sleep(HEARTBEAT_MS);
+  if (!stopping) listener();
 }
 
 /**
@@ -137,7 +134,9 @@ function validityOf(lease: Lease): { readonly atMs: number; readonly validUntilM
 let beat = nowMs();
 setInterval(() => {
   const atMs = nowMs();
-  if (atMs - beat > HEARTBEAT_MS + MIN_STALL_MS) record({ kind: "stall", fromMs: beat, atMs });
+  // A stall starts when the heartbeat is due. Otherwise, on a busy machine, stalls would cover the whole run.
+  const dueMs = beat + HEARTBEAT_MS;
+  if (atMs - dueMs > MIN_STALL_MS) record({ kind: "stall", fromMs: dueMs, atMs });
   beat = atMs;
 }, HEARTBEAT_MS).unref();
 
@@ -231,8 +230,9 @@ async function hold(database: Database, key: string): Promise<void> {
       record({ kind: "signal", atMs: nowMs(), lease: name, reason: reasonOf(lease.signal.reason) });
       resolve();
     };
-    if (lease.signal.aborted) onAbort();
-    else lease.signal.addEventListener("abort", onAbort, { once: true });
+    const listener = task.plant === "late-signal" ? () => void callLate(onAbort) : onAbort;
+    if (lease.signal.aborted) listener();
+    else lease.signal.addEventListener("abort", listener, { once: true });
   });
   const careless = random();
   for (let writes = 1 + Math.floor(random() * 3); writes > 0; writes--) {
