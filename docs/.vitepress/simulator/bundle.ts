@@ -26,6 +26,7 @@ export function simulatorBundle(): Plugin {
     },
     transform(code, id) {
       if (UNUSED.test(id)) return withoutImplementation(code);
+      if (id === `${ROOT}src/store/batcher.ts`) return `import process from "node:process";\n${code}`;
 
       const edits = SIMULATOR_EDITS.filter(({ file }) => id === `${ROOT}${file}.ts`);
       return edits.length === 0 ? undefined : edits.reduce(applyEdit, code);
