@@ -102,7 +102,7 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
     const semaphore = semaphores.get(locker) ?? locker.semaphore(NAME, { permits: sharing.permits });
     semaphores.set(locker, semaphore);
     if (!dice.chance(TRIES_ONLY)) return semaphore.withPermit(options, (lease) => hold(wait, lease));
-    const lease = await semaphore.tryAcquire();
+    const lease = await semaphore.tryAcquire({ keepAlive: false });
     if (lease === undefined) return;
     await hold(wait, lease);
     await lease.release();

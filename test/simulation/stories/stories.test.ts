@@ -87,8 +87,9 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
   type Client = ReturnType<typeof start>;
   const clients = new Map<string, Client>();
   const acts: Readonly<Record<string, (by: Client, what: string, ...how: string[]) => Promise<unknown>>> = {
-    locks: async ({ locker, leases }, key) => leases.set(key, await locker.acquire(key)),
-    tries: async ({ locker }, key) => tryWithDetails(locker, key),
+    locks: async ({ locker, leases }, key) =>
+      leases.set(key, await locker.acquire(key, { keepAlive: false })),
+    tries: async ({ locker }, key) => tryWithDetails(locker, key, { keepAlive: false }),
     extends: async ({ leases }, key) => leases.get(key)?.extend(),
     releases: async ({ leases }, key) => leases.get(key)?.release(),
     async writes({ name, leases }, key) {

@@ -51,7 +51,7 @@ describe("the record of a job that is neither scheduled nor paused", () => {
       await time.advance(40 * DAY - 60_000);
 
       // The call must not read the record before it is suspended.
-      await done(host().locker.acquire("report"));
+      await done(host().locker.acquire("report", { keepAlive: false }));
       const late = run({ scheduledAt, waitMs: 20 * DAY });
       process.suspend(suspendedMs);
       await time.advance(suspendedMs);

@@ -28,7 +28,7 @@ async function handOverBetweenClocks(seed: number, severalClocks: boolean): Prom
   const [first, next] = [0, 1].map(() => createLocker({ ...options, system: time.process() }));
   if (first === undefined || next === undefined) throw new Error("two lockers were made");
   const until = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 100_000 });
-  const lease = await until(first.acquire("job"));
+  const lease = await until(first.acquire("job", { keepAlive: false }));
   const endsMs = time.trueMs() + lease.remainingMs;
   machine = 1;
   await until(next.acquire("job"));

@@ -63,7 +63,7 @@ describe("locks are counted once", () => {
   it("when a lease is lost and released afterwards", async () => {
     const { stage, ...client } = await startedStage();
     const scrape = measured(client);
-    const lease = await stage.wait(client.locker.acquire("a"));
+    const lease = await stage.wait(client.locker.acquire("a", { keepAlive: false }));
     await stage.time.advance(2_000);
     await stage.wait(lease.release());
     const series = await scrape();
