@@ -63,24 +63,27 @@ describe("an extension", () => {
 
 describe("the right to heal", () => {
   const now = instant(1_000);
-  const confirmed = (agoMs: number, incarnation = "x") => ({ at: instant(1_000 - agoMs), incarnation });
-  const since = { now, ttlMs: 300 };
+  const ttlMs = 300;
+  const confirmed = (agoMs: number, incarnation = "x") => ({
+    expiresBy: instant(now - agoMs + ttlMs),
+    incarnation,
+  });
 
   it("is given where the lease was never confirmed", () => {
-    expect(mayHeal(undefined, "x", since)).toBe(true);
-    expect(mayHeal(undefined, undefined, since)).toBe(true);
+    expect(mayHeal(undefined, "x", now)).toBe(true);
+    expect(mayHeal(undefined, undefined, now)).toBe(true);
   });
 
   it("is given where the incarnation that confirmed the lease is gone", () => {
-    expect(mayHeal(confirmed(1), "y", since)).toBe(true);
-    expect(mayHeal(confirmed(1), "x", since)).toBe(false);
-    expect(mayHeal(confirmed(1), undefined, since)).toBe(false);
-    expect(mayHeal({ at: now, incarnation: undefined }, "y", since)).toBe(false);
+    expect(mayHeal(confirmed(1), "y", now)).toBe(true);
+    expect(mayHeal(confirmed(1), "x", now)).toBe(false);
+    expect(mayHeal(confirmed(1), undefined, now)).toBe(false);
+    expect(mayHeal({ ...confirmed(0), incarnation: undefined }, "y", now)).toBe(false);
   });
 
   it("is given where nothing was confirmed for a whole TTL", () => {
-    expect(mayHeal(confirmed(299.9), "x", since)).toBe(false);
-    expect(mayHeal(confirmed(300), "x", since)).toBe(true);
-    expect(mayHeal(confirmed(301), undefined, since)).toBe(true);
+    expect(mayHeal(confirmed(299.9), "x", now)).toBe(false);
+    expect(mayHeal(confirmed(300), "x", now)).toBe(true);
+    expect(mayHeal(confirmed(301), undefined, now)).toBe(true);
   });
 });

@@ -1,0 +1,114 @@
+/**
+ * Gives a long lock its full TTL, once its call has all the locks that it needs. Until then, attempts and renewals ask
+ * for at most `maxValidityMs`.
+ *
+ * Suppose an attempt asked for an hour. The server freezes, the call fails, and the process exits. The server then
+ * executes the acquire, and the key is locked for an hour that nobody ever held. The same goes for a process that is
+ * killed while it holds the first of several keys, and waits for the second.
+ */
+import { NoQuorumError, type VoteReport } from "../errors/errors.js";
+import type { LockerCore } from "../locker/core.js";
+import { leasesIn, type HeldLease } from "../locker/hold/held-lease.js";
+import {
+  anyOf,
+  createInterruption,
+  either,
+  sleep,
+  throwIfInterrupted,
+  type Interruption,
+} from "../locker/time/waiting.js";
+import type { ResolvedAcquire } from "../options/calls.js";
+import { elapsedMs } from "../protocol/time.js";
+import { retryDelayMs } from "../protocol/timing.js";
+import { timeLeft, type RecipeContext } from "./recipe.js";
+
+interface FailedExtension {
+  readonly key: string;
+  readonly votes: readonly VoteReport[];
+}
+
+/**
+ * However short the call's wait is, the extension gets the time of this many attempts, which is five seconds by default.
+ * An unanswered extension may still be executed, so giving up early risks the very lock that this file prevents.
+ */
+const MIN_PATIENCE_IN_ATTEMPTS = 2.5;
+
+const NOT_EXTENDED =
+  "it was granted, but could not be extended to its full TTL, so it is being released. If this locker closes before " +
+  "the backends recover, check the key with quorum-lock inspect";
+
+export function hasLongTtl({ clockBounds }: LockerCore, { ttlMs }: ResolvedAcquire): boolean {
+  return ttlMs > clockBounds.maxValidityMs;
+}
+
+/**
+ * Resolves to the leases of `acquire` once a quorum stores their full TTL. If that fails, it releases them, and starts over
+ * or rejects with `NO_QUORUM`. Resolving anyway would turn "once an hour" into "every 30 seconds" if the process then exited.
+ */
+export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
+  context: RecipeContext,
+  options: ResolvedAcquire,
+  acquire: (options: ResolvedAcquire) => Promise<T>,
+): Promise<T> {
+  const { core } = context;
+  if (!hasLongTtl(core, options)) return acquire(options);
+
+  const { ttlMs, signal } = options;
+  const refusal = core.drain.refusalOf(options);
+  const startedAt = core.system.preciseNow();
+  const left = timeLeft(context, options);
+
+  for (let attempts = 1; ; attempts++) {
+    const held = await acquire(left());
+    const leases = leasesIn(held);
+
+    const withinMs = Math.max(left().waitMs, MIN_PATIENCE_IN_ATTEMPTS * core.maxAttemptMs);
+    const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(refusal, signal) });
+    if (failure === undefined) {
+      for (const lease of leases) lease.adoptTtl(ttlMs);
+      return held;
+    }
+
+    for (const lease of leases) lease.discard();
+    throwIfInterrupted(refusal, failure.key, signal);
+    if (left().waitMs <= 1) {
+      const waitedMs = elapsedMs(startedAt, core.system.now());
+      throw new NoQuorumError({ ...failure, attempts, waitedMs, retryAfterMs: undefined }, NOT_EXTENDED);
+    }
+  }
+}
+
+/** Retries until all leases are extended, one is lost, or the time is up. Resolves to the first failure, if any. */
+async function extendAll(
+  { system, resolved }: LockerCore,
+  leases: readonly HeldLease[],
+  {
+    ttlMs,
+    withinMs,
+    interruption,
+  }: { readonly ttlMs: number; readonly withinMs: number; readonly interruption: Interruption },
+): Promise<FailedExtension | undefined> {
+  const decided = createInterruption();
+  const over = anyOf(decided, interruption);
+  /** The leases that lack their full TTL, each with the votes of its last try. */
+  const pending = new Map<HeldLease, readonly VoteReport[]>(leases.map((lease) => [lease, []]));
+
+  async function extend(lease: HeldLease): Promise<void> {
+    for (let tries = 1; !over.interrupted(); tries++) {
+      const { kind, votes } = await lease.extendOnce(ttlMs);
+      if (kind === "extended") pending.delete(lease);
+      else if (kind !== "over") pending.set(lease, votes());
+
+      if (pending.size === 0 || lease.remainingMs === 0) decided.interrupt();
+      if (kind === "extended") return;
+      await sleep(system, retryDelayMs(tries, resolved.retry, system.random()), over);
+    }
+  }
+
+  for (const lease of leases) void extend(lease);
+  await sleep(system, withinMs, over);
+  decided.interrupt();
+
+  const failed = leases.find((lease) => pending.has(lease) || lease.remainingMs === 0);
+  return failed && { key: failed.key, votes: pending.get(failed) ?? [] };
+}
