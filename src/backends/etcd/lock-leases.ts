@@ -1,17 +1,28 @@
 /**
  * The leases of locks. Granting or revoking a lease is a write to the cluster's log, as costly as the lock itself. So
- * locks that are taken in quick succession share a lease, and nobody revokes one: a release deletes the lock's key, and
- * the lease expires by itself.
+ * locks that are taken in quick succession share a lease. A release deletes the lock's key, and a short lease then expires
+ * by itself.
+ *
+ * A long lease is revoked when its last lock has left it. Otherwise the confirmations of a one-day lock would leave
+ * thousands of leases behind.
  */
 import type { Leases } from "./leases.js";
+
+interface Grant {
+  readonly id: Promise<string>;
+  /**
+   * The callers that got this lease or may still get it, minus the locks that are known to have left it. Revoking a lease
+   * deletes its locks, so a write that fails still counts. It may have been executed, or may yet be.
+   */
+  users: number;
+}
 
 /** A lease that was granted a moment ago. */
 interface RecentLease {
   /** On the clock of `performance.now`. */
   readonly reuseUntilMs: number;
   /** Undefined if the lease has no spare second. The entry then only records that locks are being taken. */
-  readonly shared: Promise<string> | undefined;
-  uses: number;
+  readonly shared: Grant | undefined;
   /** The request for its remaining TTL, until that has been sent. */
   pendingCheck: Promise<number> | undefined;
 }
@@ -24,43 +35,78 @@ const SPARE_SECONDS = 1;
 /** Less than the spare second, so that the check rarely fails, which would cost a round trip. */
 const REUSE_MS = 750;
 /** etcd deletes all keys of a lease in one step. */
-const MAX_USES = 1_000;
+const MAX_USERS = 1_000;
+/** Locks that expire never leave their leases, so the oldest entries of `#revocable` are forgotten. */
+const MAX_REVOCABLE = 1_024;
 
 export class LockLeases {
   readonly #leases;
+  readonly #maxShortSeconds;
   /** By the TTL of the locks, in seconds. */
   readonly #recent = new Map<number, RecentLease>();
+  /** The long leases, by id. */
+  readonly #revocable = new Map<string, Grant>();
 
-  constructor(leases: Pick<Leases, "grant" | "secondsLeft">) {
+  constructor(leases: Pick<Leases, "grant" | "secondsLeft" | "drop">, maxValidityMs: number) {
     this.#leases = leases;
+    this.#maxShortSeconds = secondsOf(maxValidityMs) + SPARE_SECONDS;
   }
 
-  /** Resolves to a lease that lasts at least `ttlMs` from this call. Usually takes one round trip. */
+  /** Resolves to a lease for one write, which lasts at least `ttlMs` from this call. Usually takes one round trip. */
   async lasting(ttlMs: number): Promise<string> {
-    const seconds = Math.max(1, Math.ceil(ttlMs / 1_000));
+    const seconds = secondsOf(ttlMs);
     const recent = this.#recent.get(seconds);
     if (recent === undefined || performance.now() > recent.reuseUntilMs) {
       // An occasional lock gets no spare second, which would only delay the takeover after a crash.
       this.#remember(seconds, undefined);
-      return this.#leases.grant(seconds * 1_000);
+      return this.unshared(ttlMs);
     }
-    if (recent.shared === undefined || recent.uses >= MAX_USES) return this.#grantShared(seconds);
+    const { shared } = recent;
+    // A lease without users has been revoked.
+    if (shared === undefined || shared.users === 0 || shared.users >= MAX_USERS)
+      return this.#grantShared(seconds);
 
     // Only etcd knows how much is left. If this host was suspended since the grant, its clock may have stood still
     // while the lease ran down, and the lock would expire long before its holder expects.
-    recent.uses++;
-    const [lease, secondsLeft] = await Promise.all([recent.shared, this.#check(recent, recent.shared)]);
-    return secondsLeft >= seconds ? lease : this.#grantShared(seconds);
+    shared.users++;
+    const [lease, secondsLeft] = await Promise.all([shared.id, this.#check(recent, shared.id)]);
+    if (secondsLeft >= seconds) return lease;
+    this.leave(lease);
+    return this.#grantShared(seconds);
+  }
+
+  /** Like {@link lasting}, but never with a spare second. */
+  unshared(ttlMs: number): Promise<string> {
+    return this.#grant(secondsOf(ttlMs)).id;
+  }
+
+  /** Call this once etcd has confirmed a write that took a lock off `lease`. */
+  leave(lease: string): void {
+    const grant = this.#revocable.get(lease);
+    if (grant === undefined || --grant.users > 0) return;
+    this.#revocable.delete(lease);
+    this.#leases.drop(lease);
+  }
+
+  #grant(seconds: number): Grant {
+    const id = this.#leases.grant(seconds * 1_000).then((lease) => {
+      if (seconds > this.#maxShortSeconds) this.#revocable.set(lease, grant);
+      const [oldest = ""] = this.#revocable.keys();
+      if (this.#revocable.size > MAX_REVOCABLE) this.#revocable.delete(oldest);
+      return lease;
+    });
+    const grant: Grant = { id, users: 1 };
+    return grant;
   }
 
   #grantShared(seconds: number): Promise<string> {
-    const lease = this.#leases.grant((seconds + SPARE_SECONDS) * 1_000);
-    this.#remember(seconds, lease);
+    const grant = this.#grant(seconds + SPARE_SECONDS);
+    this.#remember(seconds, grant);
     // The caller reports the error.
-    lease.catch(() => {
-      if (this.#recent.get(seconds)?.shared === lease) this.#recent.delete(seconds);
+    grant.id.catch(() => {
+      if (this.#recent.get(seconds)?.shared === grant) this.#recent.delete(seconds);
     });
-    return lease;
+    return grant.id;
   }
 
   /** Callers share a request only until it is sent. The reply to an earlier request could predate a suspension. */
@@ -73,9 +119,13 @@ export class LockLeases {
     return recent.pendingCheck;
   }
 
-  #remember(seconds: number, shared: Promise<string> | undefined): void {
+  #remember(seconds: number, shared: Grant | undefined): void {
     const nowMs = performance.now();
     for (const [each, { reuseUntilMs }] of this.#recent) if (nowMs > reuseUntilMs) this.#recent.delete(each);
-    this.#recent.set(seconds, { reuseUntilMs: nowMs + REUSE_MS, shared, uses: 1, pendingCheck: undefined });
+    this.#recent.set(seconds, { reuseUntilMs: nowMs + REUSE_MS, shared, pendingCheck: undefined });
   }
+}
+
+function secondsOf(ttlMs: number): number {
+  return Math.max(1, Math.ceil(ttlMs / 1_000));
 }

@@ -7,15 +7,20 @@ afterEach(() => void vi.restoreAllMocks());
 
 function setUp() {
   const secondsLeft = new Map<string, number>();
-  const leases = new LockLeases({
-    async grant(ttlMs) {
-      const lease = `${secondsLeft.size + 1}: ${ttlMs} ms`;
-      secondsLeft.set(lease, ttlMs / 1_000 - 1);
-      return lease;
+  const revoked: unknown[] = [];
+  const leases = new LockLeases(
+    {
+      async grant(ttlMs) {
+        const lease = `${secondsLeft.size + 1}: ${ttlMs} ms`;
+        secondsLeft.set(lease, ttlMs / 1_000 - 1);
+        return lease;
+      },
+      secondsLeft: async (lease) => secondsLeft.get(lease) ?? 0,
+      drop: (lease) => void revoked.push(lease),
     },
-    secondsLeft: async (lease) => secondsLeft.get(lease) ?? 0,
-  });
-  return { leases, secondsLeft };
+    30_000,
+  );
+  return { leases, secondsLeft, revoked };
 }
 
 it("gives an occasional lock a lease of its own TTL", async () => {
@@ -38,4 +43,27 @@ it("doesn't reuse a lease that has run down while this host's clock stood still"
   expect(await leases.lasting(10_000)).toBe(shared);
   secondsLeft.set(shared, 9);
   expect(await leases.lasting(10_000)).toBe("3: 11000 ms");
+});
+
+it("revokes a long lease when its last lock has left, and doesn't hand it out again", async () => {
+  const { leases, revoked } = setUp();
+  await leases.lasting(120_000);
+  const shared = await leases.lasting(120_000);
+
+  // The second user is still waiting for the check when the first one leaves.
+  const joining = leases.lasting(120_000);
+  leases.leave(shared);
+  expect(await joining).toBe(shared);
+  expect(revoked).toEqual([]);
+
+  leases.leave(shared);
+  expect(revoked).toEqual([shared]);
+  expect(await leases.lasting(120_000)).not.toBe(shared);
+});
+
+it("lets short leases expire, and leaves those of other clients alone", async () => {
+  const { leases, revoked } = setUp();
+  for (let i = 0; i < 2; i++) leases.leave(await leases.lasting(30_000));
+  leases.leave("another client's");
+  expect(revoked).toEqual([]);
 });
