@@ -112,7 +112,7 @@ function createBench(seed = 1): Bench {
           if (answers === undefined) return new Promise(() => undefined);
           await time.sleep(answers.afterMs + lease.number * (answers.perLeaseMs ?? 0));
           if (answers.kind === "extended") lease.validUntil = after(sentAt, wholeMs);
-          return { kind: answers.kind, votes: () => [] };
+          return { kind: answers.kind, votes: () => [], allAnswered: () => Promise.resolve() };
         },
       };
       const renewal = renewer.add(lease, isKept ? ttlMs : 0);
