@@ -1,0 +1,62 @@
+/**
+ * The problems with the leases of one call that the call can't report by rejecting, mostly because `acquire` has long
+ * resolved. Each warning is given once, however many keys the call has locked.
+ */
+import { formatValue, type LossReason } from "../../errors/errors.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
+import type { Reporter } from "../report/reporter.js";
+
+/** A lease that is only renewed by default has probably been forgotten after this time. */
+const LONG_HOLD_MINUTES = 10;
+
+export class HoldWarnings {
+  readonly #reporter: Reporter;
+  readonly #isManual: boolean;
+  readonly #keepAlive: boolean;
+  #mayBeForgotten: boolean;
+  #hasWarnedOfLoss = false;
+
+  constructor(reporter: Reporter, { isManual, keepAlive, mayBeForgotten }: ResolvedAcquire) {
+    this.#reporter = reporter;
+    this.#isManual = isManual;
+    this.#keepAlive = keepAlive;
+    this.#mayBeForgotten = mayBeForgotten;
+  }
+
+  onExtended(key: string, heldMs: number): void {
+    if (!this.#mayBeForgotten || heldMs < LONG_HOLD_MINUTES * 60_000) return;
+    this.#mayBeForgotten = false;
+    const message =
+      `lock ${formatValue(key)} has been held for ${LONG_HOLD_MINUTES} minutes, and is renewed until you release it. ` +
+      "Pass keepAlive: true if that is intended, or ttlMs to let it expire";
+    this.#reporter.warnOnce({ code: "LONG_HOLD", message, key });
+  }
+
+  /** An expiry alone may be intended. A release after it shows that the work took longer than the lock lasted. */
+  onReleasedAfterLoss(key: string, reason: LossReason): void {
+    // A job's call rejects with `LEASE_LOST` instead.
+    if (!this.#isManual) return;
+    const remedy =
+      reason === "expired" && !this.#keepAlive
+        ? "Pass keepAlive: true to renew it"
+        : "Check for duplicate work, and stop working when lease.signal aborts";
+    this.#warnOfLoss(
+      key,
+      `was lost (${reason}) before you released it, so some work may have run without it. ${remedy}`,
+    );
+  }
+
+  /** The lease was still valid, but its lock has disappeared since the last renewal. */
+  onLockMissing(key: string): void {
+    const what =
+      "was already gone when it was released. If it was deleted or force-released, check for duplicate work. If its " +
+      "backends have restarted and are quarantined, nobody else has held it";
+    this.#warnOfLoss(key, what);
+  }
+
+  #warnOfLoss(key: string, what: string): void {
+    if (this.#hasWarnedOfLoss) return;
+    this.#hasWarnedOfLoss = true;
+    this.#reporter.warn({ code: "LOST_BEFORE_RELEASE", message: `lock ${formatValue(key)} ${what}`, key });
+  }
+}
