@@ -49,7 +49,7 @@ export interface LeaseRecord {
   overAtMs: number;
 }
 
-/** A long lock that is neither kept alive nor released, and so must last for exactly its TTL. */
+/** A long or detached lock that isn't kept alive, and so must last for exactly its TTL unless it is released. */
 export interface LongLockRecord {
   readonly lease: LeaseRecord;
   readonly ttlMs: number;
@@ -58,6 +58,10 @@ export interface LongLockRecord {
   readonly grantedAtMs: number;
   /** Its holder has seen the lease end, and nothing kept it from confirming the lock until then. */
   hasRunOut: boolean;
+  /** It was detached while all backends responded, and only a minority can lose it. */
+  readonly survivesDataLoss?: boolean;
+  /** When a client first called `releaseDetached`. */
+  releasedAtMs?: number;
 }
 
 /** A write that reached the resource, and whether the guard let it pass. */

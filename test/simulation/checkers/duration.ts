@@ -4,6 +4,7 @@
  * - Its lease never outlasts the TTL.
  * - If nothing disturbs the holder, the lease lasts until the TTL has almost passed.
  * - Unless data is lost, nobody else gets the key before then, even if the holder dies.
+ * - The same goes for a detached lock until it is released, even if a minority of the backends lose their data.
  */
 import { leaseText, type History, type LongLockRecord, type Violation } from "../history.js";
 
@@ -35,9 +36,10 @@ function faultsOf(lock: LongLockRecord, history: History): readonly string[] {
 
   const { noDataLoss, expiryByClock, sameServers } = history.assumptions;
   const isForced = history.forced.some(({ key }) => key === lease.key);
-  if (!noDataLoss || !expiryByClock || !sameServers || isForced) return faults;
+  const mayBeLost = !noDataLoss && lock.survivesDataLoss !== true;
+  if (mayBeLost || !expiryByClock || !sameServers || isForced) return faults;
 
-  const lockedUntilMs = askedAtMs + (ttlMs - grainMs) / (1 + rho);
+  const lockedUntilMs = Math.min(askedAtMs + (ttlMs - grainMs) / (1 + rho), lock.releasedAtMs ?? Infinity);
   const early = history.leases.find(
     ({ key, attemptAtMs, wonAtMs }) =>
       key === lease.key && attemptAtMs > grantedAtMs && wonAtMs < lockedUntilMs,
