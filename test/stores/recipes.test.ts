@@ -5,13 +5,19 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { loadConfig } from "../../src/config/index.js";
 import { createLocker } from "../../src/index.js";
+import { detachCases } from "./every/detach.cases.ts";
 import { killedHolderCases } from "./every/killed-holder.cases.ts";
 import type { Holder, Hosts, RecipeCase } from "./every/recipe-case.ts";
 import { severalKeysCases } from "./every/several-keys.cases.ts";
 import { sharingCases } from "./every/sharing.cases.ts";
 import { allStores, describeStore, start, type Running, type StoreOfKind } from "./every/store.ts";
 
-const CASES: readonly RecipeCase[] = [...severalKeysCases, ...sharingCases, ...killedHolderCases];
+const CASES: readonly RecipeCase[] = [
+  ...severalKeysCases,
+  ...sharingCases,
+  ...killedHolderCases,
+  ...detachCases,
+];
 
 const HOLDING = fileURLToPath(new URL("every/holding.mjs", import.meta.url));
 

@@ -34,9 +34,9 @@ function sources(): readonly string[] {
 /** The examples in the comments of a source file. */
 function commentExamples(file: string): readonly { name: string; code: string }[] {
   const text = readFileSync(join(root, file), "utf8");
-  return [...text.matchAll(/@example\n \* ```ts\n([\s\S]*?) \* ```/g)].map((match) => ({
+  return [...text.matchAll(/@example\n +\* ```ts\n([\s\S]*?) +\* ```/g)].map((match) => ({
     name: `${file}:${text.slice(0, match.index).split("\n").length}`,
-    code: (match[1] ?? "").replaceAll(/^ \* ?/gm, ""),
+    code: (match[1] ?? "").replaceAll(/^ +\* ?/gm, ""),
   }));
 }
 

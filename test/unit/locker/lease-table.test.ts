@@ -1,4 +1,6 @@
-import { expect, it } from "vitest";
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
+import { expect, it, onTestFinished } from "vitest";
 import { LeaseTable, type RenewedLease } from "../../../src/locker/hold/lease-table.js";
 import { instant } from "../../../src/protocol/time.js";
 
@@ -78,4 +80,28 @@ it("leases beyond the number of slots are not shared", () => {
 it("a lease whose texts are too long is not shared", () => {
   const { first } = createTables();
   expect(first.add(LOCKER, { ...LEASE, key: "é".repeat(512) }, instant(1))).toBeUndefined();
+});
+
+it("the other thread sleeps while the table is empty, and a new lease wakes it", async () => {
+  const table = new LeaseTable();
+  table.add(LOCKER, LEASE, instant(1))?.leave();
+  const built = new URL("../../../dist/locker/hold/lease-table.js", import.meta.url);
+  const script = `
+    import { parentPort, workerData } from "node:worker_threads";
+    import { LeaseTable } from "${built.href}";
+    const table = new LeaseTable(workerData);
+    const { wait } = Atomics;
+    Atomics.wait = (...args) => (parentPort.postMessage("sleeping"), wait(...args));
+    table.waitForLease();
+    table.waitForLease();
+    parentPort.postMessage([...table.held(0)].length);`;
+  const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(script)}`), {
+    workerData: table.memory,
+    execArgv: [],
+  });
+  onTestFinished(async () => void (await worker.terminate()));
+
+  expect(await once(worker, "message")).toEqual(["sleeping"]);
+  table.add(LOCKER, LEASE, instant(1));
+  expect(await once(worker, "message")).toEqual([1]);
 });

@@ -47,6 +47,38 @@ await describeWithServer("etcd-3.4", "an extension", () => {
     expect(Number(grantedTTL)).toBeLessThan(3_600);
   });
 
+  test("of many long locks shares etcd leases, which neither grow nor end under the last lock", async ({
+    server,
+    client,
+    inService,
+  }) => {
+    const running = await server("etcd-3.4");
+    const [session, { kv, leaseClient }] = [await inService(running), client(running)];
+    const owner = ALICE.replace(/^\w+/, "$&~3600000");
+    const keys = Array.from({ length: 50 }, (_, i) => `k${i}`);
+    const tokens = await Promise.all(keys.map((key) => grant(session, key, { owner, ttlMs: 9_000 })));
+    const leaseOf = async (key: string): Promise<string> =>
+      (await kv.range({ key: Buffer.from(`ql/l/${key}`) })).kvs[0]?.lease ?? expect.fail("no lock");
+
+    for (let round = 0; round < 5; round++) {
+      await Promise.all(
+        keys.map((key, i) =>
+          session.extend({ key, owner, token: tokens[i] ?? 0n, ttlMs: 3_600_000, mayHeal: false }),
+        ),
+      );
+      expect(new Set(await Promise.all(keys.map(leaseOf))).size).toBeLessThan(10);
+    }
+
+    await Promise.all(keys.slice(0, -1).map((key) => session.release(key, owner)));
+    const ID = await leaseOf("k49");
+    expect(Number((await leaseClient.leaseTimeToLive({ ID })).grantedTTL)).toBeLessThanOrEqual(3_601);
+    expect(await session.release("k49", owner)).toBe("released");
+    await eventually(
+      "its lease is revoked",
+      async () => Number((await leaseClient.leaseTimeToLive({ ID })).TTL) === -1,
+    );
+  });
+
   test("of a long lock leaves no etcd lease behind, and neither does its release", async ({
     server,
     client,
