@@ -1,0 +1,83 @@
+/** Two hosts run each example of docs/common-mistakes.md. Their work must overlap with the wrong code, and only then. */
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { Readable, Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { compileFunction } from "node:vm";
+import { expect, test } from "vitest";
+import { createStage, startedClient } from "../../unit/locker/stage.js";
+import { root } from "../package/installed.ts";
+
+const WORK_MS = 8_000;
+const page = readFileSync(`${root}docs/common-mistakes.md`, "utf8");
+const mistakes = [
+  ...page.matchAll(/^## (.*)\n([^]*?)```javascript\n\/\/ Wrong\n([^`]*)\/\/ Right\n([^`]*)```/gm),
+].map(([, name, text = "", wrong = "", right = ""]) => ({
+  name,
+  wrong,
+  right,
+  warnings: /(no|without a) warning/.test(text) ? [] : [/warns with `(\w+)`/.exec(text)?.[1]],
+}));
+
+async function runOnTwoHosts(code: string): Promise<{ mostAtOnce: number; warnings: readonly string[] }> {
+  const stage = createStage();
+  const { time } = stage;
+  const hosts = [
+    await startedClient(stage, { waitMs: 60_000 }),
+    await startedClient(stage, { waitMs: 60_000 }),
+  ];
+  const failure = new Error("a bad page");
+  const working = new Set<unknown>();
+  let mostAtOnce = 0;
+
+  const runs = hosts.map(async ({ locker }) => {
+    const start = (): void => void (mostAtOnce = Math.max(mostAtOnce, working.add(locker).size));
+    const stop = (): void => void working.delete(locker);
+    const work = (signal?: AbortSignal): Promise<void> => {
+      start();
+      signal?.addEventListener("abort", stop);
+      return time.sleep(WORK_MS).then(stop);
+    };
+    const shutdown = new AbortController();
+    void time.sleep(WORK_MS).then(() => shutdown.abort());
+
+    const names = {
+      locker,
+      once,
+      pipeline,
+      invoices: [1],
+      charge: () => work(),
+      rebuild: (options?: { signal: AbortSignal }) => work(options?.signal),
+      sleep: time.sleep,
+      rows: Readable.from(["row"]),
+      file: new Writable({ write: (_row, _encoding, done) => void work().finally(done) }),
+      pages: ["good", "bad"],
+      load: (name: string, options?: { signal: AbortSignal }) =>
+        name === "bad" ? Promise.reject(failure) : work(options?.signal),
+      deposit: start,
+      db: { transaction: async (body: () => unknown) => Promise.resolve(body()).then(() => work()) },
+      consumer: { start, stop },
+      shutdown: shutdown.signal,
+    };
+    const example = compileFunction(`return (async () => { ${code} })()`, Object.keys(names));
+    await (example(...Object.values(names)) as Promise<void>).catch((error: unknown) =>
+      expect(error).toBeOneOf([failure, expect.objectContaining({ code: "TIMEOUT" })]),
+    );
+  });
+  await stage.wait(Promise.all(runs));
+
+  const warnings = hosts.flatMap(({ events }) => events("warning").map((warning) => warning.code));
+  return { mostAtOnce, warnings: [...new Set(warnings)] };
+}
+
+test("every example is found", () => {
+  expect(mistakes).toHaveLength(page.split("// Wrong").length - 1);
+});
+
+test.each(mistakes)("$name", async ({ wrong, right, warnings }) => {
+  expect(await runOnTwoHosts(wrong)).toEqual({ mostAtOnce: 2, warnings });
+  expect(await runOnTwoHosts(right)).toEqual({
+    mostAtOnce: 1,
+    warnings: right.includes("timeoutMs") ? ["LONG_HOLD"] : [],
+  });
+});
