@@ -1,4 +1,5 @@
 /** Turns arbitrary values and thrown errors into text that is safe to log. */
+import { withoutQuotedInputs } from "./quoted-inputs.js";
 import { textWithoutPasswords, withoutPasswords } from "./secrets.js";
 
 /** A value for an error message: one short line without passwords. */
@@ -50,7 +51,7 @@ export function causeChainOf(error: unknown): readonly unknown[] {
 /** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". */
 export function describeError(error: unknown): string {
   const text = causeChainOf(error)
-    .map(messageOf)
+    .map((each, _, chain) => withoutQuotedInputs(messageOf(each), chain))
     .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
   return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
 }
@@ -60,11 +61,14 @@ export function describeStack(error: unknown): string | undefined {
   try {
     if (!(error instanceof Error)) return undefined;
     return causeChainOf(error)
-      .map((each) => {
+      .map((each, _, chain) => {
         const message = messageOf(each);
         const stack = each instanceof Error ? String(each.stack) : message;
-        // An AggregateError has its details outside of its stack.
-        const text = stack.includes(message) ? stack : `${message}\n${stack}`;
+        const shown = withoutQuotedInputs(message, chain);
+        // An AggregateError has its details outside of its stack, and Knex rewrites a message after the stack was captured.
+        const text = stack.includes(message)
+          ? stack.replace(message, () => shown)
+          : `${shown}\n${withoutQuotedInputs(stack, chain)}`;
         return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
       })
       .join("\nCaused by: ");
