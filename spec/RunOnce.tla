@@ -1,7 +1,11 @@
 ------------------------------- MODULE RunOnce -------------------------------
-(* A scheduled time of a job starts at most once.  The lock is taken as given: it has one holder at a time, who may lose
+(* An attempt of a job starts at most once.  The lock is taken as given: it has one holder at a time, who may lose
    it at any moment, and notices that when it checks.  All scheduled times are in the past, so a server that loses data
-   has lost it after each of them.  Retries, pauses and membership changes are left to the simulation.             *)
+   has lost it after each of them.
+
+   Due, retried and requested attempts take the same steps, and differ only in what they claim.  A "time" below stands
+   for any of these claims, each of which only grows: a scheduled time with the number of its attempt, or the revision
+   of a request.  Withdrawals, periods, pauses and membership changes are left to the simulation.                  *)
 EXTENDS Protocol, TLC
 CONSTANTS Server, Host,
           Scheduled,    \* scheduled times, all above 1, which is the run before them
@@ -11,23 +15,26 @@ VARIABLES claim,        \* the claim in each server's copy of the job record; 0 
           intact,       \* the servers that have lost nothing
           holder,
           at, step,     \* hosts: the scheduled time, and how far they are
+          keeps,        \* TRUE if the holder has kept the lock since its previous attempt
           answers,
           acks,         \* hosts: the servers that have merged their claim
           merges,       \* writes in flight: claim and server
           starts        \* how often each time has started
-vars == <<claim, intact, holder, at, step, answers, acks, merges, starts>>
+vars == <<claim, intact, holder, at, step, answers, acks, merges, starts, keeps>>
 
 Nothing == [s \in Server |-> "none"]
 Init == /\ claim = [s \in Server |-> 1] /\ intact = Server /\ holder = Nobody /\ at \in [Host -> Scheduled]
         /\ step = [h \in Host |-> "waits"] /\ answers = [h \in Host |-> Nothing]
-        /\ acks = [h \in Host |-> {}] /\ merges = {} /\ starts = [t \in Scheduled |-> 0]
+        /\ acks = [h \in Host |-> {}] /\ merges = {} /\ starts = [t \in Scheduled |-> 0] /\ keeps = FALSE
 
 \* World: a host wins the lock.
 Win(h) == /\ holder = Nobody /\ step[h] = "waits" /\ holder' = h /\ step' = [step EXCEPT ![h] = "reads"]
           /\ answers' = IF Rule("the last run is read under the lock") THEN [answers EXCEPT ![h] = Nothing] ELSE answers
           /\ UNCHANGED <<claim, intact, at, acks, merges, starts>>
 \* World: the lock expires, is released, or is deleted by an operator.
-LockEnds == holder # Nobody /\ holder' = Nobody /\ UNCHANGED <<claim, intact, at, step, answers, acks, merges, starts>>
+LockEnds == holder # Nobody /\ holder' = Nobody
+            /\ keeps' = (keeps /\ ~Rule("only a host that kept its lock knows what has run"))
+            /\ UNCHANGED <<claim, intact, at, step, answers, acks, merges, starts>>
 
 \* src/protocol/last-run.ts lastRunAnswer
 LastRunAnswer(s, time) == IF claim[s] >= time THEN "done"
@@ -43,14 +50,14 @@ ReadJob(h, s) ==
 WriteJob(time) == merges' = merges \cup {<<time, s>> : s \in Server}
 
 (* A server that has not answered may turn out to be a fault. *)
-\* src/jobs/run-once.ts claimRun
+\* src/jobs/start.ts claimRun
 ClaimRun(h) ==
   /\ step[h] = "reads" /\ answers' = [answers EXCEPT ![h] = Nothing]
   /\ \E given \in {answers[h], [s \in Server |-> IF answers[h][s] = "none" THEN "fault" ELSE answers[h][s]]} :
        LET verdict == TallyLastRun(given, "scheduled", Majority(Server)) IN
        /\ verdict \in {"done", "due", "unknown", "inconclusive"}
        /\ IF holder # h THEN step' = [step EXCEPT ![h] = "waits"] /\ UNCHANGED merges
-          ELSE IF verdict = "done" \/ (verdict # "due" /\ IfUnknown = "skip")
+          ELSE IF verdict = "done" \/ (verdict # "due" /\ IfUnknown = "skip" /\ ~keeps)
                THEN step' = [step EXCEPT ![h] = "done"] /\ UNCHANGED merges
           ELSE step' = [step EXCEPT ![h] = "claims"] /\ WriteJob(at[h])
   /\ UNCHANGED <<claim, intact, holder, at, acks, starts>>
@@ -67,22 +74,32 @@ MergeJobs(time, s) ==
 WriteBack(from, to) == /\ LosesData /\ claim[from] > claim[to] /\ claim' = [claim EXCEPT ![to] = claim[from]]
                        /\ UNCHANGED <<intact, holder, at, step, answers, acks, merges, starts>>
 
-\* src/jobs/run-once.ts runOnce
-StartJob(h) == /\ step[h] = "claims" /\ Cardinality(acks[h]) >= Majority(Server) /\ step' = [step EXCEPT ![h] = "done"]
+\* src/jobs/start.ts claimRun
+StartJob(h) == /\ step[h] = "claims" /\ Cardinality(acks[h]) >= Majority(Server)
+               /\ step' = [step EXCEPT ![h] = IF holder = h THEN "runs" ELSE "done"]
                /\ acks' = [acks EXCEPT ![h] = {}]
                /\ starts' = IF holder = h \/ ~Rule("the lease is checked after the record")
                             THEN [starts EXCEPT ![at[h]] = @ + 1] ELSE starts
                /\ UNCHANGED <<claim, intact, holder, at, answers, merges>>
 
+(* The attempt has failed.  A host that has kept the lock knows that nobody else has run the job since, so it goes on
+   even if the servers can't tell.  Otherwise it competes for the retry like any other host. *)
+\* src/jobs/attempts.ts retryOf
+Retry(h) == /\ step[h] = "runs" /\ at[h] + 1 \in Scheduled /\ at' = [at EXCEPT ![h] = @ + 1]
+            /\ step' = [step EXCEPT ![h] = IF holder = h THEN "reads" ELSE "waits"]
+            /\ keeps' = (keeps \/ holder = h) /\ UNCHANGED <<claim, intact, holder, answers, acks, merges, starts>>
+
 \* World: a server restarts empty, or from an old snapshot.
 LoseData(s) == /\ LosesData /\ (\E older \in {0, 1} : claim' = [claim EXCEPT ![s] = older]) /\ intact' = intact \ {s}
              /\ UNCHANGED <<holder, at, step, answers, acks, merges, starts>>
 
-Next == \/ \E h \in Host : Win(h) \/ ClaimRun(h) \/ StartJob(h)
-        \/ \E h \in Host, s \in Server : ReadJob(h, s)
-        \/ \E m \in merges : MergeJobs(m[1], m[2])
-        \/ \E s, other \in Server : WriteBack(s, other)
-        \/ \E s \in Server : LoseData(s)
+Next == \/ /\ \/ \E h \in Host : Win(h) \/ ClaimRun(h) \/ StartJob(h)
+              \/ \E h \in Host, s \in Server : ReadJob(h, s)
+              \/ \E m \in merges : MergeJobs(m[1], m[2])
+              \/ \E s, other \in Server : WriteBack(s, other)
+              \/ \E s \in Server : LoseData(s)
+           /\ UNCHANGED keeps
+        \/ \E h \in Host : Retry(h)
         \/ LockEnds
 Spec == Init /\ [][Next]_vars
 

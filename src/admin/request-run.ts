@@ -382,7 +382,12 @@ class PendingRequest {
     if (this.#core.endpoints.some((endpoint) => endpoint.state() === "quarantined")) {
       return "a backend is quarantined, so no host may have been able to get its lock; run quorum-lock check";
     }
-    return `no host took the request within ${seconds(waitMs)}. No host that schedules it seems to be alive; the last one to start was ${label}`;
+    const last = latestStarted(this.#record.runs);
+    const noHost = `no host took the request within ${seconds(waitMs)}`;
+    if (last !== undefined && last.endedMs === undefined) {
+      return `${noHost}. Either ${last.label} has died, or it is waiting for an interrupted run that is still going there`;
+    }
+    return `${noHost}. No host that schedules it seems to be alive; the last one to start was ${label}`;
   }
 
   /** Several hosts may have tried to take the request. Only the last one can have started the job. */

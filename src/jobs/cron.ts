@@ -25,6 +25,8 @@ const SAMPLES = 12;
 /** A parsed expression takes about 80 kB, because croner has a flag for each of 10,000 years. So few are kept. */
 const MAX_PARSED = 16;
 
+/** Even a repeated `import()` takes real time, which a `runOnce` in virtual time doesn't have. */
+let loadedCron: CronClass | undefined;
 const parsed = new Map<string, Croner.Cron>();
 const validTimeZones = new Set<string>();
 
@@ -32,7 +34,7 @@ const validTimeZones = new Set<string>();
 export async function parseCron({ cron, timeZone }: CronText): Promise<CronSchedule> {
   if (typeof cron !== "string") throw new InvalidOptionError("cron", 'a string such as "0 3 * * *"', cron);
   checkTimeZone(timeZone);
-  return new CronSchedule(await loadCroner(), { cron, timeZone });
+  return new CronSchedule((loadedCron ??= await loadCroner()), { cron, timeZone });
 }
 
 export class CronSchedule implements CronText {
@@ -61,6 +63,14 @@ export class CronSchedule implements CronText {
     const [last] = this.#parsed().previousRuns(1, new Date(ms + 1));
     this.#interval = { lastMs: last?.getTime() ?? -Infinity, nextMs: this.next(ms) };
     return this.#interval;
+  }
+
+  /** The scheduled time that a trigger at `nowMs` stands for; -Infinity if there is none. */
+  triggeredAt(nowMs: number, clockSkewMs: number): number {
+    const { lastMs, nextMs } = this.around(nowMs);
+    // The scheduler may run on another host, whose clock is slightly ahead.
+    const isEarly = nextMs - nowMs <= clockSkewMs && nowMs - lastMs > 2 * clockSkewMs;
+    return isEarly ? nextMs : lastMs;
   }
 
   /** The first scheduled time after `ms`; Infinity if there is none. */

@@ -4,7 +4,7 @@ import type { JobReport } from "../locker/report/job.js";
 import { mayHaveRequest } from "../protocol/run-request.js";
 import { FREQUENT_POLL_MS, JobPoll } from "./job-poll.js";
 import { checkJobName, INBOX, readJob } from "./job-store.js";
-import type { JobContext } from "./run-once.js";
+import type { JobContext } from "./start.js";
 import {
   resolveSchedule,
   type ScheduledFunction,

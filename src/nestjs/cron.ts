@@ -14,7 +14,7 @@ export interface CronOptions extends Omit<ScheduleOptions, "cron" | "timeZone"> 
   readonly timeZone?: string | undefined;
   /** If true, this instance does not schedule the job. Default: false. */
   readonly disabled?: boolean | undefined;
-  /** Accepted for compatibility with `@nestjs/schedule`. It has no effect, because runs never overlap. */
+  /** Accepted for compatibility with `@nestjs/schedule`. It has no effect, because a run always waits for the previous one. */
   readonly waitForCompletion?: boolean | undefined;
 }
 

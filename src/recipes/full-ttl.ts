@@ -37,8 +37,8 @@ const NOT_EXTENDED =
   "it was granted, but could not be extended to its full TTL, so it is being released. If this locker closes before " +
   "the backends recover, check the key with quorum-lock inspect";
 
-export function hasLongTtl({ clockBounds }: LockerCore, { ttlMs }: ResolvedAcquire): boolean {
-  return ttlMs > clockBounds.maxValidityMs;
+export function hasLongTtl({ resolved }: LockerCore, { ttlMs }: ResolvedAcquire): boolean {
+  return ttlMs > resolved.deployment.maxValidityMs;
 }
 
 /**

@@ -3,7 +3,7 @@ import type { Edit } from "./edit.ts";
 
 const CATCH_UP = "src/protocol/catch-up";
 const SCHEDULE = "src/jobs/schedule";
-const RUN_ONCE = "src/jobs/run-once";
+const START = "src/jobs/start";
 const RUN_OPTIONS = "src/jobs/run-options";
 const JOB_VIEW = "src/jobs/job-view";
 const JOB_RECORD = "src/protocol/job-record";
@@ -33,7 +33,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: RUN_OPTIONS, find: 'retries > 0 ? "run" : defaultIfUnknown', put: '"skip"' },
   ],
   "the lock is checked after the claim": [
-    { file: RUN_ONCE, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
+    { file: START, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
   ],
   "a run in the future is reported": [{ file: CATCH_UP, find: "claimedMs > latestMs", put: "false" }],
   "a job without history warns if the servers may have lost it": [
@@ -77,7 +77,6 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
 };
 
 const REQUEST = "src/protocol/run-request";
-const TAKE = "src/jobs/take-request";
 
 /** One bug for each rule of run requests, for the worlds of `simulation/slow/requests.test.ts`. */
 export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
@@ -95,17 +94,21 @@ export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     },
   ],
   "the request is read again under the lock": [
-    { file: TAKE, find: 'snapshot.verdict !== "due" || ', put: "" },
+    {
+      file: START,
+      find: "obstacleOf(run, snapshot,",
+      put: 'obstacleOf(run, cause.kind === "requested" ? { ...snapshot, verdict: "due" } : snapshot,',
+    },
   ],
   "the lock is checked after a request is taken": [
-    { file: TAKE, find: "const hasLock = lossOf(lease) === undefined;", put: "const hasLock = true;" },
+    { file: START, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
   ],
   "a request expires": [{ file: REQUEST, find: "nowMs >= request.deadlineMs", put: "false" }],
   "a cancelled request starts nothing": [
     { file: REQUEST, find: "if (stored.isCancelled)", put: "if (false)" },
   ],
   "a host looks for a cancellation after it has taken a request": [
-    { file: TAKE, find: "hasLock && obstacle === undefined", put: "hasLock" },
+    { file: START, find: "vetoAfterClaim(cause, tracker, clocksOf(lease))", put: "undefined" },
   ],
   "the operator cancels a request that a host has withdrawn": [
     {

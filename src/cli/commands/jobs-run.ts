@@ -45,6 +45,11 @@ export async function runJob(locker: Locker, name: string, args: Arguments): Pro
     const waitMs = args.number("wait");
     const plan = await locker.admin.planRun(name, { scheduledAt: wantedRun(args) });
     printError(planText(name, plan));
+    if (plan.repeats?.outcome === "interrupted") {
+      printError(
+        `that run was interrupted, but may still be running on ${keyText(plan.repeats.label)} without its lock. Another host would start beside it`,
+      );
+    }
     if (plan.hasSucceeded) await confirm("jobs", args, "That run has already succeeded. Run it again?");
 
     for (const each of ENDING_SIGNALS) process.once(each, () => stopping.abort(each));
@@ -76,7 +81,9 @@ export function reportRun(name: string, run: RunReport, isQuiet: boolean): numbe
     if (reason !== undefined) printError(reason);
     return EXIT.ok.code;
   }
-  printError(`${text}: ${reason === undefined ? "its host died or lost the lock" : keyText(reason)}`);
+  printError(
+    `${text}: ${reason === undefined ? "its host died, or lost the lock and may still be running it" : keyText(reason)}`,
+  );
   return EXIT.problem.code;
 }
 

@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Locker } from "../../api/locker.js";
 import { LeaseLostError, LockHeldError } from "../../errors/errors.js";
-import type { NotRun } from "../../jobs/run-once.js";
+import type { NotRun } from "../../jobs/run-outcome.js";
 import { JobInterruptedError } from "../../jobs/run-tracker.js";
 import type { Lease } from "../../locker/report/lease.js";
 import type { LockRequest } from "./lock-request.js";

@@ -522,8 +522,8 @@ describe("a key of which no backend remembers a run", () => {
 describe("what runOnce refuses", () => {
   const at = createStage().time.process().wallMs();
   it.each([
-    [{}, "scheduledAt must be set unless everyMs is set"],
-    [{ scheduledAt: new Date(at), everyMs: 1 }, "scheduledAt must be set unless everyMs is set"],
+    [{}, "scheduledAt must be set unless cron or everyMs is set"],
+    [{ scheduledAt: new Date(at), everyMs: 1 }, "scheduledAt must be set unless cron or everyMs is set"],
     [{ scheduledAt: new Date(Number.NaN) }, "scheduledAt must be a valid Date"],
     [{ scheduledAt: "now" }, "scheduledAt must be a valid Date"],
     [

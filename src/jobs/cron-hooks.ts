@@ -1,27 +1,18 @@
-/** A run that an external scheduler such as cron starts, with the schedule stored so that a missing run is noticed. */
-import { NO_JOB, type JobRecord } from "../protocol/job-record.js";
+/** Stores the schedule of a job that an external scheduler such as cron starts, so that a missing run is noticed. */
+import type { LockerCore } from "../locker/core.js";
+import type { JobRecord } from "../protocol/job-record.js";
 import { labelOf } from "../protocol/owner.js";
 import type { CronSchedule } from "./cron.js";
-import type { RunOnceOptions } from "./run-once-options.js";
-import { runOnce, type JobContext, type RunOutcome } from "./run-once.js";
-import type { ScheduledRun } from "./run-options.js";
-import type { ScheduleHooks } from "./run-tracker.js";
+import type { RunHooks } from "./run-tracker.js";
 import { countMissed, hasSchedule, otherScheduleText, withNextRun, withSchedule } from "./stored-schedule.js";
 import { missedText, warnAboutJob } from "./warn.js";
 
-export interface CronRun extends RunOnceOptions {
-  readonly times: CronSchedule;
-  readonly scheduledAt: Date;
-}
-
-export function runByCron<T>(
-  context: JobContext,
+export function cronHooks(
+  core: LockerCore,
   name: string,
-  { times, ...options }: CronRun,
-  job: (run: ScheduledRun) => T | Promise<T>,
-): Promise<RunOutcome<T>> {
-  const { core } = context;
-  const scheduledMs = options.scheduledAt.getTime();
+  { times, scheduledAt }: { readonly times: CronSchedule; readonly scheduledAt: Date },
+): Pick<RunHooks, "amend" | "countMissed"> {
+  const scheduledMs = scheduledAt.getTime();
   const label = labelOf(core.resolved.ownerSuffix) ?? "";
 
   const amend = (record: JobRecord): JobRecord => {
@@ -40,11 +31,5 @@ export function runByCron<T>(
     return missed;
   };
 
-  const hooks: ScheduleHooks = {
-    known: () => NO_JOB,
-    amend,
-    countMissed: reportMissed,
-    onRecord: () => undefined,
-  };
-  return runOnce({ ...context, hooks }, name, options, job);
+  return { amend, countMissed: reportMissed };
 }
