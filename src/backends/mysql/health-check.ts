@@ -20,7 +20,8 @@ export function health(
     database = "",
     others,
   ] = row;
-  const table = quoted(tableParts.length > 1 ? tableParts : [database, ...tableParts]);
+  const qualified = tableParts.length > 1 ? tableParts : [database, ...tableParts];
+  const table = quoted(qualified);
   const [product, needed] = /mariadb/i.test(version) ? ["MariaDB", "10.5"] : ["MySQL", "8.0"];
   const number = version.replace(/-.*$/, "");
 
@@ -33,7 +34,7 @@ export function health(
       disk(flush),
       ...binlog(logBin, syncBinlog),
       storage(engine, table),
-      ...(others === "0" ? [] : [sharedDatabase({ table, name: tableParts.at(-1) ?? "", user }, engine)]),
+      ...(others === "0" ? [] : [sharedDatabase(qualified, user, engine)]),
       ...(denied ? [access(table, user)] : []),
     ],
   };
@@ -69,12 +70,16 @@ function storage(engine: string | undefined, table: string): Finding {
 }
 
 function sharedDatabase(
-  { table, name, user }: Readonly<Record<"table" | "name" | "user", string>>,
+  [database = "", name = ""]: readonly string[],
+  user: string,
   engine: string | undefined,
 ): Finding {
+  const table = quoted([database, name]);
   const text = `the table ${table} shares a database with application tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
-  const place = `quorum_lock.${name}`;
-  const move = engine === undefined ? "" : `${moveTable(table, ["quorum_lock", name], user)}; then `;
+  // With a fixed name, staging and production on one server would share job records, and skip each other's runs.
+  const own = `quorum_lock_${database.replaceAll(/\W/g, "_")}`;
+  const place = `${own}.${name}`;
+  const move = engine === undefined ? "" : `${moveTable(table, [own, name], user)}; then `;
   return warning("storage", text, `${move}append ?table=${place} to its URL in all clients`);
 }
 
