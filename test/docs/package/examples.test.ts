@@ -66,6 +66,7 @@ describe("examples", () => {
       "node-zookeeper-client",
       "@types/node-zookeeper-client",
       "bullmq",
+      "knex",
       "croner",
       "node-cron",
       "@nestjs/common",
@@ -129,12 +130,9 @@ describe("examples", () => {
     ]);
   });
 
-  test.each([
-    ["the fencing page refuses the stale write", "docs/fencing.md", "STALE_TOKEN 120\n"],
-    ["the recipes refreshes the token once", "docs/recipes.md", "refreshing\n"],
-  ])("of %s when it is run", async (_, page, said) => {
-    await project.write("example.mjs", blocks(page, ["js"])[0]?.code ?? "");
-    expect(await project.run(process.execPath, ["example.mjs"])).toBe(said);
+  test("of the fencing page refuse the stale write", async () => {
+    await project.write("example.mjs", blocks("docs/fencing.md", ["js"])[0]?.code ?? "");
+    expect(await project.run(process.execPath, ["example.mjs"])).toBe("STALE_TOKEN 120\n");
   });
 });
 

@@ -1,0 +1,52 @@
+/**
+ * One application process for recipes.test.ts. It runs the recipes on request, and forwards the functions that they only
+ * declare to the test.
+ */
+import { randomUUID } from "node:crypto";
+import { EventEmitter, once } from "node:events";
+import { openLocker } from "quorum-lock/config";
+
+const locker = await openLocker();
+const replies = new EventEmitter().setMaxListeners(0);
+
+for (const name of process.argv.slice(2)) {
+  globalThis[name] = async (argument) => {
+    const id = randomUUID();
+    process.send({ id, name, argument });
+    const [{ value, error }] = await once(replies, id);
+    if (error !== undefined) throw new Error(error);
+    return value;
+  };
+}
+
+const times = (count, call) => Promise.all(Array.from({ length: count }, call));
+
+const commands = {
+  async deposit({ file, count }) {
+    const { deposit } = await import(file);
+    const { default: knex } = await import("knex");
+    const db = knex({ client: "pg", connection: process.env.QUORUM_LOCK_BACKENDS });
+    await times(count, () => deposit(locker, db, "7", 10));
+  },
+
+  async accessToken(callers) {
+    const { accessToken } = await import("./oauth.mjs");
+    let locks = 0;
+    locker.on("acquired", () => locks++);
+    const answers = await times(callers, () => accessToken(locker).catch(({ message }) => message));
+    return { answers: [...new Set(answers)], locks };
+  },
+
+  async encodeVideos(connection) {
+    const { encodeVideos } = await import("./bullmq.mjs");
+    // A worker whose job has stalled reports that it can't complete the job.
+    encodeVideos(locker, connection).on("error", () => undefined);
+  },
+};
+
+process.on("message", async ({ command, argument, ...reply }) => {
+  if (command === undefined) replies.emit(reply.id, reply);
+  else process.send({ result: await commands[command](argument) });
+});
+process.on("disconnect", () => process.exit());
+process.send({ result: "ready" });

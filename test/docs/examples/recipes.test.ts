@@ -1,0 +1,182 @@
+/** The recipes of the docs, each in the situation that it is for. */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Queue } from "bullmq";
+import pg from "pg";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startRedis } from "../../tools/servers/redis-server.ts";
+import { respCall } from "../../tools/servers/resp-call.ts";
+import type { RunningServer } from "../../tools/servers/running-server.ts";
+import { startPostgres } from "../../tools/servers/start-sql.ts";
+import { install, root, type Installed } from "../package/installed.ts";
+
+const DEADLINE_MS = 30_000;
+
+let project: Installed;
+beforeAll(async () => {
+  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql"]);
+  const deposit = recipe("Lock around a transaction");
+  const files = {
+    "deposit.mts": deposit,
+    "unguarded-deposit.mts": deposit.replace(/await guardPostgres.*/, ""),
+    "oauth.mts": recipe("Refresh an OAuth token"),
+    "bullmq.mts": recipe("Prevent overlapping BullMQ").replace(
+      "{ connection }",
+      "{ connection, stalledInterval: 100 }",
+    ),
+    "next.mts": recipe("Next.js"),
+    "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
+  };
+  for (const [file, code] of Object.entries(files)) await project.write(file, code);
+  await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", ...Object.keys(files)]);
+  await project.write("host.mjs", readFileSync(new URL("recipe-host.mjs", import.meta.url), "utf8"));
+});
+afterAll(() => project?.remove());
+
+await describeWithServer("postgres", "two processes", () => {
+  let server: RunningServer;
+  beforeAll(async () => {
+    server = await startPostgres();
+  });
+  afterAll(() => server?.stop());
+
+  test.each(["./deposit.mjs", "./unguarded-deposit.mjs"])("lose no update with %s", async (file) => {
+    const pool = new pg.Pool({ connectionString: server.url });
+    onTestFinished(() => pool.end());
+    await pool.query(postgresMarksSchema());
+    await pool.query("DROP TABLE IF EXISTS accounts; CREATE TABLE accounts AS SELECT '7' id, 0 balance");
+
+    const hosts = await Promise.all([startHost(server), startHost(server)]);
+    await Promise.all(hosts.map((run) => run("deposit", { file, count: 10 })));
+    expect((await pool.query("SELECT balance FROM accounts")).rows).toEqual([{ balance: 200 }]);
+  });
+
+  test("refresh an OAuth token once for 1,000 callers, even after a failed refresh", async () => {
+    let tokens: unknown = { access: "old", refresh: "first", expiresAtMs: 0 };
+    const loadTokens = vi.fn(async () => tokens);
+    const requestTokens = vi.fn(async () => {
+      await vi.waitUntil(() => loadTokens.mock.calls.length > 1_000, DEADLINE_MS);
+      return { access: "new", refresh: "second", expiresAtMs: Date.now() + 3_600_000 };
+    });
+    const declared = { loadTokens, requestTokens, saveTokens: async (fresh: unknown) => (tokens = fresh) };
+    const [a, b] = await Promise.all([startHost(server, declared), startHost(server, declared)]);
+
+    requestTokens.mockRejectedValueOnce(new Error("provider is down"));
+    expect(await a("accessToken", 1)).toMatchObject({ answers: ["provider is down"] });
+    vi.clearAllMocks();
+
+    for (const outcome of await Promise.all([a("accessToken", 500), b("accessToken", 500)])) {
+      expect(outcome).toEqual({ answers: ["new"], locks: 1 });
+    }
+    expect(requestTokens.mock.calls).toEqual([["first"]]);
+  });
+});
+
+await describeWithServer("redis-7", "two BullMQ workers", () => {
+  test("encode a video once, even if its job stalls", async () => {
+    const server = await startRedis();
+    onTestFinished(() => server.stop());
+    const connection = { host: "127.0.0.1", port: server.port };
+    const queue = new Queue("videos", { connection });
+    onTestFinished(() => queue.close());
+    await queue.add("encode", { id: "7" }, { jobId: "job" });
+
+    let isEncoded = false;
+    const encode = vi.fn(async () => undefined);
+    encode.mockImplementationOnce(async () => {
+      // A job stalls when BullMQ's own lock expires.
+      await respCall({ port: server.port, timeoutMs: DEADLINE_MS }, ["DEL", "bull:videos:job:lock"]);
+      await vi.waitUntil(async () => (await queue.getJob("job"))?.attemptsStarted === 2, DEADLINE_MS);
+    });
+    const declared = {
+      encode,
+      isEncoded: async () => isEncoded,
+      markEncoded: async () => (isEncoded = true),
+    };
+    const hosts = await Promise.all([startHost(server, declared), startHost(server, declared)]);
+    await Promise.all(hosts.map((run) => run("encodeVideos", connection)));
+
+    await vi.waitUntil(() => queue.getCompletedCount(), DEADLINE_MS);
+    expect(encode).toHaveBeenCalledOnce();
+  });
+});
+
+test("a pod without backends refuses to migrate", async () => {
+  const [flags = ""] = /run .* --(?= )/.exec(recipe("Run migrations")) ?? [];
+  const args = [join(root, "./dist/bin/main.js"), ...flags.split(" "), "true"];
+  const env = { QUORUM_LOCK_BACKENDS: undefined, XDG_STATE_HOME: project.dir };
+  await expect(project.run(process.execPath, args, env)).rejects.toThrow("none is configured");
+});
+
+test("Next.js keeps its locker across reloads, but not a failure to open it", async () => {
+  const printed = await runModule(`
+    const [first, reloaded] = [await import("./next.mjs?1"), await import("./next.mjs?2")];
+    delete process.env.QUORUM_LOCK_BACKENDS;
+    const { code } = await first.getLocker().catch((error) => error);
+    process.env.QUORUM_LOCK_BACKENDS = "memory:";
+    console.log(code, String((await first.getLocker()) === (await reloaded.getLocker())));
+  `);
+  expect(printed).toBe("INVALID_CONFIG true\n");
+});
+
+test("an incremental job exports a row that is timestamped before a run, but committed after it", async () => {
+  const printed = await runModule(`
+    import { openLocker } from "quorum-lock/config";
+    import { scheduleExport } from "./export.mjs";
+
+    const committed = [];
+    const locker = await openLocker({ backends: ["memory:"] });
+    // Only the two runs below start, whatever the time is now.
+    let run;
+    scheduleExport({ schedule: (name, options, job) => (run = job) }, async (after, until) => {
+      for (const { id, at } of committed) if (at > after && at <= until) console.log(id);
+    });
+    const hour = new Date().setMinutes(0, 0, 0) - 3_600_000;
+    await locker.runOnce("export", { scheduledAt: new Date(hour) }, run);
+    committed.push({ id: "late", at: hour - 1_000 });
+    await locker.runOnce("export", { scheduledAt: new Date(hour + 3_600_000) }, run);
+    await locker.close();
+  `);
+  expect(printed).toBe("late\n");
+});
+
+/** The first block of code under the heading that starts with these words. */
+function recipe(heading: string, page = "docs/recipes.md"): string {
+  const [, section = ""] = readFileSync(join(root, page), "utf8").split(`\n## ${heading}`);
+  return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no recipe "${heading}"`);
+}
+
+function runModule(code: string): Promise<string> {
+  return project.run(process.execPath, ["--input-type=module", "--eval", code]);
+}
+
+type HostMessage = { id: string; name: string; argument: unknown } | { result: unknown };
+
+/** Starts recipe-host.mjs, and returns a function that runs one of its commands. */
+async function startHost(
+  { url }: RunningServer,
+  declared: Readonly<Record<string, (argument: unknown) => Promise<unknown>>> = {},
+): Promise<(command: string, argument: unknown) => Promise<unknown>> {
+  const env = { ...process.env, QUORUM_LOCK_BACKENDS: url, NODE_NO_WARNINGS: "1" };
+  const child = fork(join(project.dir, "host.mjs"), Object.keys(declared), { env });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  child.on("message", (message: HostMessage) => {
+    if (!("name" in message)) return void child.emit("result", message.result);
+    void declared[message.name]?.(message.argument).then(
+      (value) => child.send({ id: message.id, value }),
+      (error: Error) => child.send({ id: message.id, error: error.message }),
+    );
+  });
+  const result = async (): Promise<unknown> =>
+    (await once(child, "result", { signal: AbortSignal.timeout(2 * DEADLINE_MS) }))[0];
+
+  await result();
+  return (command, argument) => {
+    child.send({ command, argument });
+    return result();
+  };
+}
