@@ -15,7 +15,7 @@ function blocksOf(heading: string): readonly string[] {
   return [...section.matchAll(/^```\w+\n([\s\S]*?)^```$/gm)].map(([, code = ""]) => code);
 }
 
-/** A newer holder writes, and then an older one. */
+/** A newer holder reads, and then an older one writes. */
 const LEASES = `
 const newer = { key: "7", token: 20 };
 const older = { key: "7", token: 10 };
@@ -23,39 +23,47 @@ const older = { key: "7", token: 10 };
 
 const REDIS = `
 import { Redis } from "ioredis";
-import { deposit, setBalance } from "./redis.mjs";
+import { deposit, getBalance, setBalance } from "./redis.mjs";
 ${LEASES}
 const client = new Redis(process.env.REDIS_URL);
-await setBalance(client, newer, 100);
-await deposit(client, newer, 20);
+await setBalance(client, older, 100);
+const balance = await getBalance(client, newer);
 const codes = await Promise.all([
   setBalance(client, older, 1).catch(({ code }) => code),
   deposit(client, older, 1).catch(({ code }) => code),
 ]);
+await setBalance(client, newer, balance + 10);
+await deposit(client, newer, 10);
 console.log(codes.join(), await client.get("{7}:balance"));
 client.disconnect();
 `;
 
 const HTTP = `
 import { guardInProcess, memoryMarks } from "quorum-lock/guard/in-process";
-import { setBalance } from "./client.mjs";
+import { getBalance, setBalance } from "./client.mjs";
 import { createBank } from "./server.mjs";
 ${LEASES}
 const highest = memoryMarks();
 const written = [];
-const server = createBank((lease, balance) => {
-  // A newer holder writes after the first check.
-  if (balance === 3) guardInProcess(highest, { key: "7", token: 30 });
-  guardInProcess(highest, lease);
-  written.push(balance);
+const server = createBank({
+  getBalance(lease) {
+    guardInProcess(highest, lease);
+    return 100;
+  },
+  setBalance(lease, balance) {
+    // A newer holder writes after the first check.
+    if (balance === 3) guardInProcess(highest, { key: "7", token: 30 });
+    guardInProcess(highest, lease);
+    written.push(balance);
+  },
 });
 await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
 globalThis.address = "http://127.0.0.1:" + server.address().port;
-const statuses = [];
-for (const [lease, balance] of [[newer, 1], [older, 2], [newer, 3]]) {
-  statuses.push((await setBalance(lease, balance)).status);
+const outcomes = [await getBalance(newer)];
+for (const [lease, balance] of [[older, 1], [newer, 2], [newer, 3]]) {
+  outcomes.push(await setBalance(lease, balance).then(() => "ok", ({ message }) => message.slice(-3)));
 }
-console.log(statuses.join(), written.join());
+console.log(outcomes.join(), written.join());
 server.close();
 `;
 
@@ -89,22 +97,29 @@ await describeWithServer("redis-7", "the example for Redis", () => {
 
 test("the example for HTTP refuses the older holder, also when a newer one writes after the check", async () => {
   await project.write("http-writes.mjs", HTTP);
-  expect(await project.run(process.execPath, ["http-writes.mjs"])).toBe("200,412,412 1\n");
+  expect(await project.run(process.execPath, ["http-writes.mjs"])).toBe("100,412,ok,412 2\n");
 });
 
 await describeWithServer("postgres", "the example for a column", () => {
-  test("refuses the older holder", async () => {
+  test("refuses the older holder as soon as a newer one has read", async () => {
     const server = await startPostgres();
     const client = new pg.Client(server.url);
     try {
       await client.connect();
       await client.query("CREATE TABLE accounts (id text PRIMARY KEY, balance bigint)");
       await client.query("INSERT INTO accounts VALUES ('7', 0)");
-      const [alter = "", update = ""] = blocksOf("Any other SQL database");
+      const [alter = "", ...steps] = blocksOf("Any other SQL database");
       await client.query(alter);
+      const [read, write] = [steps.slice(0, -1).join(""), steps.at(-1) ?? ""];
+      const run = (sql: string, token: number): Promise<pg.QueryResult> =>
+        client.query(
+          sql.replaceAll(":token", String(token)).replaceAll(":id", "'7'").replace(":balance", "1"),
+        );
+
+      for (const token of [10, 20, 10]) await run(read, token);
       const changed = [];
-      for (const token of [20, 10, 20]) changed.push((await client.query(update, [1, token, "7"])).rowCount);
-      expect(changed).toEqual([1, 0, 1]);
+      for (const token of [10, 20, 20]) changed.push((await run(write, token)).rowCount);
+      expect(changed).toEqual([0, 1, 1]);
     } finally {
       await client.end();
       await server.stop();
