@@ -65,6 +65,20 @@ await describeWithServer("redis-7", "the migration guide", () => {
     });
   });
 
+  test("from redlock 4, waiting for the new lock doesn't use up the old lock's TTL", async () => {
+    const [setup] = program("redlock 4", "", server).split("const releases");
+    await project.write(
+      "waiting.mjs",
+      `${setup}
+      // Stands in for a wait that outlasts the old lock, such as a quarantine.
+      locker.on("acquired", () => client.del("job"));
+      console.log(await withOldAndNew("job", async () => ((await client.exists("job")) ? "held" : "expired")));
+      await locker.close();
+      client.disconnect();`,
+    );
+    expect(await project.run(process.execPath, ["waiting.mjs"])).toBe("held\n");
+  });
+
   test.each(["From node-cron", "Keep node-cron"])(
     "%s: two instances never run the same scheduled time",
     async (heading) => {
