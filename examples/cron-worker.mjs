@@ -10,7 +10,8 @@ import { openLocker } from "quorum-lock/config";
 
 const locker = await openLocker();
 
-// For a daily, weekly or monthly job, the date identifies the run.
+// For a daily, weekly or monthly job, the date identifies the run. Give every host the same time zone (TZ), or
+// each zone has its own midnight and runs the job again.
 const today = new Date(new Date().setHours(0, 0, 0, 0));
 const outcome = await locker.runOnce("nightly-report", { scheduledAt: today }, ({ lease }) =>
   writeReport(lease.signal),

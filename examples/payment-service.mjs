@@ -24,7 +24,10 @@ const locker = await openLocker();
 
 // In a real service, run these once in a migration.
 await database.query(postgresMarksSchema());
-await database.query("CREATE TABLE IF NOT EXISTS payments (invoice text PRIMARY KEY, cents bigint)");
+// Despite IF NOT EXISTS, this fails if two processes run it at the same moment.
+await locker.withLock("migrate", () =>
+  database.query("CREATE TABLE IF NOT EXISTS payments (invoice text PRIMARY KEY, cents bigint)"),
+);
 
 async function pay(invoice, cents) {
   return await locker.withLock(`invoice:${invoice}`, async (lease) => {

@@ -6,10 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import pg from "pg";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { parse } from "yaml";
 import { readEnvironment } from "../../../src/config/environment.ts";
 import { readConfig } from "../../../src/config/read-config.ts";
+import { postgresMarksSchema } from "../../../src/guard/postgres.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 
@@ -78,13 +80,24 @@ test("the variables of the Deployment are a configuration", () => {
 });
 
 await describeWithServer("postgres", "the payment service", () => {
-  test("pays once", async () => {
+  test("pays once, even if two processes start at the same moment", async () => {
     const server = await startServer("postgres");
+    const gate = new pg.Client(server.url);
     try {
-      expect(await output(start("payment-service.mjs", { DATABASE_URL: server.url }))).toBe(
+      // Both processes wait for this transaction at their first statement.
+      await gate.connect();
+      await gate.query(`BEGIN; ${postgresMarksSchema()}`);
+      const said = [1, 2].map(() => output(start("payment-service.mjs", { DATABASE_URL: server.url })));
+      const waiting = "SELECT FROM pg_locks WHERE NOT granted";
+      await vi.waitUntil(async () => (await gate.query(waiting)).rowCount === 2, 30_000);
+      await gate.query("COMMIT");
+
+      expect((await Promise.all(said)).sort()).toEqual([
+        "already paid, already paid\n",
         "already paid, paid\n",
-      );
+      ]);
     } finally {
+      await gate.end();
       await server.stop();
     }
   });
