@@ -3,19 +3,16 @@
  *
  *     QUORUM_LOCK_BACKENDS=redis://a,redis://b,redis://c node cron-worker.mjs
  *
- * Set QUORUM_LOCK_BACKENDS first. To try it on one host, use sqlite:locks.db.
+ * It needs the package croner. To try it on one host, use sqlite:locks.db.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLocker } from "quorum-lock/config";
 
 const locker = await openLocker();
 
-// For a daily, weekly or monthly job, the date identifies the run. Give every host the same time zone (TZ), or
-// each zone has its own midnight and runs the job again.
-const today = new Date(new Date().setHours(0, 0, 0, 0));
-const outcome = await locker.runOnce("nightly-report", { scheduledAt: today }, ({ lease }) =>
-  writeReport(lease.signal),
-);
+// The same schedule as in the crontab. The latest scheduled time identifies the run, even on a host that starts late.
+const schedule = { cron: "0 3 * * *", timeZone: "UTC" };
+const outcome = await locker.runOnce("nightly-report", schedule, ({ lease }) => writeReport(lease.signal));
 if (outcome.ran) {
   console.log("this host wrote the report");
 } else if (outcome.reason !== "already-ran") {
