@@ -20,8 +20,36 @@ for (const name of process.argv.slice(2)) {
 }
 
 const times = (count, call) => Promise.all(Array.from({ length: count }, call));
+const outcomeOf = (promise) =>
+  promise.then(
+    () => "done",
+    ({ code, message }) => code ?? message,
+  );
 
 const commands = {
+  async workAndShutDown({ key, inner }) {
+    const { work } = await import("./queue.mjs");
+    const run = async () => {
+      await globalThis.charge(key);
+      void locker.close({ drainMs: 30_000 });
+      await locker[inner]("ledger", inner === "runOnce" ? { everyMs: 1 } : {}, () => undefined);
+    };
+    return outcomeOf(work(locker, { key, run, requeue: () => globalThis.requeue(key) }));
+  },
+
+  async submit() {
+    const { submit } = await import("./order.mjs");
+    return outcomeOf(submit(locker, globalThis.enqueue));
+  },
+
+  async ship(message) {
+    const { ship } = await import("./order.mjs");
+    const { default: pg } = await import("pg");
+    const db = new pg.Client(process.env.QUORUM_LOCK_BACKENDS);
+    await db.connect();
+    return outcomeOf(ship(locker, db, message).finally(() => db.end()));
+  },
+
   async deposit({ file, count }) {
     const { deposit } = await import(file);
     const { default: knex } = await import("knex");

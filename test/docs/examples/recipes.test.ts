@@ -28,6 +28,8 @@ beforeAll(async () => {
       "{ connection }",
       "{ connection, stalledInterval: 100 }",
     ),
+    "queue.mts": recipe("Queue workers", "docs/shutting-down.md"),
+    "order.mts": recipe("Release a lock in another process", "docs/working-with-locks.md"),
     "next.mts": recipe("Next.js"),
     "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
   };
@@ -53,6 +55,41 @@ await describeWithServer("postgres", "two processes", () => {
     const hosts = await Promise.all([startHost(server), startHost(server)]);
     await Promise.all(hosts.map((run) => run("deposit", { file, count: 10 })));
     expect((await pool.query("SELECT balance FROM accounts")).rows).toEqual([{ balance: 200 }]);
+  });
+
+  test.each([
+    ["withLock", "done"],
+    ["runOnce", "CLOSED"],
+  ])("charge a card once if a worker shuts down before its job's inner %s", async (inner, outcome) => {
+    const charge = vi.fn(async () => undefined);
+    const requeue = vi.fn(async () => undefined);
+    const [a, b] = await Promise.all([
+      startHost(server, { charge, requeue }),
+      startHost(server, { charge, requeue }),
+    ]);
+
+    expect(await a("workAndShutDown", { key: "first", inner })).toBe(outcome);
+    await a("workAndShutDown", { key: "second", inner });
+    expect(requeue.mock.calls).toEqual([["second"]]);
+    await b("workAndShutDown", { key: "second", inner });
+    expect(charge.mock.calls).toEqual([["first"], ["second"]]);
+  });
+
+  test("hand over a lock, free it if the queue is down, and reject a stale message", async () => {
+    const pool = new pg.Pool({ connectionString: server.url });
+    onTestFinished(() => pool.end());
+    await pool.query(postgresMarksSchema());
+    await pool.query("CREATE TABLE orders AS SELECT 42 id, 'new' state");
+    const messages: unknown[] = [];
+    const enqueue = vi.fn(async (message: unknown) => messages.push(message));
+    const [web, worker] = await Promise.all([startHost(server, { enqueue }), startHost(server)]);
+
+    enqueue.mockRejectedValueOnce(new Error("queue is down"));
+    expect(await web("submit", undefined)).toBe("queue is down");
+    for (const i of [0, 1]) {
+      expect([await web("submit", undefined), await worker("ship", messages[i])]).toEqual(["done", "done"]);
+    }
+    expect(await worker("ship", messages[0])).toBe("STALE_TOKEN");
   });
 
   test("refresh an OAuth token once for 1,000 callers, even after a failed refresh", async () => {
