@@ -230,22 +230,26 @@ describe("while a run that has lost its lock is still going", () => {
     ["before", 20_000],
     ["after", 58_000],
   ])("and lost it %s the next run was due", (_, outageAtMs) => {
-    it.each(ways)("%s waits for it", async (_name, way) => {
-      const world = await createWorld();
-      const { locker, outage } = world.host();
-      const { time } = world;
-      const events: string[] = [];
-      const stubborn: Job = async ({ signal }) => {
-        await time.sleep(78_000);
-        events.push(signal.aborted ? "ended without its lock" : "ended");
-      };
-      locker.runOnce("job", { everyMs: DAY }, stubborn).catch(() => undefined);
-      void time.sleep(outageAtMs).then(() => outage(11_000));
+    // While the lock is still held, an operator is told that the job is busy.
+    it.each(ways.filter(([, way]) => way !== requested || outageAtMs < 40_000))(
+      "%s waits for it",
+      async (_name, way) => {
+        const world = await createWorld();
+        const { locker, outage } = world.host();
+        const { time } = world;
+        const events: string[] = [];
+        const stubborn: Job = async ({ signal }) => {
+          await time.sleep(78_000);
+          events.push(signal.aborted ? "ended without its lock" : "ended");
+        };
+        locker.runOnce("job", { everyMs: DAY }, stubborn).catch(() => undefined);
+        void time.sleep(outageAtMs).then(() => outage(11_000));
 
-      await way(world, locker, {}, () => events.push("started"));
-      await time.advance(4 * MINUTE);
-      expect(events).toEqual(["ended without its lock", "started"]);
-    });
+        await way(world, locker, {}, () => events.push("started"));
+        await time.advance(4 * MINUTE);
+        expect(events).toEqual(["ended without its lock", "started"]);
+      },
+    );
   });
 
   it("a call that doesn't wait says why, and other hosts can have the lock", async () => {

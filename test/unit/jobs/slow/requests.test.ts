@@ -152,7 +152,7 @@ describe("requestRun", () => {
     });
   });
 
-  it("is taken by a host whose earlier requested run is hanging", async () => {
+  it("is left to other hosts by one whose earlier run is hanging without its lock", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     const { locker } = host();
     let calls = 0;
@@ -162,6 +162,12 @@ describe("requestRun", () => {
     await time.advance(60_000);
     await time.until(locker.admin.forceRelease("report"), LIMIT);
     await time.advance(60_000);
+    await expect(time.until(locker.admin.requestRun("report"), LIMIT)).rejects.toThrow(
+      "an interrupted run that is still going",
+    );
+    expect(calls).toBe(1);
+
+    await host().schedule(HOURLY);
     expect(await time.until(locker.admin.requestRun("report"), LIMIT)).toMatchObject({
       outcome: "succeeded",
     });
