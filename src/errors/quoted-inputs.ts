@@ -9,10 +9,21 @@
 /** Node's child_process and execa. The command's own output follows on the next line. */
 const FAILED_COMMAND =
   /\b(Command (?:failed|timed out|was killed|was canceled)[^:\n]{0,80}: )((?:.*\\\n)*.*)/g;
-const LEADING_VARIABLES = /^\s*(?:\w+=(?:'[^']*'|"[^"]*"|\\.|[^\s'"\\])*\s+)*/;
+const LEADING_VARIABLES = /^\s*(?:\w+=(?:'[^']*'|"[^"]*"|\\.|[^\s'"\\(`])*\s+)*/;
 /** The arguments that are also hidden where the command's output repeats them. Others may be part of the reason. */
 const SECRET_ARGUMENT =
-  /(?:\s-[pa]\s?|\s(?:-u|--user)\s+[^\s:]+:|(?:pass|pwd|secret|token|key|auth)[\w-]{0,20}[=\s])['"]?([^\s'"]+)/gi;
+  /(?:\s-p(?!\s*\/)\s?|\s-a\s?(?![\s./])|\s(?:-u|--user)\s+[^\s:]+:|(?:pass|pwd|secret|token|key|auth)[\w-]{0,20}[=\s])['"]?([^\s'"]+)/gi;
+
+/** Stricter than a keyword, so that "Update of prices failed - try later" stays as it is. */
+const STATEMENT_START = [
+  /(?:insert|replace|merge)(?: \w+){0,2}\s+into\s/,
+  /update\s[^]{1,500}?\sset\s/,
+  /delete\s+(?:\S+\s+)?from\s/,
+  /(?:select|with|call|alter|create|grant|do|set|copy)\s(?!(?:of|to|not|failed)\s)(?=[^]{0,2000}[`"'=])/,
+]
+  .map(({ source }) => source)
+  .join("|");
+const COMMENTS_AND_BRACKETS = /(?:[\s(]|--.*\n|\/\*(?:(?!\*\/)[^])*\*\/)*/.source;
 
 /** In this order, because a quoted value may contain the separator that ends a statement. */
 const QUOTATIONS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
@@ -22,7 +33,12 @@ const QUOTATIONS: readonly (readonly [pattern: RegExp, replacement: string])[] =
     "$1 '***'",
   ],
   // PostgreSQL
-  [/\b((?:invalid input (?:syntax|value) for|malformed|value out of range)[\w ."]{0,80}: )".*/gs, '$1"***"'],
+  [
+    /\b((?:invalid input (?:syntax|value) for|malformed|value out of range|syntax error in)[\w ."]{0,80}: )".*/gs,
+    '$1"***"',
+  ],
+  [/\bvalue "[^"]*"(?= is out of range)/g, 'value "***"'],
+  [/\b(at or near )"E?'.*/gs, '$1"***"'],
   [/\b(Key \([^\n=]{1,200}\)=|Failing row contains )\(.*/g, "$1(***)"],
   // MongoDB and Redis
   [/\b(dup key|with args beginning with): .*/gs, "$1: ***"],
@@ -30,13 +46,17 @@ const QUOTATIONS: readonly (readonly [pattern: RegExp, replacement: string])[] =
   [/\bFailed query: .*/gs, "Failed query"],
   // Knex and MikroORM put the statement before the reason.
   [
-    /(^|: )\s*(select|insert|update|delete|replace|with|call|alter|create)\s(?=[^]{0,200}[`"'=])[^]* - /i,
+    new RegExp(`(^|[:\\]-] )${COMMENTS_AND_BRACKETS}(?=${STATEMENT_START})(\\w+)\\s[^]* - `, "i"),
     "$1$2 *** - ",
   ],
+  [/\b(Undefined binding\(s\).{0,500}?) query: .*/s, "$1"],
   // Prisma puts the arguments or the source code there.
   [/(Invalid `[^`\n]{1,100}` invocation)[^]*\n(?=\S)/, "$1: "],
   // SQLAlchemy and Laravel
   [/\s(?:\[|\((?:Connection: [^\n]{1,200}?, )?)SQL: .*/gs, ""],
+  // psql, bash and Node repeat what they can't parse.
+  [/^(LINE \d+: |\S+: -c: line \d+: (?=`)).*/gm, "$1***"],
+  [/\b(without null bytes)\. Received .*/s, "$1"],
   // Python's subprocess and Symfony's Process
   [/\bCommand '.*' (?=returned non-zero|timed out|died with)/s, "Command "],
   [/\bThe command ".*" (?=failed)/s, "The command "],
@@ -46,18 +66,30 @@ const QUOTATIONS: readonly (readonly [pattern: RegExp, replacement: string])[] =
 const PARAMETER_FIELDS = ["params", "parameters", "bindings"] as const;
 /** Hiding a shorter value wherever it occurs would garble the reason. */
 const MIN_SECRET_LENGTH = 6;
-/** Keeps the cost bounded for a bulk insert. */
+/** Keep the cost bounded for a large batch. */
+const MAX_AGGREGATED = 20;
 const MAX_PARAMETERS = 1_000;
+/**
+ * Several patterns take quadratic time, and a command may print megabytes. Blocking the event loop for that long would
+ * cost this process its other locks. The end is kept too, because some libraries put the reason there.
+ */
+const HEAD_LENGTH = 6_000;
+const TAIL_LENGTH = 2_000;
 
 /** `message` belongs to one of the errors in `chain`. A cause may repeat the parameters of the error that wraps it. */
 export function withoutQuotedInputs(message: string, chain: readonly unknown[]): string {
-  const secrets = chain.flatMap(parametersOf);
+  const errors = chain.flatMap((error) => [error, ...listOf(error, "errors", MAX_AGGREGATED)]);
+  const secrets = errors.flatMap(parametersOf);
 
-  let text = chain.reduce(withCommandOnOneLine, message);
+  let text = errors.reduce(withCommandOnOneLine, message);
+  if (text.length > HEAD_LENGTH + TAIL_LENGTH)
+    text = `${text.slice(0, HEAD_LENGTH)}…${text.slice(-TAIL_LENGTH)}`;
+
   text = text.replace(FAILED_COMMAND, (_match, start: string, command: string) => {
     for (const [, secret = ""] of command.matchAll(SECRET_ARGUMENT)) secrets.push(secret);
     const [program = "***"] = /^[\w./-]+(?=\s|$)/.exec(command.replace(LEADING_VARIABLES, "")) ?? [];
-    return start + program;
+    // Any part of a compound command may be the one that failed.
+    return start + program + (/\s(?:&&|\|\|?)\s/.test(command) ? " …" : "");
   });
   for (const [pattern, replacement] of QUOTATIONS) text = text.replace(pattern, replacement);
 
@@ -92,12 +124,13 @@ function withCommandOnOneLine(text: string, error: unknown): string {
 }
 
 function parametersOf(error: unknown): string[] {
-  return PARAMETER_FIELDS.flatMap((name) => {
-    const values = fieldOf(error, name);
-    return Array.isArray(values)
-      ? values.slice(0, MAX_PARAMETERS).filter((value) => typeof value === "string")
-      : [];
-  });
+  const values = PARAMETER_FIELDS.flatMap((name) => listOf(error, name, MAX_PARAMETERS));
+  return values.filter((value) => typeof value === "string");
+}
+
+function listOf(error: unknown, name: string, maxLength: number): readonly unknown[] {
+  const list = fieldOf(error, name);
+  return Array.isArray(list) ? list.slice(0, maxLength) : [];
 }
 
 function fieldOf(error: unknown, name: string): unknown {

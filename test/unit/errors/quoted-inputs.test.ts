@@ -65,6 +65,15 @@ const FAILURES: readonly (readonly [name: string, job: () => unknown, reason: st
     "Argument `c` is missing",
   ],
   ["PostgreSQL", throwing(`invalid input syntax for type uuid: "${SECRET}"`), "type uuid"],
+  ["a value out of range", throwing(`value "${SECRET}" is out of range for type integer`), "type integer"],
+  ["a syntax error", throwing(`syntax error at or near "'${SECRET}'"`), "syntax error"],
+  ["psql", throwing(`ERROR:  no table\nLINE 1: insert into a values ('${SECRET}')`), "no table"],
+  [
+    "a wrapped statement with a comment",
+    throwing(`[sync] /* a */ (select '${SECRET}') - no table`),
+    "no table",
+  ],
+  ["a substitution in a variable", () => execSync(`A=$(echo ${SECRET} ) false`, PIPE), "exit code 1"],
   ["MongoDB", throwing(`E11000 duplicate key error index: b_1 dup key: { b: "${SECRET}" }`), "index: b_1"],
   [
     "SQLAlchemy",
@@ -90,6 +99,20 @@ it.each(FAILURES)("%s", async (_, fail, reason) => {
 
 it.each([
   "update failed - try again",
+  'Update of "prices" failed with 503 - try later',
   'relation "accounts" does not exist',
   "could not delete from bucket 'a' - timeout",
 ])("%j is left alone", (message) => expect(describeError(new Error(message))).toBe(message));
+
+it.each([
+  'ERROR:  insert into "a" failed\n',
+  "Command 'a' not found\n",
+  'The command "a" ',
+  "Invalid `a` invocation ",
+  "-- a\n",
+])("a megabyte of %j doesn't block the event loop", (line) => {
+  const error = new Error(line.repeat(1e6 / line.length));
+  const before = process.cpuUsage();
+  describeError(error);
+  expect(process.cpuUsage(before).user / 1_000).toBeLessThan(1_000);
+});
