@@ -15,7 +15,14 @@ export function cronHooks(
   const scheduledMs = scheduledAt.getTime();
   const label = labelOf(core.resolved.ownerSuffix) ?? "";
 
+  let firstTombstone: number | undefined;
+
   const amend = (record: JobRecord): JobRecord => {
+    // A job that is forgotten during this call would otherwise come back, and soon be overdue.
+    const tombstone = record.tombstone?.revision ?? 0;
+    firstTombstone ??= tombstone;
+    if (tombstone > firstTombstone) return record;
+
     const nowMs = Math.max(core.clockWatch.timeOfDayMs(), scheduledMs);
     if (record.schedule !== undefined && !hasSchedule(record, times, nowMs)) {
       const what = `${otherScheduleText(record.schedule, times)}. Ignore this if you have just changed the schedule`;

@@ -50,7 +50,7 @@ export class JobLocks {
     const waitedMs = (): number => Math.floor(elapsedMs(startedAt, system.now()));
 
     // A run that still has its lock is waited for like any other holder.
-    let earlier = this.#runs.get(name)?.lease.remainingMs === 0 ? this.#runs.get(name) : undefined;
+    let earlier = this.isRunningWithoutLock(name) ? this.#runs.get(name) : undefined;
     for (;;) {
       if (earlier !== undefined) await this.#waitFor(earlier, options, waitedMs);
       const waitMs = earlier === undefined ? options.waitMs : Math.max(0, options.waitMs - waitedMs());
@@ -63,6 +63,10 @@ export class JobLocks {
       }
       await lease.release();
     }
+  }
+
+  isRunningWithoutLock(name: string): boolean {
+    return this.#runs.get(name)?.lease.remainingMs === 0;
   }
 
   /** Call this in the same tick as the last check of the lease before the job. */

@@ -7,11 +7,16 @@
  * 2. Read the job's record from a quorum, and give up if it shows a claim for this attempt.
  * 3. Write the claim to a quorum.
  * 4. Check that the lock is still held, and that no operator has objected. Otherwise withdraw the claim.
- * 5. Start the job.
+ * 5. Start the job (`attempts.ts`).
  *
  * Suppose hosts A and B both passed step 4. Each held the lock from step 1 to step 4, so one of them, say A, had finished
  * step 3 before B began step 2. Any two quorums overlap, so B read A's claim, and gave up. Only a host that will not call the
- * job withdraws its claim.
+ * job withdraws its claim, and a late withdrawal loses every merge against the claim of a later holder, whose revision is
+ * higher. `forgetJob` leaves claims in place.
+ *
+ * The record numbers the attempts, not the host: step 2 takes the number after the last one that started, and gives up if
+ * that one succeeded or was the last allowed. A job with `everyMs` has no scheduled time. Its claim stands for the period that
+ * follows it, by the servers' clocks.
  *
  * A server that has lost data can't vouch that there was no claim, and abstains (`protocol/last-run.ts`). If too many
  * abstain, `ifUnknown` decides, and "run" gives up this guarantee.
@@ -273,12 +278,12 @@ function timeToClaim(
 
   // A retry continues the period's run. With a claim of its own, it would count as a first attempt.
   const claimedMs = record.claim?.scheduledMs;
-  const isRetry =
+  const isSameRun =
     claimedMs !== undefined &&
     claimAgeMs < identity.apartMs &&
     hasStarted(record, claimedMs) &&
     mayStartAgain(record, claimedMs, maxAttempts);
-  return isRetry ? claimedMs : periodClaimMs(record, { wallMs: core.system.wallMs(), token });
+  return isSameRun ? claimedMs : periodClaimMs(record, { wallMs: core.system.wallMs(), token });
 }
 
 /**

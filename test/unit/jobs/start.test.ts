@@ -28,7 +28,7 @@ type Way = (world: World, locker: Locker, options: Options, job: Job) => unknown
 /** Where a fault strikes: just before the servers execute the read under the lock, or the claim. */
 type Moment = "read" | "claim";
 
-async function createWorld() {
+async function createWorld(members = 3) {
   // Loading croner takes real time.
   await parseCron({ cron: CRON, timeZone: "UTC" });
   const stage = createStage();
@@ -53,9 +53,11 @@ async function createWorld() {
       };
       return changed(backend, { open });
     };
-    const links = stage.memoryBackends.map((each) =>
-      faulty(watched(each), { sleep: time.sleep, random: time.random, receive: system.awake }),
-    );
+    const links = stage.memoryBackends
+      .slice(0, members)
+      .map((each) =>
+        faulty(watched(each), { sleep: time.sleep, random: time.random, receive: system.awake }),
+      );
     const locker = createLocker({ backends: links, system });
     const warnings: string[] = [];
     locker.on("warning", ({ code }) => warnings.push(code));
@@ -254,7 +256,7 @@ describe("while a run that has lost its lock is still going", () => {
 
   it("a call that doesn't wait says why, and other hosts can have the lock", async () => {
     const { host, time, wait } = await createWorld();
-    const { locker, outage } = host();
+    const { locker, outage, warnings } = host();
     void locker.runOnce("job", { everyMs: 1_000 }, () => new Promise(() => outage(11_000)));
     await time.advance(20_000);
 
@@ -262,6 +264,7 @@ describe("while a run that has lost its lock is still going", () => {
       wait(on.runOnce("job", { everyMs: 1_000, waitMs: 0 }, () => undefined));
     const error = { message: expect.stringContaining("has lost its lock but is still running") as string };
     expect(await run(locker)).toMatchObject({ reason: "still-running", error });
+    expect(warnings).toContain("JOB_SKIPPED");
     expect(await run(host().locker)).toMatchObject({ ran: true });
   });
 });
@@ -304,9 +307,45 @@ describe("the retries of runOnce", () => {
       expect(attempts).toEqual([1, 2, 3, 4]);
     },
   );
+
+  it.each([
+    [0, 2 * DAY],
+    [-2 * DAY, 0],
+  ])("are shared on one backend by hosts whose clocks are off by %i and %i ms", async (firstMs, secondMs) => {
+    const { host, time, error } = await createWorld(1);
+    const [first, second] = [host(firstMs), host(secondMs)];
+    const attempts: number[] = [];
+    const run = ({ locker }: typeof first): Promise<unknown> =>
+      locker.runOnce("job", { everyMs: DAY, retries: 1 }, ({ attempt }) => {
+        if (attempts.push(attempt) === 1) first.outage(MINUTE);
+        throw new Error("failed");
+      });
+    run(first).catch(() => undefined);
+    await time.advance(15_000);
+    await error(run(second));
+    expect(attempts).toEqual([1, 2]);
+  });
 });
 
 describe("a daily job", () => {
+  it("with cron stays forgotten if that happens during the call", async () => {
+    const { host, error, wait, admin } = await createWorld();
+    const running = host().locker.runOnce("job", { cron: CRON, retries: 1 }, async () => {
+      await admin.forgetJob("job");
+      throw new Error("failed");
+    });
+    await error(running);
+    expect(await wait(admin.jobs())).toEqual([]);
+  });
+
+  it("with cron takes a punctual trigger for today's on a host that knows its clock is behind", async () => {
+    const { host, wait, untilDue } = await createWorld();
+    const { locker } = host(-HOUR);
+    await wait(locker.withLock("connect", untilDue));
+    const outcome = await wait(locker.runOnce("job", { cron: CRON }, ({ scheduledAt }) => scheduledAt));
+    expect(outcome).toEqual({ ran: true, result: DUE });
+  });
+
   it("with everyMs is due at most 30 minutes early", async () => {
     const { host, time, wait } = await createWorld();
     const { locker } = host();
