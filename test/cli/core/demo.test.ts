@@ -4,8 +4,10 @@ import { DOCS } from "../../../src/errors/errors.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { test } from "../running-cli.ts";
 
+const NODE_OPTIONS = `--import=${new URL("../virtual-time.mjs", import.meta.url).href}`;
+
 test("prints all steps with the library's default settings, and exits 0", async ({ cli }) => {
-  const run = cli(["demo", "--fast"]);
+  const run = cli(["demo", "--fast"], { env: { NODE_OPTIONS } });
   expect([await run.exited, run.stderr()]).toEqual([0, ""]);
   const text = run.stdout();
   const titles = text.split("\n").filter((line) => /^\d\. /.test(line));
@@ -31,7 +33,8 @@ test("prints all steps with the library's default settings, and exits 0", async 
 });
 
 test("exits with 130 and one sentence after Ctrl-C", async ({ cli }) => {
-  const run = cli(["demo"]);
+  // Ada's lock never expires, so the demo can't finish before the signal arrives.
+  const run = cli(["demo"], { env: { NODE_OPTIONS, TIME_STANDS_STILL: "1" } });
   await waitUntil({ what: "the first step", timeoutMs: 60_000 }, async () => run.stdout().includes("1. Ada"));
   run.signal("SIGINT");
   expect(await run.exited).toBe(130);

@@ -6,23 +6,23 @@ import { createLocker } from "../../../src/api/create-locker.ts";
 import { memory } from "../../../src/backends/memory.ts";
 import { mongodb } from "../../../src/backends/mongodb.ts";
 import { redis } from "../../../src/backends/redis.ts";
+import { useVirtualProcess } from "./virtual-process.ts";
 
-/** Resolves to the first warning of a locker; `end` ends the wait. */
-function warned(end: () => void): Promise<string> {
-  return new Promise((resolve) => {
-    const listen = (warning: Error): void => {
-      if (!["SLOW_FIRST_LOCK", "LONG_WAIT"].includes(Reflect.get(warning, "code") as string)) return;
-      end();
-      resolve(warning.message);
-    };
-    process.on("warning", listen);
-    onTestFinished(() => void process.off("warning", listen));
-  });
+const LIMIT = { limitMs: 60_000 };
+
+/** Collects the process warnings about waiting. */
+function collectWarnings(): readonly string[] {
+  const messages: string[] = [];
+  const listen = ({ code, message }: Error & { readonly code?: string }): void => {
+    if (code === "SLOW_FIRST_LOCK" || code === "LONG_WAIT") messages.push(message);
+  };
+  process.on("warning", listen);
+  onTestFinished(() => void process.off("warning", listen));
+  return messages;
 }
 
 test.each([
   ["Redis", () => redis(new Redis("redis://127.0.0.1:1", { lazyConnect: true }))],
-  // Its client says nothing for a second.
   [
     "MongoDB",
     () => {
@@ -32,32 +32,37 @@ test.each([
     },
   ],
 ])("a user whose %s is not running is warned while the call is still waiting", async (_, open) => {
+  const time = useVirtualProcess();
+  const warnings = collectWarnings();
   const locker = createLocker({ backends: [open()] });
+  const refused = new Promise((resolve) => locker.on("backendError", resolve));
   const end = new AbortController();
-  const warning = warned(() => end.abort());
-  await expect(locker.acquire("a", { signal: end.signal })).rejects.toMatchObject({ code: "ABORTED" });
-  expect(await warning).toMatch(/^still waiting for the first lock: 127\.0\.0\.1:1: .*ECONNREFUSED/);
-  await locker.close();
+  const outcome = locker.acquire("a", { signal: end.signal }).catch((error: unknown) => error);
+
+  await refused;
+  await time.advance(1_500);
+  expect(warnings).toEqual([
+    expect.stringMatching(/^still waiting for the first lock: 127\.0\.0\.1:1: .*ECONNREFUSED/),
+  ]);
+
+  end.abort();
+  expect(await time.until(outcome, LIMIT)).toMatchObject({ code: "ABORTED" });
+  await Promise.all([locker.close(), time.advance(LIMIT.limitMs)]);
 });
 
-test("a wait for a held lock is reported on a terminal, but not in the log of a service", async () => {
+test.each([
+  ["is reported on a terminal", true, [expect.stringMatching(/held/)]],
+  ["is not reported in the log of a service", false, []],
+])("a wait for a held lock %s", async (_, isTerminal, expected) => {
   const { isTTY } = process.stderr;
   onTestFinished(() => void (process.stderr.isTTY = isTTY));
-  const backend = memory();
-  const wait = async (isTerminal: boolean): Promise<string> => {
-    process.stderr.isTTY = isTerminal;
-    const locker = createLocker({ backends: [backend] });
-    const end = new AbortController();
-    const warning = warned(() => end.abort());
-    const waiting = locker.acquire("held", { signal: end.signal, waitMs: isTerminal ? 20_000 : 3_500 });
-    const outcome = await Promise.race([warning, waiting.then(String, (error) => String(error.code))]);
-    await waiting.catch(() => undefined);
-    await locker.close();
-    return outcome;
-  };
-  const holder = createLocker({ backends: [backend], label: "web-3" });
-  await holder.acquire("held", { ttlMs: 20_000 });
-  expect(await wait(false)).toBe("LOCK_HELD");
-  expect(await wait(true)).toMatch(/held/);
-  await holder.close();
+  process.stderr.isTTY = isTerminal;
+  const time = useVirtualProcess();
+  const warnings = collectWarnings();
+  const backends = [memory({ clock: time.backendClock() })];
+
+  await time.until(createLocker({ backends }).acquire("k", { ttlMs: 30_000 }), LIMIT);
+  const waiting = createLocker({ backends }).acquire("k", { waitMs: 20_000 });
+  await expect(time.until(waiting, LIMIT)).rejects.toMatchObject({ code: "LOCK_HELD" });
+  expect(warnings).toEqual(expected);
 });
