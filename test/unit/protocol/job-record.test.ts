@@ -232,6 +232,15 @@ describe("the text of a job record", () => {
     };
     const text = formatStoredJob({ record: longest, claimedMs: ms, rebuiltMs: ms });
     expect(text.length).toBeLessThanOrEqual(MAX_JOB_TEXT_LENGTH);
+
+    // The tombstone would erase these optional fields.
+    const kept = {
+      schedule: longest.schedule,
+      pause: longest.pause,
+      request: longest.request,
+      runs: [entry(0)],
+    };
+    expect(parseStoredJob(textOf({ ...NO_JOB, ...kept }))).toMatchObject({ job: { record: kept } });
   });
 
   it("never makes the parser throw, whatever replaces one of its values", () => {
@@ -249,6 +258,9 @@ describe("the text of a job record", () => {
   it.each([
     ["", "it is not JSON"],
     ["null", "it is not an object"],
+    ['{"format":1.5}', "its field format is not an integer"],
+    ['{"format":1,"server":{},"runs":{}}', "its field runs is not a list"],
+    ['{"format":1,"server":{},"runs":[],"inbox":[1,"x"]}', "its field inbox is not a short list of integers"],
     ['{"format":1,"server":{},"runs":[{"attempt":"x"}]}', "its field runs[0].attempt is not an integer"],
   ])("%j is corrupt because %s", (text, problem) => {
     expect(parseStoredJob(text)).toEqual({ kind: "corrupt", problem });

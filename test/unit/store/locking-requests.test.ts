@@ -31,7 +31,7 @@ const EXTENSION = { key: KEY, owner: OWNER, ttlMs: 1_000, token: 1n, fence: 1n, 
 it("a release cancels an acquire and an extension that the fast path declines later", async () => {
   const { session, answer } = await openLateSession();
   const asked = [session.acquire(REQUEST), session.extend(EXTENSION)];
-  await session.release(KEY, OWNER);
+  for (const owner of ["bob", OWNER, "carol"]) await session.release(KEY, owner);
   answer();
   const replies = await Promise.all(asked);
   expect(replies.map(({ kind }) => kind)).toEqual(["held", "not-owner"]);

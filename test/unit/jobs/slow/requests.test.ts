@@ -59,6 +59,14 @@ describe("requestRun", () => {
     expect(periods).toEqual(["never..01:00", "01:00..01:30", "01:30..02:00"]);
   });
 
+  it("waits for the result of a run that takes ten minutes", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    await host().schedule(HOURLY, () => time.sleep(600_000));
+    await time.advance(60_000);
+    const result = host().locker.admin.requestRun("report");
+    expect(await time.until(result, { limitMs: HOUR })).toMatchObject({ outcome: "succeeded" });
+  });
+
   it("doesn't deny a run that has left the history while its sender was frozen", async () => {
     const { time, host, periods } = await hourlyJob([]);
     await time.advance(60_000);

@@ -1,0 +1,12 @@
+import { expect, it, vi } from "vitest";
+import { guardPostgres } from "../../../src/guard/postgres.js";
+
+// Otherwise, two holders with different search paths would each pass the check against their own table.
+it.each([
+  ["marks", '"public"."marks"'],
+  ["locks.marks", '"locks"."marks"'],
+])("names the schema of the table %s", async (table, qualified) => {
+  const query = vi.fn(async () => undefined);
+  await guardPostgres({ query }, { key: "k", token: 1 }, { table });
+  expect(query).toHaveBeenCalledWith(expect.stringContaining(`INTO ${qualified}`));
+});
