@@ -1,41 +1,35 @@
 /**
- * `npm test`: the core tests, with Redis 7 as the only server.
+ * `npm test`: the core tests, on Redis, etcd, memcached and PostgreSQL.
  * `npm run test:rest`: tests on other real servers, mostly PostgreSQL, and CPU-heavy tests.
  * `npm run test:nightly`: the full suite on every server and more versions, plus chaos, peers and the site.
  * `npm test -- test/stores/redis`: the files of one folder. Arguments go to vitest.
  */
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { isCi } from "./servers.mjs";
+import { dueServers, isCi, prepareServers } from "./servers.mjs";
+import { coreServers } from "./servers/recipes.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const [first, ...others] = process.argv.slice(2);
 const isNightly = first === "--nightly";
 const isRest = isNightly || first === "--rest";
 if (isNightly) process.env.QUORUM_LOCK_NIGHTLY = "1";
-const notes = mkdtempSync(join(tmpdir(), "quorum-lock-tests-"));
-const failures = join(notes, "failures");
-writeFileSync(failures, "");
-process.env.QUORUM_LOCK_FAILURES = failures;
+const summary = mkdtempSync(join(tmpdir(), "quorum-lock-tests-"));
+process.env.QUORUM_LOCK_SUMMARY = summary;
+process.once("exit", printSummary);
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(130));
 useCertificatesForNpmOnly();
 // When specific files are named, their tests fetch the servers that they need.
 const passed = first === undefined || isRest ? await runAll() : await vitest([], [first, ...others]);
-// Printed last, because the combined log is long.
-const failed = readFileSync(failures, "utf8");
-if (failed !== "") console.error(`\nWhat went wrong in all runs together:\n\n${failed}`);
-rmSync(notes, { recursive: true });
 process.exitCode = passed ? 0 : 1;
 
 async function runAll() {
-  console.log("Fetching the servers that the tests need (once; they stay in .cache/servers):");
-  const servers = isNightly ? ["--nightly"] : isRest ? [] : ["redis-7"];
-  const isFetched = await run(["scripts/servers.mjs", ...servers]);
-  if (!isFetched && isCi()) return false;
-  if (!isFetched) console.log("Tests of a missing server are skipped, each with a line that says so.");
+  console.log("Finding the servers that the tests need (downloads stay in .cache/servers):");
+  const hasAll = await prepareServers(isRest ? dueServers(isNightly) : [...coreServers.keys()]);
+  if (!hasAll && isCi()) return false;
   if (!isRest) return vitest(["core"], others);
 
   if (!(await buildOnce())) return false;
@@ -44,6 +38,19 @@ async function runAll() {
   const projects = isNightly ? ["core", "rest", "nightly", "oldest clients", "site"] : ["rest"];
   const passed = await vitest(projects, args);
   return (!isCi() || (await run(["scripts/test-newest-node.mjs"]))) && passed;
+}
+
+/** See test/tools/summary.ts. */
+function printSummary() {
+  for (const section of ["repeated", "skipped", "missing", "failed"]) {
+    const file = join(summary, section);
+    if (!existsSync(file)) continue;
+    const lines = readFileSync(file, "utf8").trim().split("\n");
+    console.log(`\n${section.toUpperCase()}:`);
+    // Many tests are skipped for the same reason.
+    for (const line of section === "repeated" ? lines : new Set(lines)) console.log(`- ${JSON.parse(line)}`);
+  }
+  rmSync(summary, { recursive: true });
 }
 
 /**

@@ -34,7 +34,6 @@ export async function resolveFaketime() {
 
 /** @param {string} folder */
 async function bring(folder) {
-  if (process.platform !== "linux") throw new Error("Debian packages run on Linux only");
   await withScratch(serversFolder, async (scratch) => {
     const download = await privateApt(join(scratch, "apt"), "bookworm");
     const archives = await download(["libfaketime"]);

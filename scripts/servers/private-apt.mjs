@@ -1,12 +1,13 @@
 // An apt that works inside one folder and without root. It uses the machine's mirror, proxy settings and
 // trusted keys, but not its package lists.
 // @ts-check
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { runBounded } from "./run-bounded.mjs";
 
 const debianKeyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
+const osRelease = "/etc/os-release";
 const lookTimeoutMs = 20_000;
 const updateTimeoutMs = 180_000;
 const downloadTimeoutMs = 240_000;
@@ -29,8 +30,11 @@ export async function privateApt(folder, suite) {
   return (packageNames) => download(folder, env, packageNames);
 }
 
-/** @returns {Promise<string>} Debian's word for it, such as amd64 or arm64 */
+/** @returns {Promise<string>} Debian's word for it, such as amd64 or arm64; rejects on any other system */
 export async function debianArchitecture() {
+  // Ubuntu has apt and dpkg too, but its mirrors and keys are not those of Debian's releases.
+  const isDebian = existsSync(osRelease) && /^ID="?debian"?$/m.test(readFileSync(osRelease, "utf8"));
+  if (!isDebian) throw new Error("the packages can only be downloaded on Debian");
   return (await runBounded("dpkg", ["--print-architecture"], { timeoutMs: lookTimeoutMs })).trim();
 }
 

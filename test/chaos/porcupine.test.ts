@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { violationsOf } from "./checkers/all.js";
 import { readHistory, type Line } from "./history.js";
 import { bringPorcupine, writePhase } from "./porcupine.ts";
+import { addToSummary } from "../tools/summary.ts";
 
 interface Held {
   readonly token: bigint;
@@ -19,7 +20,7 @@ const first: Held = { token: 10n, fromMs: 100, untilMs: 900 };
 const second: Held = { token: 20n, fromMs: 1_000, untilMs: 1_500 };
 
 const porcupine = await bringPorcupine();
-if ("missing" in porcupine) console.warn(`skipped: ${porcupine.missing}`);
+if ("missing" in porcupine) addToSummary("skipped", porcupine.missing);
 
 describe.skipIf("missing" in porcupine)("Porcupine and our own checkers", () => {
   test.each<{ name: string; held: readonly Held[]; exclusion?: boolean; see: readonly string[] }>([

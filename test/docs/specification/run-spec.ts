@@ -4,6 +4,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { describe, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
 import { bringTlc } from "../../../scripts/servers/tlc.mjs";
+import { addToSummary } from "../../tools/summary.ts";
 
 export const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -19,7 +20,7 @@ export async function describeWithTlc(title: string, define: () => void): Promis
       throw missing;
     });
   } else {
-    console.warn(`skipped: ${missing.message}`);
+    addToSummary("skipped", missing.message);
     describe.skip(title, define);
   }
 }

@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { createServer as createTlsServer, type TlsOptions } from "node:tls";
 import { fileURLToPath } from "node:url";
 import type { Kit } from "../../../tools/kit.ts";
+import { addToSummary } from "../../../tools/summary.ts";
 
 export const APPLICATION = "10.77.0.2";
 export const NAME_SERVERS = ["10.77.0.53", "10.77.0.54"] as const;
@@ -46,7 +47,7 @@ export function canBuildLab(): boolean {
   const probe = "ip link && nsenter --version && python3 --version && test -w /dev/net/tun";
   const isPossible = spawnSync("unshare", ["--net", "--mount", "sh", "-c", probe]).status === 0;
   if (!isPossible)
-    console.warn("skipped: the network lab needs Linux, root, /dev/net/tun, iproute2 and python3");
+    addToSummary("skipped", "the network lab needs Linux, root, /dev/net/tun, iproute2 and python3");
   return isPossible;
 }
 
