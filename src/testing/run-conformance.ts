@@ -66,6 +66,7 @@ const DEPLOYMENT: Deployment = {
  * case, and must return a backend on an empty store, such as a new table or prefix. The cases wait for real locks to
  * expire, so a run can take minutes.
  *
+ * A case is only repeated, with a warning on the console, if the host was too slow for a check that has a time limit.
  * If any case fails, it rejects after the last one, with a {@link ConformanceFailure} that lists all failures.
  *
  * @example
@@ -161,5 +162,6 @@ function contextOf(
     proposal: () => ++proposal,
     nowMs: () => performance.now(),
     waitMs: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+    onRepeat: (name, reason) => console.warn(`repeating "${name}": ${reason}`),
   };
 }

@@ -1,25 +1,32 @@
 /** Conformance: exclusion on one backend, and duplicates of an acquire. */
 import { check, checkSame } from "./check.js";
-import type { ConformanceCase } from "./case.js";
-import { ALICE, BOB, ownerOf, casesOnStage, stageWith } from "./stage.js";
+import { RACES, type ConformanceCase, type ConformanceContext } from "./case.js";
+import { ALICE, answer, BOB, ownerOf, casesOnStage, stageWith, type Stage } from "./stage.js";
 
 const CONTENDERS = 64;
 const SESSIONS = 4;
 const TURNS = 4;
 const MAX_TRIES = 200;
+/** Writes of one key take turns, and on a slow host a session may refuse to send the last ones. Those queue again. */
+const NOT_SENT = ["BACKEND_UNRESPONSIVE"];
 
 export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
   async "exactly one of 64 concurrent contenders is granted"(first, context) {
     const stages = [first];
     while (stages.length < SESSIONS) stages.push(stageWith(context, await context.open(), first.key));
-    const replies = await Promise.all(
-      Array.from({ length: CONTENDERS }, (_, i) => (stages[i % SESSIONS] ?? first).acquire(ownerOf(i))),
+    await race(
+      context,
+      Array.from({ length: CONTENDERS }, (_, i) => stages[i % SESSIONS] ?? first),
     );
-    const winners = replies.flatMap((reply, i) => (reply.kind === "granted" ? [ownerOf(i)] : []));
-    checkSame("the number of grants", winners.length, 1);
-    const held = replies.filter((reply) => reply.kind === "held").length;
-    checkSame("the number of contenders that found the key held", held, CONTENDERS - 1);
-    await first.shows({ owner: winners[0] });
+  },
+  async "each of many races has exactly one winner, for a new key and for a released one"(first, context) {
+    const sessions = [first.session, first.session, await context.open(), await context.open()];
+    for (let i = 0; i < RACES; i++) {
+      const key = context.freshKey();
+      const contenders = sessions.map((session) => stageWith(context, session, key));
+      await first.session.release(key, await race(context, contenders));
+      await race(context, contenders);
+    }
   },
   async "contenders that take turns get strictly increasing fences"(stage, context) {
     const proposal = context.proposal();
@@ -62,25 +69,47 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply in another session", (await other.acquire(BOB)).kind, "held");
     await stageWith(context, other.session).grant(BOB);
   },
-  async "duplicates of an acquire get the same fence and leave the counter alone, even after a raise"(stage) {
+  async "duplicates of an acquire get the same fence and leave the counter alone, even after a raise"(
+    stage,
+    context,
+  ) {
     const fence = await stage.grant(ALICE);
     await stage.raise({ owner: ALICE, fence, token: fence + 7n });
-    const fences = await Promise.all(Array.from({ length: 16 }, () => stage.grant(ALICE)));
+    const fences = await Promise.all(
+      Array.from({ length: 16 }, () => answer(context, () => stage.grant(ALICE), NOT_SENT)),
+    );
     checkSame("the fences of duplicates", [...new Set(fences)], [fence]);
     await stage.shows({ fence, counter: fence + 7n });
   },
   async "a duplicate acquire does not lengthen the lock"(stage) {
-    await stage.grant(ALICE, { ttlMs: stage.shortMs });
-    await stage.acquire(ALICE, { ttlMs: stage.longMs });
+    const inTime = stage.within(stage.shortMs);
+    const fence = await stage.grant(ALICE, { ttlMs: stage.shortMs });
+    await inTime(async () => checkSame("the fence of the duplicate", await stage.grant(ALICE), fence));
     await stage.outlive(stage.shortMs);
     await stage.shows({ owner: undefined });
     await stage.grant(BOB);
   },
   async "a duplicate acquire does not shorten the lock"(stage) {
+    const inTime = stage.within(stage.shortMs);
     const fence = await stage.grant(ALICE, { ttlMs: stage.shortMs });
-    await stage.extend(ALICE, { token: fence });
+    await inTime(async () => checkSame("the reply", await stage.extend(ALICE, { token: fence }), "extended"));
     await stage.acquire(ALICE, { ttlMs: stage.shortMs });
     await stage.outlive(stage.shortMs);
     await stage.shows({ owner: ALICE });
   },
 });
+
+/** All contenders ask for their key at once. Resolves to the owner that has won. */
+async function race(context: ConformanceContext, contenders: readonly Stage[]): Promise<string> {
+  const replies = await Promise.all(
+    contenders.map((stage, i) => answer(context, () => stage.acquire(ownerOf(i)), NOT_SENT)),
+  );
+  const kinds = replies.map(({ kind }) => kind);
+  checkSame("the number of grants", kinds.filter((kind) => kind === "granted").length, 1);
+  const held = kinds.filter((kind) => kind === "held").length;
+  checkSame("the number of contenders that found the key held", held, contenders.length - 1);
+
+  const winner = ownerOf(kinds.indexOf("granted"));
+  await contenders[0]?.shows({ owner: winner });
+  return winner;
+}

@@ -1,5 +1,14 @@
 /** A conformance case, and the context in which it runs. */
 import type { Backend, BackendSession, Capabilities, Deployment } from "../../store/backend.js";
+import { TooSlow } from "./time-limit.js";
+
+/** A case that misses its time limit this often fails. */
+const MAX_RUNS = 10;
+/** Without a pause, a single burst of load could use up all runs. */
+const REPEAT_DELAY_MS = 500;
+
+/** How often a case stages its race. A store that gets one race in five wrong passes once in 70,000 runs. */
+export const RACES = 50;
 
 /** A condition that not every backend or test environment meets. */
 export type Need =
@@ -56,6 +65,8 @@ export interface ConformanceContext {
   /** The current time in milliseconds, on the clock that {@link ConformanceContext.waitMs} uses. */
   nowMs(): number;
   waitMs(ms: number): Promise<void>;
+  /** Reports that a case has missed a time limit (`time-limit.ts`), and is about to run again. */
+  onRepeat(name: string, reason: string): void;
 }
 
 /** One requirement of the contract in `store/backend.ts`, and its test. */
@@ -81,7 +92,17 @@ export function casesWith<On>(
     Object.entries(tests).map(([name, test]) => ({
       name,
       needs,
-      run: (context) => prepare(context, (on) => test(on, context)),
+      async run(context) {
+        for (let runs = 1; ; runs++) {
+          try {
+            return await prepare(context, (on) => test(on, context));
+          } catch (error) {
+            if (!(error instanceof TooSlow) || runs === MAX_RUNS) throw error;
+            context.onRepeat(name, error.message);
+            await context.waitMs(REPEAT_DELAY_MS);
+          }
+        }
+      },
     }));
 }
 

@@ -31,13 +31,15 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     stage,
     context,
   ) {
+    const inTime = stage.within(stage.shortMs);
     const token = await stage.grant(ALICE, { ttlMs: stage.shortMs });
     await context.waitMs(stage.shortMs / 3);
     await tellsTimeLeft(context, {
       ttlMs: stage.longMs,
       // With a coarse clock, inspect reports a lower bound.
       lessByMs: context.capabilities.lateByMs,
-      begin: async () => checkSame("the reply", await stage.extend(ALICE, { token }), "extended"),
+      begin: () =>
+        inTime(async () => checkSame("the reply", await stage.extend(ALICE, { token }), "extended")),
       left: async () => (await stage.inspect()).lock?.remainingMs ?? Number.NaN,
     });
     await stage.shows({ owner: ALICE });
@@ -59,11 +61,11 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
   },
   async "an extended lock expires after the TTL of the extension"(stage, context) {
     const ttlMs = stage.shortMs;
+    const inTime = stage.within(ttlMs);
     const token = await stage.grant(ALICE, { ttlMs });
     await context.waitMs(ttlMs / 3);
-    const begin = async (): Promise<void> => {
-      checkSame("the reply", await stage.extend(ALICE, { token, ttlMs }), "extended");
-    };
+    const begin = (): Promise<void> =>
+      inTime(async () => checkSame("the reply", await stage.extend(ALICE, { token, ttlMs }), "extended"));
     const gone = async (): Promise<boolean> => (await stage.inspect()).lock === undefined;
     await endsAfter(context, { ttlMs, begin, gone });
   },

@@ -22,8 +22,8 @@ export const longLockCases: readonly ConformanceCase[] = casesOnStage([], {
     const grantedAt = context.nowMs();
     // A coarse clock rounds both when the expiry is written and when it is read.
     const slackMs = 2 * (earlyByMs + lateByMs) + context.toleranceMs + ROUNDING_MS;
-    const checkLeft = async (when: string): Promise<void> => {
-      const max = DAY_MS - (context.nowMs() - grantedAt) + slackMs;
+    const checkLeft = async (when: string, delayMs = 0): Promise<void> => {
+      const max = DAY_MS - (context.nowMs() - grantedAt) + slackMs + delayMs;
       const is = (await stage.inspect()).lock?.remainingMs ?? 0;
       checkBetween(`the time left ${when}`, { is, min: DAY_MS - (context.nowMs() - sentAt) - slackMs, max });
     };
@@ -34,11 +34,15 @@ export const longLockCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply to a short extension", await stage.extend(LONG_ALICE, { token }), "extended");
     await checkLeft("after a short extension");
 
+    // A confirmation that is slow to arrive moves the expiry by its own delay.
+    let slowestMs = 0;
     for (let i = 0; i < CONFIRMATIONS; i++) {
-      const ttlMs = Math.floor(DAY_MS - (context.nowMs() - sentAt));
+      const askedAt = context.nowMs();
+      const ttlMs = Math.floor(DAY_MS - (askedAt - sentAt));
       checkSame("the reply to a confirmation", await stage.extend(LONG_ALICE, { token, ttlMs }), "extended");
+      slowestMs = Math.max(slowestMs, context.nowMs() - askedAt);
     }
-    await checkLeft("after its confirmations");
+    await checkLeft("after its confirmations", slowestMs);
 
     checkSame("the reply to the release", await stage.release(LONG_ALICE), "released");
     check((await stage.grant(BOB)) > token, "the next fence must be higher");
@@ -68,8 +72,9 @@ export const longLockCases: readonly ConformanceCase[] = casesOnStage([], {
 
     const abandoned = await stageOn(context, { tokenRetentionMs: retentionMs });
     const ttlMs = 1.5 * retentionMs;
+    const inTime = abandoned.within(ttlMs + retentionMs);
     const fence = await abandoned.grant(ALICE, { ttlMs });
     await abandoned.outlive(ttlMs);
-    await abandoned.shows({ counter: fence });
+    await inTime(() => abandoned.shows({ counter: fence }));
   },
 });

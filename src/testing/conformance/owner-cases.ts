@@ -44,12 +44,15 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the reply to another", (await stage.acquire(BOB)).kind, "held");
   },
   async "an extend of another owner's lock is rejected and changes nothing, even if it may heal"(stage) {
+    const inTime = stage.within(stage.shortMs);
     const fence = await stage.grant(ALICE, { ttlMs: stage.shortMs });
-    for (const mayHeal of [false, true]) {
-      const reply = await stage.extend(BOB, { token: fence + 100n, mayHeal });
-      checkSame("the reply", reply, "not-owner");
-    }
-    await stage.shows({ owner: ALICE, counter: fence });
+    await inTime(async () => {
+      for (const mayHeal of [false, true]) {
+        const reply = await stage.extend(BOB, { token: fence + 100n, mayHeal });
+        checkSame("the reply", reply, "not-owner");
+      }
+      await stage.shows({ owner: ALICE, counter: fence });
+    });
     await stage.outlive(stage.shortMs);
     await stage.shows({ owner: undefined });
   },
@@ -67,12 +70,15 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     context,
   ) {
     const token = context.proposal();
+    const inTime = stage.within(stage.shortMs);
     const reply = await stage.extend(ALICE, { token, ttlMs: stage.shortMs, mayHeal: true });
     checkSame("the reply", reply, "recreated");
-    await stage.shows({ owner: ALICE, fence: token, counter: token });
-    checkSame("the reply to another", (await stage.acquire(BOB)).kind, "held");
-    const raised = await stage.raise({ owner: ALICE, fence: token, token: token + 5n });
-    checkSame("the reply to a raise with that fence", raised, "raised");
+    await inTime(async () => {
+      await stage.shows({ owner: ALICE, fence: token, counter: token });
+      checkSame("the reply to another", (await stage.acquire(BOB)).kind, "held");
+      const raised = await stage.raise({ owner: ALICE, fence: token, token: token + 5n });
+      checkSame("the reply to a raise with that fence", raised, "raised");
+    });
     await stage.outlive(stage.shortMs);
     checkSame("the fence after its TTL", await stage.grant(BOB, { proposal: token }), token + 6n);
     await stage.release(BOB);
@@ -114,6 +120,6 @@ export const ownerCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.shows({ owner: undefined, counter: fence + 100n });
     checkSame("the reply to a second one", await stage.session.forceRelease(stage.key), false);
     checkSame("the reply to the owner's extend", await stage.extend(ALICE, { token: fence }), "not-owner");
-    checkSame("the next fence", await stage.grant(BOB), fence + 101n);
+    checkSame("the next fence", await stage.grant(BOB, { proposal: fence }), fence + 101n);
   },
 });

@@ -12,6 +12,7 @@ import type {
 } from "../../store/backend.js";
 import { check, checkSame, codeOf } from "./check.js";
 import { casesWith, type Cases, type ConformanceContext } from "./case.js";
+import { timeLimit, type InTime } from "./time-limit.js";
 
 /** Owners as a locker makes them: 32 hexadecimal digits, and perhaps a label. This one has the longest label. */
 export const ALICE: string = `a11ce000000000000000000000000001:${"%C3%BC".repeat(32)}`;
@@ -52,6 +53,8 @@ export interface Stage {
   shows(expected: Partial<Stored>): Promise<void>;
   /** Waits until a lock that was granted earlier with this TTL has certainly expired. */
   outlive(ttlMs: number): Promise<void>;
+  /** The time limit for checks that rely on a lock with this TTL. Call it before asking for the lock. */
+  within(ttlMs: number): InTime;
 }
 
 /** Cases that begin on a backend that votes, with a key of their own. */
@@ -111,6 +114,7 @@ export function stageWith(
       }
     },
     outlive: (ttlMs) => context.waitMs(ttlMs + lateByMs + context.toleranceMs + 1),
+    within: (ttlMs) => timeLimit(context, ttlMs - earlyByMs),
   };
 }
 
@@ -132,16 +136,22 @@ const WHILE_RESTARTING: readonly unknown[] = [
   "BACKEND_LOADING",
   "BACKEND_TIMEOUT",
   "BACKEND_UNRESPONSIVE",
+  // On an empty PostgreSQL, concurrent cases take turns at creating their tables.
+  "BACKEND_BUSY",
 ];
 
 /** Repeats a request until the backend answers, since a session reconnects after a restart. */
-export async function answer<T>(context: ConformanceContext, ask: () => Promise<T>): Promise<T> {
+export async function answer<T>(
+  context: ConformanceContext,
+  ask: () => Promise<T>,
+  codes: readonly unknown[] = WHILE_RESTARTING,
+): Promise<T> {
   const giveUpAt = context.nowMs() + MAX_RECONNECT_MS;
   for (;;) {
     try {
       return await ask();
     } catch (error) {
-      if (!WHILE_RESTARTING.includes(codeOf(error)) || context.nowMs() > giveUpAt) throw error;
+      if (!codes.includes(codeOf(error)) || context.nowMs() > giveUpAt) throw error;
       await context.waitMs(RECONNECT_STEP_MS);
     }
   }

@@ -48,19 +48,24 @@ export const tokenCases: readonly ConformanceCase[] = [
     async "the counter is kept for the retention time after its last use"({ shortMs }, context) {
       const retentionMs = 4 * shortMs;
       const uses = ["extend", "raise", "release"] as const;
-      const kept = await Promise.all(
+      await Promise.all(
         uses.map(async (use) => {
           const stage = await stageOn(context, { tokenRetentionMs: retentionMs });
+          const whileLocked = stage.within(retentionMs);
           const fence = await stage.grant(ALICE, { ttlMs: retentionMs });
           await context.waitMs(retentionMs * 0.6);
+          await whileLocked(() => stage.shows({ owner: ALICE }));
+
+          const whileRetained = stage.within(retentionMs);
           if (use === "extend") await stage.extend(ALICE, { token: fence, ttlMs: retentionMs });
           else if (use === "raise") await stage.raise({ owner: ALICE, fence, token: fence });
           else await stage.release(ALICE);
           await context.waitMs(retentionMs * 0.6);
-          return (await stage.inspect()).counter === fence ? [] : [`purged after the ${use}`];
+          await whileRetained(async () =>
+            checkSame(`the counter after the ${use}`, (await stage.inspect()).counter, fence),
+          );
         }),
       );
-      checkSame("the list of lost counters", kept.flat(), []);
     },
     async "a counter that is ahead of the clock is kept for longer than the retention time"(
       { shortMs },

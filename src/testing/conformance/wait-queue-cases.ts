@@ -12,12 +12,11 @@ const SECOND: Place = { id: "2", since: 2n };
 
 /** The longest time until a wake-up arrives, and the longest reservation. */
 const MAX_WAKE_MS = 5_000;
+/** A released key stays reserved for its first waiter for at least this long. */
+const RESERVATION_MS = 100;
 const POLL_INTERVAL_MS = 5;
 const WAITS_MS = 60_000;
 const SHORT_WAIT_MS = 20;
-/** After a later request the reservation may be over, which proves nothing. */
-const LATE_MS = 60;
-const MAX_TRIES = 20;
 
 const queueCases = casesWith<QueueStage>(withQueue);
 
@@ -26,10 +25,13 @@ export const waitQueueCases: readonly ConformanceCase[] = [
     async "a released key is reserved for the waiter with the smallest ticket, which is woken"(on) {
       checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "held");
+      const whileReserved = on.stage.within(RESERVATION_MS);
       await on.release(ALICE);
       checkSame("the wake-up", await on.woken(FIRST), 0);
-      checkSame("an acquire without a ticket", (await on.stage.acquire(DAVE)).kind, "held");
-      checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
+      await whileReserved(async () => {
+        checkSame("an acquire without a ticket", (await on.stage.acquire(DAVE)).kind, "held");
+        checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
+      });
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "granted");
     },
     async "the second waiter learns when it may retry, in case the first is gone"(on) {
@@ -45,12 +47,15 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       const { stage } = on;
       const { counter } = await stage.inspect();
       await on.waits(BOB, FIRST);
+      const whileReserved = stage.within(RESERVATION_MS);
       await on.release(ALICE);
       await stage.shows({ owner: undefined, counter });
       checkSame("a release", await stage.release(ALICE), "not-owner");
       checkSame("a forced release", await stage.session.forceRelease(stage.key), false);
-      const healed = await stage.extend(ALICE, { token: counter, mayHeal: true });
-      checkSame("an extend that may heal", healed, "not-owner");
+      await whileReserved(async () => {
+        const healed = await stage.extend(ALICE, { token: counter, mayHeal: true });
+        checkSame("an extend that may heal", healed, "not-owner");
+      });
       checkSame("the waiter", await on.waits(BOB, FIRST), "granted");
     },
     async "a holder and a waiter that left are no longer in the wait queue"(on) {
@@ -65,10 +70,13 @@ export const waitQueueCases: readonly ConformanceCase[] = [
     async "a waiter that leaves passes its reservation to the next one"(on) {
       await on.waits(BOB, FIRST);
       await on.waits(CAROL, SECOND);
+      const whileReserved = on.stage.within(RESERVATION_MS);
       await on.release(ALICE);
       await on.woken(FIRST);
       await on.leave(FIRST);
-      checkSame("an acquire without a ticket", (await on.stage.acquire(DAVE)).kind, "held");
+      await whileReserved(async () =>
+        checkSame("an acquire without a ticket", (await on.stage.acquire(DAVE)).kind, "held"),
+      );
       checkSame("the next waiter", await on.waits(CAROL, SECOND), "granted");
     },
     async "a ticket sent with a release joins the queue before the next waiter is woken, if the release freed a lock"(
@@ -76,11 +84,12 @@ export const waitQueueCases: readonly ConformanceCase[] = [
     ) {
       checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
       checkSame("a release of nothing", await on.release(DAVE, { id: "0", since: 0n }), "not-owner");
+      const whileReserved = on.stage.within(RESERVATION_MS);
       checkSame("the release", await on.release(ALICE, FIRST), "released");
       checkSame("the wake-up", await on.woken(FIRST), 0);
       const inMs = await on.woken(SECOND);
       check(inMs > 0 && inMs <= MAX_WAKE_MS, `the later waiter's wake-up is for ${inMs} ms from now`);
-      checkSame("the later waiter", await on.waits(BOB, SECOND), "held");
+      await whileReserved(async () => checkSame("the later waiter", await on.waits(BOB, SECOND), "held"));
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "granted");
     },
     async "a forced release wakes the first waiter"({ waits, woken, forceRelease }) {
@@ -130,32 +139,19 @@ interface QueueStage extends Waiters {
   leave(ticket: Place): Promise<void>;
 }
 
-/** Reruns a case that was so slow that a reservation may have expired during it. */
 async function withQueue(context: ConformanceContext, run: (on: QueueStage) => Promise<void>): Promise<void> {
-  for (let tries = 1; ; tries++) {
-    const stage = await stageOn(context);
-    const { session, key } = stage;
-    let freedAtMs = Number.POSITIVE_INFINITY;
-    const freed = async <T>(free: () => Promise<T>): Promise<T> => {
-      freedAtMs = context.nowMs();
-      return free();
-    };
-    const on: QueueStage = {
-      stage,
-      ...(await waitersOf(context, session, key)),
-      other: await waitersOf(context, await context.open(), key),
-      release: (owner, ticket) =>
-        freed(() => session.release(key, owner, ticket && { ...ticket, waitsMs: WAITS_MS })),
-      forceRelease: () => freed(() => session.forceRelease(key)),
-      leave: async ({ id }) => session.leave?.(key, id),
-    };
-    await stage.grant(ALICE);
-    try {
-      return await run(on);
-    } catch (error) {
-      if (tries >= MAX_TRIES || context.nowMs() - freedAtMs <= LATE_MS) throw error;
-    }
-  }
+  const stage = await stageOn(context);
+  const { session, key } = stage;
+  const on: QueueStage = {
+    stage,
+    ...(await waitersOf(context, session, key)),
+    other: await waitersOf(context, await context.open(), key),
+    release: (owner, ticket) => session.release(key, owner, ticket && { ...ticket, waitsMs: WAITS_MS }),
+    forceRelease: () => session.forceRelease(key),
+    leave: async ({ id }) => session.leave?.(key, id),
+  };
+  await stage.grant(ALICE);
+  await run(on);
 }
 
 async function waitersOf(

@@ -1,15 +1,22 @@
-/** How many round trips a lock and its release take, measured behind a delay that dwarfs the work on both ends. */
-import { performance } from "node:perf_hooks";
-import { expect } from "vitest";
+/** How many round trips a lock and its release take. */
+import { expect, onTestFinished, vi } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { ALICE, grant, putInService } from "../../tools/kit.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 
-const ROUND_TRIP_MS = 100;
-/** A busy machine only ever adds time, so one fast enough sample proves the count. */
-const MAX_SAMPLES = 20;
+/** Keeps a reply from overtaking the requests that the client is still sending side by side. */
+const DELAY_MS = 50;
 
-/** Fails unless the session, which is connected through `proxy`, takes no more round trips than these. */
+/**
+ * Stops the adapters' clock until the test ends. Otherwise, a count would include whatever housekeeping falls due
+ * meanwhile, such as MySQL's sweep of old records. Call it before opening the session.
+ */
+export function stopHousekeeping(): void {
+  const stopped = vi.spyOn(performance, "now").mockReturnValue(performance.now());
+  onTestFinished(() => stopped.mockRestore());
+}
+
+/** Fails unless the session, which is connected through `proxy`, takes exactly these round trips. */
 export async function expectRoundTrips(
   session: BackendSession,
   proxy: TcpProxy,
@@ -23,19 +30,9 @@ export async function expectRoundTrips(
   await acquire();
   await release();
 
-  proxy.delayMs = ROUND_TRIP_MS / 2;
-  const fewest = { acquire: Infinity, release: Infinity };
-  for (let sample = 0; sample < MAX_SAMPLES; sample++) {
-    if (keys === "new") key = `new-${sample}`;
-    fewest.acquire = Math.min(fewest.acquire, await roundTripsOf(acquire));
-    fewest.release = Math.min(fewest.release, await roundTripsOf(release));
-    if (fewest.acquire <= expected.acquire && fewest.release <= expected.release) break;
-  }
-  expect(fewest).toEqual(expected);
-}
-
-async function roundTripsOf(operation: () => Promise<unknown>): Promise<number> {
-  const startedAtMs = performance.now();
-  await operation();
-  return Math.floor((performance.now() - startedAtMs) / ROUND_TRIP_MS);
+  proxy.delayMs = DELAY_MS;
+  key = keys;
+  expect({ acquire: await proxy.roundTripsOf(acquire), release: await proxy.roundTripsOf(release) }).toEqual(
+    expected,
+  );
 }

@@ -2,6 +2,9 @@
 import { connect, createServer, type Socket } from "node:net";
 import { freePort } from "./free-port.ts";
 
+// Captured at import, because some tests stop this clock.
+const nowMs = performance.now.bind(performance);
+
 export type Direction = "to-server" | "to-client";
 
 export interface TcpProxy {
@@ -17,6 +20,11 @@ export interface TcpProxy {
   readonly connections: number;
   /** The pieces that clients have sent so far. Each is a request, or several that were sent together. */
   readonly requests: number;
+  /**
+   * Counts the round trips of an operation: its longest chain of requests in which each was sent after the reply to
+   * the one before. Requests that travel side by side count once, however long the server takes.
+   */
+  roundTripsOf(operation: () => Promise<unknown>): Promise<number>;
   /**
    * Half-open: nothing passes any more, and neither side is notified, also of a connection that the other side
    * has closed. What is sent meanwhile is kept and delivered by {@link heal}, like the kernel's
@@ -51,6 +59,7 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     cuts: new Set(),
     answered: () => undefined,
     requests: 0,
+    chain: { length: 0 },
   };
   let { targetPort } = options;
   const links = new Set<Link>();
@@ -83,6 +92,11 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     },
     get requests() {
       return network.requests;
+    },
+    async roundTripsOf(operation) {
+      const chain = (network.chain = { length: 0 });
+      await operation();
+      return chain.length;
     },
     cut: (direction = "both") => {
       if (direction !== "to-client") network.cuts.add("to-server");
@@ -137,6 +151,8 @@ interface Network {
   /** Called before a client gets a piece of an answer. */
   answered: () => void;
   requests: number;
+  /** The longest chain of answered requests. Each count has its own, so that it ignores replies to earlier requests. */
+  chain: { length: number };
 }
 
 interface Link {
@@ -152,8 +168,13 @@ function openLink(
 ): Link {
   const { network } = around;
   let upstream: Socket | undefined;
+  /** Of the last request that has reached the server. */
+  let onReply: (() => void) | undefined;
   const toClient = openLane("to-client", network, (item) => {
-    if (item.kind === "bytes") network.answered();
+    if (item.kind === "bytes") {
+      network.answered();
+      item.onReply?.();
+    }
     deliver(item, client);
   });
   const toServer = openLane("to-server", network, (item) => {
@@ -161,6 +182,7 @@ function openLink(
       upstream = connect({ port: targetPort, host: "127.0.0.1", allowHalfOpen: true, noDelay: true });
       listenTo(upstream, toClient);
     } else if (upstream !== undefined) deliver(item, upstream);
+    if (item.kind === "bytes") ({ onReply } = item);
   });
   const destroy = (): void => {
     toClient.discard();
@@ -170,7 +192,9 @@ function openLink(
     around.closed();
   };
   const listenTo = (source: Socket, lane: Lane): void => {
-    source.on("data", (bytes) => lane.push({ kind: "bytes", bytes }));
+    source.on("data", (bytes) =>
+      lane.push({ kind: "bytes", bytes, onReply: source === client ? extending(network.chain) : onReply }),
+    );
     source.on("end", () => lane.push({ kind: "end" }));
     source.on("error", () => {
       if (network.cuts.has(lane.direction)) lane.discard();
@@ -196,7 +220,17 @@ function openLink(
   };
 }
 
-type Item = { kind: "open" } | { kind: "bytes"; bytes: Buffer } | { kind: "end" } | { kind: "reset" };
+/** Call it when a request is sent, and call the result when its reply arrives. */
+function extending(chain: Network["chain"]): () => void {
+  const length = chain.length + 1;
+  return () => (chain.length = Math.max(chain.length, length));
+}
+
+type Item =
+  | { kind: "open" }
+  | { kind: "bytes"; bytes: Buffer; onReply: (() => void) | undefined }
+  | { kind: "end" }
+  | { kind: "reset" };
 
 function deliver(item: Item, sink: Socket): void {
   if (sink.destroyed) return;
@@ -234,7 +268,7 @@ function openLane(direction: Direction, network: Network, arrive: (item: Item) =
     for (;;) {
       const [next] = underWay;
       if (next === undefined || network.cuts.has(direction)) return;
-      const restMs = next.dueMs - performance.now();
+      const restMs = next.dueMs - nowMs();
       if (restMs > 0) {
         timer = setTimeout(pump, restMs);
         return;
@@ -251,7 +285,7 @@ function openLane(direction: Direction, network: Network, arrive: (item: Item) =
     direction,
     push: (item) => {
       if (forgotten) return;
-      const dueMs = network.delayMs > 0 ? performance.now() + network.delayMs : 0;
+      const dueMs = network.delayMs > 0 ? nowMs() + network.delayMs : 0;
       underWay.push({ dueMs, item });
       pump();
     },
