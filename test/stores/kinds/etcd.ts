@@ -6,6 +6,7 @@ import { PASSWORDS, type Store } from "../every/store.ts";
 
 const newest: Store = {
   server: "etcd-3.5",
+  runs: "conformance by day",
   closesAtOnce: false,
   // It shows no clock.
   clampsProposals: false,

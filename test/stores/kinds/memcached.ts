@@ -5,6 +5,7 @@ import type { Store } from "../every/store.ts";
 
 const newest: Store = {
   server: "memcached-1.6.38",
+  runs: "conformance by day",
   // It wakes no waiters.
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
   atOnce: 40,
