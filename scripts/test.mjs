@@ -2,6 +2,7 @@
  * `npm test`: the core tests, on Redis, etcd, memcached and PostgreSQL.
  * `npm run test:rest`: tests on other real servers, mostly PostgreSQL, and CPU-heavy tests.
  * `npm run test:nightly`: the full suite on every server and more versions, plus chaos, peers and the site.
+ * `npm run test:nightly -- chaos`: one part of it. See nightly-parts.mjs.
  * `npm test -- test/stores/redis`: the files of one folder. Arguments go to vitest.
  */
 import { spawn } from "node:child_process";
@@ -9,48 +10,110 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { copyWithNewestDrivers } from "./newest-drivers.mjs";
+import { NIGHTLY_PARTS, runsOf } from "./nightly-parts.mjs";
+import { runtime } from "./runtimes.mjs";
 import { dueServers, isCi, prepareServers } from "./servers.mjs";
 import { coreServers } from "./servers/recipes.mjs";
 
+/** How many vitest processes of a nightly part run at once. They mostly wait for their servers. */
+const RUNS_AT_ONCE = 3;
+
 const root = fileURLToPath(new URL("..", import.meta.url));
 const [first, ...others] = process.argv.slice(2);
-const isNightly = first === "--nightly";
-const isRest = isNightly || first === "--rest";
-if (isNightly) process.env.QUORUM_LOCK_NIGHTLY = "1";
-const summary = mkdtempSync(join(tmpdir(), "quorum-lock-tests-"));
-process.env.QUORUM_LOCK_SUMMARY = summary;
-process.once("exit", printSummary);
+const scratch = mkdtempSync(join(tmpdir(), "quorum-lock-tests-"));
+process.env.QUORUM_LOCK_SUMMARY = scratch;
+process.once("exit", () => {
+  printSummary();
+  rmSync(scratch, { recursive: true });
+});
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => process.exit(130));
 useCertificatesForNpmOnly();
-// When specific files are named, their tests fetch the servers that they need.
-const passed = first === undefined || isRest ? await runAll() : await vitest([], [first, ...others]);
-process.exitCode = passed ? 0 : 1;
+process.exitCode = (await runChosen()) ? 0 : 1;
 
-async function runAll() {
-  console.log("Finding the servers that the tests need (downloads stay in .cache/servers):");
-  const hasAll = await prepareServers(isRest ? dueServers(isNightly) : [...coreServers.keys()]);
-  if (!hasAll && isCi()) return false;
-  if (!isRest) return vitest(["core"], others);
+async function runChosen() {
+  switch (first) {
+    case undefined:
+      return (await findServers([...coreServers.keys()])) && vitest(["core"], []);
+    case "--rest":
+      return runRest();
+    case "--nightly":
+      return runNightly();
+    default:
+      // When specific files are named, their tests fetch the servers that they need.
+      return vitest([], [first, ...others]);
+  }
+}
 
-  if (!(await buildOnce())) return false;
-  // A filter may leave a project without files.
-  const args = [...others, "--passWithNoTests"];
-  const projects = isNightly ? ["core", "rest", "nightly", "oldest clients", "site"] : ["rest"];
-  const passed = await vitest(projects, args);
+async function runRest() {
+  if (!(await findServers(dueServers(false))) || !(await buildOnce())) return false;
+  const passed = await vitest(["rest"], others);
   return (!isCi() || (await run(["scripts/test-newest-node.mjs"]))) && passed;
+}
+
+async function runNightly() {
+  process.env.QUORUM_LOCK_NIGHTLY = "1";
+  const projects = ["core", "rest", "nightly", "site"];
+  if (!others.every((part) => NIGHTLY_PARTS.includes(part))) {
+    console.log(
+      `Passing the arguments to vitest, since they aren't among the parts: ${NIGHTLY_PARTS.join(", ")}`,
+    );
+    return vitest(projects, others);
+  }
+  if (!(await findServers(dueServers(true))) || !(await buildOnce())) return false;
+
+  let passed = true;
+  for (const part of others.length > 0 ? others : NIGHTLY_PARTS) {
+    const startedMs = performance.now();
+    const hasPassed = await runPart(part, part === "oldest-drivers" ? ["oldest clients"] : projects);
+    const minutes = ((performance.now() - startedMs) / 60_000).toFixed(1);
+    console.log(`The part ${part} ${hasPassed ? "passed" : "FAILED"} after ${minutes} minutes.`);
+    passed &&= hasPassed;
+  }
+  return passed;
+}
+
+async function runPart(part, projects) {
+  if (part === "newest-node") return run(["scripts/test-newest-node.mjs"]);
+
+  const where = {};
+  if (part === "newest-drivers") {
+    // A new release of a driver may have dropped support for our oldest Node.
+    where.node = await runtime("node");
+    where.cwd = join(scratch, "checkout");
+    copyWithNewestDrivers(root, where.cwd);
+  }
+
+  const todo = runsOf(part).values();
+  const results = [];
+  const work = async () => {
+    for (const { files, kind } of todo) {
+      const env = kind === undefined ? {} : { QUORUM_LOCK_KIND: kind, VITEST_MAX_WORKERS: "1" };
+      // Not every shared file has tests for every kind.
+      const args = kind === undefined ? files : [...files, "--passWithNoTests"];
+      results.push(await vitest(projects, args, { ...where, env: { ...process.env, ...env } }));
+    }
+  };
+  await Promise.all(Array.from({ length: RUNS_AT_ONCE }, work));
+  return !results.includes(false);
+}
+
+/** Resolves to false if a server is missing in CI. Elsewhere, its tests are skipped. */
+async function findServers(names) {
+  console.log("Finding the servers that the tests need (downloads stay in .cache/servers):");
+  return (await prepareServers(names)) || !isCi();
 }
 
 /** See test/tools/summary.ts. */
 function printSummary() {
   for (const section of ["repeated", "skipped", "missing", "failed"]) {
-    const file = join(summary, section);
+    const file = join(scratch, section);
     if (!existsSync(file)) continue;
     const lines = readFileSync(file, "utf8").trim().split("\n");
     console.log(`\n${section.toUpperCase()}:`);
     // Many tests are skipped for the same reason.
     for (const line of section === "repeated" ? lines : new Set(lines)) console.log(`- ${JSON.parse(line)}`);
   }
-  rmSync(summary, { recursive: true });
 }
 
 /**
@@ -72,13 +135,13 @@ async function buildOnce() {
 }
 
 /** Runs projects of vitest.config.ts. */
-function vitest(projects, args) {
+function vitest(projects, args, options) {
   const chosen = projects.flatMap((name) => ["--project", name]);
-  return run(["node_modules/vitest/vitest.mjs", "run", ...chosen, ...args]);
+  return run(["node_modules/vitest/vitest.mjs", "run", ...chosen, ...args], options);
 }
 
 /** Resolves to whether the script exited with 0. */
-function run(args) {
-  const child = spawn(process.execPath, args, { cwd: root, stdio: "inherit" });
+function run(args, { node = process.execPath, ...options } = {}) {
+  const child = spawn(node, args, { cwd: root, stdio: "inherit", ...options });
   return new Promise((resolve) => child.once("close", (code) => resolve(code === 0)));
 }

@@ -7,12 +7,32 @@ permissions:
   contents: read
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          - conformance
+          - faults
+          - adapters
+          - stores
+          - chaos
+          - exhaustive
+          - specification
+          - planted-bugs
+          - schedule-rules
+          - other-rules
+          - simulation
+          - docs
+          - cli-and-others
+          - oldest-drivers
+          - newest-drivers
+          - newest-node
     runs-on: ubuntu-latest
     container:
       image: node:20-bookworm
       # --init reaps the orphans of processes that the tests kill. The network lab creates namespaces.
       options: --init --privileged
-    timeout-minutes: 120
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/cache@v4
@@ -31,7 +51,21 @@ jobs:
         with:
           init-shell: none
       - run: npm ci --no-audit --no-fund
-      - run: npm run test:nightly
+      - run: npm run test:nightly -- ${{ matrix.part }}
+  # As on a developer's machine that isn't Debian: testcontainers runs the lock servers, and PostgreSQL is installed.
+  testcontainers:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    env:
+      QUORUM_LOCK_SERVERS: docker,installed
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: sudo apt-get update && sudo apt-get install --yes postgresql
+      - run: npm ci --no-audit --no-fund
+      - run: npm test
   # An hour of search: all states of small worlds, then random ones, then real servers.
   search:
     runs-on: ubuntu-latest

@@ -6,6 +6,7 @@ import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
+import { NIGHTLY_PARTS, runsOf } from "../../scripts/nightly-parts.mjs";
 
 interface Step {
   readonly run?: string;
@@ -14,6 +15,7 @@ interface Step {
 }
 
 interface Job {
+  readonly strategy?: { readonly matrix: { readonly part: readonly string[] } };
   readonly container?: { readonly image: string };
   readonly steps?: readonly Step[];
 }
@@ -48,7 +50,7 @@ const PROGRAMS: Readonly<Record<string, Source>> = {
   zsh: { apt: "zsh" },
   go: { action: "actions/setup-go" },
   micromamba: { action: "mamba-org/setup-micromamba" },
-  // A fallback for systems without Debian packages.
+  // Only the testcontainers job uses it, outside of the image.
   docker: "never in CI",
   // Used if it is installed. CI fetches its own.
   php: "never in CI",
@@ -103,21 +105,51 @@ test("the jobs that run tests are recognized", () => {
   expect(testJobs.map(({ name }) => name)).toEqual([
     "ci.yml: test",
     "nightly.yml: test",
+    "nightly.yml: testcontainers",
     "nightly.yml: search",
   ]);
 });
 
-describe.each(testJobs)("$name", ({ container, setup }) => {
-  test("installs every program that its image lacks before the tests start", () => {
-    const missing = Object.entries(PROGRAMS).filter(([, source]) => !isInstalledBy(setup, source));
-    expect(missing).toEqual([]);
-    expect(container?.image).toBe(IMAGE);
+// The testcontainers job only runs `npm test`, which needs none of these programs.
+describe.each(testJobs.filter(({ name }) => !name.endsWith("testcontainers")))(
+  "$name",
+  ({ container, setup }) => {
+    test("installs every program that its image lacks before the tests start", () => {
+      const missing = Object.entries(PROGRAMS).filter(([, source]) => !isInstalledBy(setup, source));
+      expect(missing).toEqual([]);
+      expect(container?.image).toBe(IMAGE);
+    });
+
+    test("uses the oldest Go that the Go client supports", () => {
+      const [, oldest = "not stated"] = /needs Go (1\.\d+)/.exec(read("examples/quorumlock.go")) ?? [];
+      const step = setup.find(({ uses }) => uses?.startsWith("actions/setup-go@"));
+      expect(step?.with?.["go-version"]).toBe(oldest);
+    });
+  },
+);
+
+describe("the nightly parts", () => {
+  test("are the matrix of the workflow", () => {
+    expect(jobsOf("nightly.yml")["test"]?.strategy?.matrix.part).toEqual(NIGHTLY_PARTS);
   });
 
-  test("uses the oldest Go that the Go client supports", () => {
-    const [, oldest = "not stated"] = /needs Go (1\.\d+)/.exec(read("examples/quorumlock.go")) ?? [];
-    const step = setup.find(({ uses }) => uses?.startsWith("actions/setup-go@"));
-    expect(step?.with?.["go-version"]).toBe(oldest);
+  test("have each test file exactly once, apart from the reruns with other versions", () => {
+    const args = ["node_modules/vitest/vitest.mjs", "list", "--filesOnly", "--json"];
+    const listed = JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: "utf8" })) as {
+      file: string;
+    }[];
+    const parts = NIGHTLY_PARTS.filter((part) => !/^(oldest|newest)-/.test(part)).map((part) => [
+      ...new Set(runsOf(part).flatMap(({ files }) => files)),
+    ]);
+
+    // Without any files, vitest would run them all.
+    expect(parts).not.toContainEqual([]);
+    expect(
+      parts
+        .flat()
+        .map((file) => join(ROOT, file))
+        .sort(),
+    ).toEqual([...new Set(listed.map(({ file }) => file))].sort());
   });
 });
 

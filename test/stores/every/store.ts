@@ -114,9 +114,10 @@ export async function allStores(): Promise<readonly StoreOfKind[]> {
   return modules.flatMap(({ stores }, i) => stores.map((store) => ({ ...store, kind: kinds[i] ?? "" })));
 }
 
-/** Registers the tests of a list for a store. */
+/** Registers the tests of a list for a store, unless QUORUM_LOCK_KIND names another kind. */
 export async function describeStore(store: StoreOfKind, list: List, define: () => void): Promise<void> {
   if (store.lists?.includes(list) === false) return;
+  if ((process.env["QUORUM_LOCK_KIND"] ?? store.kind) !== store.kind) return;
   const title = `${store.kind}: ${list}${store.variant === undefined ? "" : `, ${store.variant}`}`;
   const runsByDay = store.runs === "conformance by day" ? list === "conformance" : store.runs !== undefined;
   if (!runsByDay && !isNightly) describe.skip(`${title}: nightly`, define);

@@ -1,0 +1,70 @@
+// The parts of `npm run test:nightly`. Each should take at most 15 minutes on two cores.
+// @ts-check
+import { readdirSync } from "node:fs";
+
+/**
+ * One vitest process.
+ * @typedef {object} Run
+ * @property {readonly string[]} files
+ * @property {string} [kind] limits the tests that all stores share to one kind of store
+ */
+
+/** @type {(folder: string) => string[]} */
+const list = (folder) =>
+  readdirSync(new URL(`../${folder}`, import.meta.url), { recursive: true, encoding: "utf8" });
+
+const FILES = ["test", "bench"]
+  .flatMap((folder) => list(folder).map((file) => `${folder}/${file}`))
+  .filter((file) => file.endsWith(".test.ts") && !file.includes("/node_modules/"));
+/** In reverse, so that Redis, which has the most variants, starts early. */
+const KINDS = list("test/stores/kinds")
+  .map((file) => file.replace(".ts", ""))
+  .sort()
+  .toReversed();
+
+/** A file belongs to the first part that matches it. The last part matches every file. */
+const PATTERNS = {
+  conformance: /^test\/stores\/conformance\./,
+  faults: /^test\/stores\/faults\./,
+  adapters: /^test\/stores\/nightly\//,
+  stores: /^test\/stores\//,
+  chaos: /^test\/chaos\//,
+  exhaustive: /^test\/exhaustive\//,
+  specification: /^test\/docs\/specification\//,
+  "planted-bugs": /^test\/simulation\/nightly\/mutants\./,
+  "schedule-rules": /\/nightly\/schedule-rules\./,
+  "other-rules": /\/nightly\/\w+-rules\./,
+  simulation: /^test\/(simulation|unit|conformance)\//,
+  docs: /^test\/docs\//,
+  "cli-and-others": /./,
+};
+
+/** The last three repeat some of the tests with other versions. */
+export const NIGHTLY_PARTS = [...Object.keys(PATTERNS), "oldest-drivers", "newest-drivers", "newest-node"];
+
+/** @param {string} part @returns {readonly Run[]} */
+export function runsOf(part) {
+  const files = FILES.filter(
+    (file) => Object.entries(PATTERNS).find(([, pattern]) => pattern.test(file))?.[0] === part,
+  );
+  switch (part) {
+    case "conformance":
+    case "faults":
+      // These are single files, which would otherwise go through more than twenty stores, one at a time.
+      return KINDS.map((kind) => ({ kind, files }));
+    case "oldest-drivers":
+      // The ordinary tests cover the older Redis clients, and the other drivers have one supported version.
+      return ["postgres", "mysql", "mongodb"].map(driverRun);
+    case "newest-drivers":
+      // The Consul adapter has no driver.
+      return KINDS.filter((kind) => kind !== "consul").map(driverRun);
+    default:
+      return [{ files }];
+  }
+}
+
+/** The tests that depend most on a driver: its connections, its settings and its errors. @param {string} kind */
+function driverRun(kind) {
+  const pattern = new RegExp(`^test/stores/((nightly/)?${kind}/)?(faults|clients|deployment|node-redis)\\.`);
+  return { kind, files: FILES.filter((file) => pattern.test(file)) };
+}
