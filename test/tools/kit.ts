@@ -234,11 +234,18 @@ export async function eventually(what: string, ask: () => Promise<unknown>): Pro
   return performance.now() - from;
 }
 
-/** Fails unless one of ten tries takes less than `ms`. Load slows down only some tries, but a bug slows all. */
-export async function expectSoon(ms: number, run: () => Promise<number>): Promise<void> {
-  const took: number[] = [];
-  while (took.length < 10 && took.every((each) => each >= ms)) took.push(await run());
-  expect(Math.min(...took)).toBeLessThan(ms);
+/** Repeats a request until it fails with that code. The fault is then checked once, as by {@link expectFault}. */
+export async function eventualFault(
+  ask: () => Promise<unknown>,
+  code: BackendErrorCode,
+  words?: RegExp,
+): Promise<BackendError> {
+  let error: unknown;
+  await waitUntil({ what: code, timeoutMs: 2 * IN_TIME_MS, detail: () => inspect(error) }, async () => {
+    ({ error } = await timed(ask()));
+    return error instanceof BackendError && error.code === code;
+  });
+  return checkFault(error, code, words);
 }
 
 /** The settled outcome, and after how long. */

@@ -7,6 +7,7 @@ import { describeWithServer } from "../../tools/servers/needs.ts";
 import { eventually } from "../../tools/kit.ts";
 import type { RunningCli } from "../running-cli.ts";
 import { test } from "../with-servers.ts";
+import { addToSummary } from "../../tools/summary.ts";
 
 type Cli = (args: readonly string[]) => RunningCli;
 
@@ -25,7 +26,9 @@ async function checkPermissions(cli: Cli, url: string): Promise<Outcome> {
   let outcome: Outcome = { code: undefined, text: "" };
   await eventually("check gets a response", async () => {
     outcome = await check(cli, url);
-    return !outcome.text.includes("the server may still execute the request");
+    const hasTimedOut = outcome.text.includes("the server may still execute the request");
+    if (hasTimedOut) addToSummary("repeated", `a request of check timed out on ${new URL(url).protocol}`);
+    return !hasTimedOut;
   });
   return outcome;
 }

@@ -101,8 +101,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>): void {
       // The last connection may still be logging in.
       await eventually("all are idle", async () => {
         const due = signsOfLife(proxy.port);
-        expect(due.length).toBeGreaterThan(0);
-        expect(Math.max(...due)).toBeLessThanOrEqual(30);
+        return due.length > 0 && Math.max(...due) <= 30;
       });
     },
   );

@@ -5,7 +5,7 @@ import { inspect } from "node:util";
 import { expect, type TestAPI } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { BackendError } from "../../../src/errors/errors.js";
-import { acquire, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.ts";
+import { acquire, eventualFault, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.ts";
 import { PASSWORDS, type Store } from "./store.ts";
@@ -45,11 +45,9 @@ export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
       const place = `${PLACE}${store.namesServer === false ? 0 : i}`;
       return store.connect({ host: "127.0.0.1", port, dir: running.dir, place }, after);
     });
-    // On a busy machine one of the two may be late.
-    await eventually("the refusal", async () => {
-      const { error } = await timed(locker({ backends: [...twice, memory()] }).acquire("k", { waitMs: 0 }));
-      expect(error).toMatchObject({ code: "SAME_BACKEND" });
-    });
+    // With a quorum of two, one address and the third backend could rightly grant the lock before the other replies.
+    const acquiring = locker({ backends: [...twice, memory()], quorum: 3 }).acquire("k");
+    await expect(acquiring).rejects.toMatchObject({ code: "SAME_BACKEND" });
   });
 
   test.skipIf(store.login === undefined)(
@@ -61,13 +59,13 @@ export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
       const sessions = login.backends.map(open);
       for (const each of sessions) await eventually("the login", () => each.status());
       for (const each of sessions) {
-        await eventually("the refusal", async () => {
+        const fault = await eventualFault(async () => {
           // Again each time, for a connection that was being opened.
           await login.accept(second);
-          const fault = await expectFault(acquire(each, freshKey()), "BACKEND_AUTH");
-          expect(fault.effect).toBe("none");
-          expect(inspect(fault, { depth: 20, showHidden: true })).not.toContain(first);
-        });
+          await acquire(each, freshKey());
+        }, "BACKEND_AUTH");
+        expect(fault.effect).toBe("none");
+        expect(inspect(fault, { depth: 20, showHidden: true })).not.toContain(first);
       }
       if (login.use === undefined) return;
       login.use(second);

@@ -5,7 +5,7 @@ import type { Locker } from "../../../src/api/locker.js";
 import {
   ALICE,
   BOB,
-  expectSoon,
+  eventually,
   figure,
   grant,
   median,
@@ -13,6 +13,7 @@ import {
   putInService,
   test as plainTest,
 } from "../../tools/kit.ts";
+import { processSystem } from "../../../src/locker/time/system.js";
 import { changed } from "../../tools/vitest/changed.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { freshPlace, start, type Running, type StoreOfKind } from "./store.ts";
@@ -24,10 +25,6 @@ interface Place {
   readonly backend: (port: number) => Backend;
 }
 
-/** Without a wake-up, no waiter polls sooner than this. */
-const ASK_EVERY_MS = 2_000;
-/** Shorter than the fallback poll, which a locker with wake-ups makes about once a second. */
-const SOON_MS = 600;
 const ROUNDS = 5;
 const RACES = 40;
 const TTL_MS = 20_000;
@@ -42,7 +39,7 @@ export function itHandsOver(store: StoreOfKind): void {
   afterAll(() => server?.stop());
   const test = plainTest.extend<{
     readonly place: Place;
-    readonly lockerOn: (backend: Backend, retryDelayMs?: number) => Locker;
+    readonly lockerOn: (backend: Backend, system?: typeof processSystem) => Locker;
   }>({
     place: async ({ after }, use) => {
       const { port, dir } = server ?? expect.fail("no server");
@@ -53,43 +50,38 @@ export function itHandsOver(store: StoreOfKind): void {
       });
     },
     lockerOn: async ({ locker }, use) => {
-      await use((backend, retryDelayMs = ASK_EVERY_MS) =>
-        locker({
-          backends: [backend],
-          ttlMs: TTL_MS,
-          minRetryDelayMs: retryDelayMs,
-          maxRetryDelayMs: 2 * retryDelayMs,
-        }),
-      );
+      await use((backend, system) => locker({ backends: [backend], ttlMs: TTL_MS, system }));
     },
   });
 
-  test("a released lock goes to the next waiter long before any waiter polls", async ({
+  test("a released lock goes to the next waiter even if that waiter never polls", async ({
     place,
     lockerOn,
   }) => {
     const holder = lockerOn(place.backend(place.port));
     const seen = observed(place.backend(place.port));
-    const waiter = lockerOn(seen.backend);
-    const took: number[] = [];
-    for (let round = 1; round <= ROUNDS; round++) {
+    const system = { ...processSystem };
+    const waiter = lockerOn(seen.backend, system);
+    const handOver = async (): Promise<number> => {
       const lease = await holder.acquire("k", { waitMs: WAIT_MS });
-      const waiting = waiter.acquire("k", { waitMs: WAIT_MS });
-      await waitUntil(
-        { what: "it is in the wait queue", timeoutMs: WAIT_MS },
-        async () => seen.stood() === round,
-      );
+      const before = seen.stood();
+      const waiting = waiter.acquire("k", { waitMs: WAIT_MS, signal: AbortSignal.timeout(WAIT_MS) });
+      await eventually("it is in the wait queue", async () => seen.stood() > before);
       expect((await holder.admin.inspect("k")).waiters).toBe(1);
       const from = performance.now();
       await lease.release();
       const next = await waiting;
-      took.push(performance.now() - from);
+      const tookMs = performance.now() - from;
       expect(next.token).toBeGreaterThan(lease.token);
       await next.release();
-    }
+      return tookMs;
+    };
+    await eventually("the waiter has subscribed to wake-ups", () => handOver().then(() => seen.called() > 0));
+
+    Object.assign(system, stoppedClock());
+    const took: number[] = [];
+    while (took.length < ROUNDS) took.push(await handOver());
     figure(`${kind}: from the release to the next waiter`, `median ${median(took).toFixed(1)} ms`);
-    // A busy machine delays only some of them, but a missing wake-up would delay every one.
-    expect(Math.min(...took)).toBeLessThan(SOON_MS);
   });
 
   test("a waiter that joins during a release always gets the lock or a wake-up", async ({
@@ -128,25 +120,26 @@ export function itHandsOver(store: StoreOfKind): void {
       after(() => proxy.close());
       const holder = lockerOn(place.backend(place.port));
       const seen = observed(place.backend(proxy.port));
-      const waiter = lockerOn(seen.backend, WAIT_MS);
-      await expectSoon(SOON_MS, async () => {
-        const lease = await holder.acquire("k", { waitMs: WAIT_MS });
-        const before = seen.called();
-        const waiting = waiter.acquire("k", { waitMs: 2 * WAIT_MS });
-        await waitUntil(
-          { what: "it is in the wait queue", timeoutMs: WAIT_MS },
-          async () => seen.called() > before,
-        );
-        proxy.drop();
-        const from = performance.now();
-        await lease.release();
-        const next = await waiting;
-        const ms = performance.now() - from;
-        await next.release();
-        return ms;
-      });
+      const system = { ...processSystem, ...stoppedClock() };
+      const lease = await holder.acquire("k", { waitMs: WAIT_MS });
+      const waiting = lockerOn(seen.backend, system).acquire("k", { waitMs: 2 * WAIT_MS });
+      await eventually("it is in the wait queue", async () => seen.called() > 0);
+
+      const before = seen.called();
+      proxy.drop();
+      await lease.release();
+      await eventually("another wake-up", async () => seen.called() > before);
+
+      Object.assign(system, processSystem);
+      expect((await waiting).token).toBeGreaterThan(lease.token);
     },
   );
+}
+
+/** A waiter with this clock never finds that it is time to poll, so only a wake-up makes it try again. */
+function stoppedClock(): Pick<typeof processSystem, "now" | "preciseNow"> {
+  const now = processSystem.now();
+  return { now: () => now, preciseNow: () => now };
 }
 
 interface Observed {

@@ -1,6 +1,6 @@
 /** A server that is read-only for a while, as hosting providers do when its disk is full. */
 import { expect } from "vitest";
-import { acquire, ALICE, expectFault, grant, proposal } from "../../tools/kit.ts";
+import { acquire, ALICE, eventualFault, expectFault, grant, proposal } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { test } from "./kit.ts";
 
@@ -20,9 +20,7 @@ await describeWithServer("postgres", "a PostgreSQL that was read-only", () => {
     await operator.query(
       "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()",
     );
-    await expect
-      .poll(() => acquire(session, "a").catch((error: unknown) => error), { timeout: 5_000 })
-      .toMatchObject({ code: "BACKEND_READONLY", effect: "none" });
+    expect((await eventualFault(() => acquire(session, "a"), "BACKEND_READONLY")).effect).toBe("none");
     // Uses several connections, and statements with several operations.
     await Promise.all(KEYS.map((key) => expectFault(acquire(session, key), "BACKEND_READONLY")));
     await operator.query("ALTER DATABASE postgres RESET default_transaction_read_only");

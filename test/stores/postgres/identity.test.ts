@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { eventually, expectFault, putInService } from "../../tools/kit.ts";
+import { eventualFault, eventually, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { askPostgres } from "../../cli/with-servers.ts";
 import { auroraInstance, auroraVolume, LIKE_AURORA, rejecting } from "../managed/profiles.ts";
@@ -79,8 +79,10 @@ await describeWithServer("postgres", "a server with restricted functions", () =>
 
     await askPostgres(server.url, rejecting("pg_postmaster_start_time()", "timestamptz", "'not here'"));
     const refused = open();
-    await eventually("it says why", () =>
-      expectFault(refused.status(), "BACKEND_UNSUPPORTED", /rejects .*pg_postmaster_start_time.*not here/),
+    await eventualFault(
+      () => refused.status(),
+      "BACKEND_UNSUPPORTED",
+      /rejects .*pg_postmaster_start_time.*not here/,
     );
   });
 });

@@ -1,17 +1,7 @@
 /** Waiters for a lock in a real PostgreSQL are notified. */
 import { afterAll, beforeAll, expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
-import {
-  acquire,
-  ALICE,
-  BOB,
-  checkFault,
-  eventually,
-  expectSoon,
-  grant,
-  proposal,
-  timed,
-} from "../../tools/kit.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
 import { freshPlace } from "../every/store.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
@@ -60,12 +50,11 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
     const ticket = { id: "1", since: 1n, waitsMs: 60_000 };
     const waits = { key: "k", owner: BOB, ttlMs: 15_000, proposal: proposal(), ticket };
     expect((await session.acquire(waits)).kind).toBe("held");
-    // Asked once.
-    await expectSoon(800, async () => {
-      const { ms, error } = await timed(session.release("k", ALICE));
-      checkFault(error, "BACKEND_BUSY");
-      return ms;
-    });
+    const timeouts = (): number => server.log().split("due to lock timeout").length;
+    const before = timeouts();
+    await expectFault(session.release("k", ALICE), "BACKEND_BUSY");
+    // The fast path and the slow path each wait for the row once.
+    expect(timeouts() - before).toBe(2);
     await client.query("ROLLBACK");
     const { rows } = await client.query(`SELECT wait_queue FROM ${table} WHERE key = 'k'`);
     expect(rows).toEqual([{ wait_queue: null }]);

@@ -10,12 +10,11 @@ import { EVERY_IOREDIS } from "./every-client.ts";
 import {
   acquire,
   ALICE,
+  eventualFault,
   eventually,
-  expectSoon,
   figure,
   grant,
   test as plainTest,
-  timed,
 } from "../../tools/kit.ts";
 
 await describeWithServer("redis-7", "a Sentinel group", () => {
@@ -98,10 +97,7 @@ await describeWithServer("redis-7", "a Cluster whose password was changed", () =
       await grant(opened, "k");
       await node.cli("ACL", "SETUSER", "app", "resetpass", ">tuesday");
       await node.cli("CLIENT", "KILL", "USER", "app");
-      await eventually("the old one is refused", async () => {
-        const { error } = await timed(acquire(opened, "k2"));
-        expect(error).toMatchObject({ code: "BACKEND_AUTH" });
-      });
+      await eventualFault(() => acquire(opened, "k2"), "BACKEND_AUTH");
       Object.assign(users.options.redisOptions ?? {}, { password: "tuesday" });
       await eventually("the lock works", () => grant(opened, "k3"));
     });
@@ -114,18 +110,10 @@ await describeWithServer("redis-7", "a slow connection", () => {
     const proxy = await proxyTo(running);
     const session = await inService(proxy);
     proxy.delayMs = 100;
-    let tries = 0;
-    // Less than two round trips.
-    await expectSoon(390, async () => {
-      // So the server does not know the script.
-      await running.cli("SCRIPT", "FLUSH");
-      const keys = Array.from({ length: 200 }, (_, i) => `k${tries}-${i}`);
-      tries++;
-      const { ms, value } = await timed(Promise.all(keys.map((key) => acquire(session, key))));
-      expect(new Set(value?.map(({ kind }) => kind))).toEqual(new Set(["granted"]));
-      expect(ms).toBeGreaterThan(190);
-      return ms;
-    });
+    // So the server does not know the script.
+    await running.cli("SCRIPT", "FLUSH");
+    const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
+    expect(await proxy.roundTripsOf(() => Promise.all(keys.map((key) => grant(session, key))))).toBe(1);
   });
 });
 

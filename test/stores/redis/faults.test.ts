@@ -14,8 +14,9 @@ import { startReplica } from "../../tools/servers/redis-server.ts";
 import {
   acquire,
   ALICE,
-  checkFault,
   BOB,
+  checkFault,
+  eventualFault,
   eventually,
   expectFault,
   figure,
@@ -115,9 +116,7 @@ for (const name of SERVERS) {
       const restarting = redisServer.restart({ empty: false });
       after(() => restarting);
       const late = session(redis(client(redisServer), { durable: true }));
-      await eventually("it is loading", async () =>
-        expectFault(acquire(late, "k"), "BACKEND_LOADING", /still loading its data \(LOADING/),
-      );
+      await eventualFault(() => acquire(late, "k"), "BACKEND_LOADING", /still loading its data \(LOADING/);
       await restarting;
       await recovers("loading", late);
     });
@@ -214,9 +213,7 @@ for (const name of SERVERS) {
       const opened = session(redis(client(redisServer, as)));
       await useAll(opened, redisServer.cli);
       await redisServer.cli("ACL", "SETUSER", "locks", "-info");
-      await eventually("noticed", async () =>
-        expectFault(acquire(opened, "k"), "BACKEND_METADATA_UNREADABLE", /Grant its user \+info/),
-      );
+      await eventualFault(() => acquire(opened, "k"), "BACKEND_METADATA_UNREADABLE", /Grant its user \+info/);
     });
   });
 }

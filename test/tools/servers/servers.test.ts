@@ -46,6 +46,14 @@ const test = plainTest.extend<Tools>({
   },
 });
 
+test("waitUntil asks again after an error, but not after a failed assertion", async () => {
+  const ask = vi
+    .fn(async () => true)
+    .mockRejectedValueOnce(new Error("not connected"))
+    .mockImplementationOnce(async () => expect.fail("two holders"));
+  await expect(waitUntil({ what: "a lock", timeoutMs: 60_000 }, ask)).rejects.toThrow("two holders");
+});
+
 await describeWithServer("redis-7", "the harness", (server) => {
   test.concurrent("leaves no server and no folder when the parent is killed with -9, also when the server is frozen", async () => {
     const found = await resolveServer(server);

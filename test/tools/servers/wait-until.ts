@@ -11,7 +11,7 @@ export interface Waiting {
 
 /**
  * Asks until the answer is true; an error counts as "not yet" and the last one is the cause when the time is
- * up.
+ * up. A failed assertion is never retried.
  */
 export async function waitUntil(waiting: Waiting, ask: () => Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + waiting.timeoutMs;
@@ -21,7 +21,7 @@ export async function waitUntil(waiting: Waiting, ask: () => Promise<boolean>): 
       if (await ask()) return;
       cause = undefined;
     } catch (error) {
-      if (error instanceof GiveUp) throw error;
+      if (error instanceof GiveUp || (error instanceof Error && error.name === "AssertionError")) throw error;
       cause = error;
     }
     if (performance.now() > deadlineMs) {

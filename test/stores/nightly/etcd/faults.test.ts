@@ -3,7 +3,15 @@ import { expect } from "vitest";
 import { etcd } from "../../../../src/backends/etcd.js";
 import type { BackendSession } from "../../../../src/store/backend.js";
 import type { BackendErrorCode } from "../../../../src/errors/errors.js";
-import { acquire, ALICE, eventually, expectFault, grant, putInService } from "../../../tools/kit.ts";
+import {
+  acquire,
+  ALICE,
+  eventualFault,
+  eventually,
+  expectFault,
+  grant,
+  putInService,
+} from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { ETCDS, looking, test, TTL_MS } from "./kit.ts";
 const MORE = { ttlMs: TTL_MS };
@@ -95,10 +103,7 @@ await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses"
       session(etcd(client(running, { auth: who })));
     const as = (username: string, password: string): BackendSession => by({ username, password });
     const refused = async (opened: BackendSession, code: BackendErrorCode, words: RegExp): Promise<void> => {
-      await eventually(`${code} ${words.source}`, async () => {
-        const error = await expectFault(acquire(opened, "k", MORE), code, words);
-        expect(error.effect).toBe("none");
-      });
+      expect((await eventualFault(() => acquire(opened, "k", MORE), code, words)).effect).toBe("none");
     };
     await refused(session(etcd(client(running))), "BACKEND_AUTH", /user name is empty/);
     await refused(as("locks", "wrong"), "BACKEND_AUTH", /password/);

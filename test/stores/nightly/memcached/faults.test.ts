@@ -10,7 +10,7 @@ import {
   acquire,
   ALICE,
   BOB,
-  checkFault,
+  eventualFault,
   eventually,
   expectFault,
   grant,
@@ -119,11 +119,10 @@ for (const name of MEMCACHEDS) {
         }
       }
       expect(await statOf(running, "evictions")).toBe(0);
-      const outOfMemory = async (): Promise<boolean> => {
-        const { error } = await timed(acquire(session, `other-${performance.now()}`, MORE));
-        return error !== undefined && checkFault(error, "BACKEND_OUT_OF_MEMORY") !== undefined;
-      };
-      await eventually("nothing more is granted", outOfMemory);
+      await eventualFault(
+        () => acquire(session, `other-${performance.now()}`, MORE),
+        "BACKEND_OUT_OF_MEMORY",
+      );
       const extend = { key: "k", owner: ALICE, ttlMs: 60_000, token: token + 1n, mayHeal: false };
       await expectFault(session.extend(extend), "BACKEND_OUT_OF_MEMORY", /out of memory/);
       expect(await session.inspect("k"), "a write that failed deletes nothing").toMatchObject({
