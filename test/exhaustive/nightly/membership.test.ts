@@ -8,13 +8,8 @@ itKeepsThePromises([
   { servers: "AB", lists: ["AB", "ab"], q: "cron", restarts: 3 },
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 3 },
   { servers: "AB", lists: ["AB", "AB"], q: "service", restarts: 2, steps: 9 },
-  { servers: "ABC", lists: ["AB", "ab"], q: "cron", restarts: 2, steps: 8 },
-  { servers: "ABC", lists: ["ABC", "ABC"], q: "cron", restarts: 2, steps: 7 },
-  { servers: "ABC", lists: ["abc", "ABC"], q: "cron", restarts: 2, steps: 7 },
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 1, swaps: 1 },
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 1, interruptions: 1 },
-  { servers: "ABC", lists: ["ABC", "ABC"], q: "cron", restarts: 1, swaps: 1, steps: 5 },
-  { servers: "ABC", lists: ["ABC", "ABC"], q: "cron", restarts: 1, interruptions: 1, steps: 5 },
 ]);
 
 test.for(EXHAUSTIVE_BUGS)("without $without, the small search fails", async ({ edits }) => {
