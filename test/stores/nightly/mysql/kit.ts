@@ -39,5 +39,5 @@ export const test = plainTest.extend<Omit<Kit, keyof PlainKit>>({
 
 /** The address of the server with another user. */
 export function as(user: string, server: RunningServer): { readonly url: string } {
-  return { url: server.url.replace("test@", `${user}@`) };
+  return { url: `${server.url.replace("test@", `${user}@`)}?allowPublicKeyRetrieval=true` };
 }
