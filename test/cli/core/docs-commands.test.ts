@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { COMMANDS } from "../../../src/cli/command-table.ts";
 import { readCommonOptions } from "../../../src/cli/common-options.ts";
 import { parseArguments } from "../../../src/cli/parse-arguments.ts";
@@ -55,6 +55,9 @@ describe("command lines in the docs", () => {
       const [name, ...args] = words;
       const spec = COMMANDS.find((each) => each.name === name);
       if (spec === undefined) throw new Error(`there is no command ${name}`);
+      // The guides assume that the reader has configured a backend. Nothing connects to it.
+      vi.stubEnv("QUORUM_LOCK_BACKENDS", "postgres://app@db.internal/app");
+      onTestFinished(() => void vi.unstubAllEnvs());
       const given = parseArguments(spec, args);
       if (name === "run") await readRunSettings(given);
       else if ("backend" in spec.options) await readCommonOptions(given);
