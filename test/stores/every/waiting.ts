@@ -122,13 +122,15 @@ export function itHandsOver(store: StoreOfKind): void {
       const seen = observed(place.backend(proxy.port));
       const system = { ...processSystem, ...stoppedClock() };
       const lease = await holder.acquire("k", { waitMs: WAIT_MS });
-      const waiting = lockerOn(seen.backend, system).acquire("k", { waitMs: 2 * WAIT_MS });
+      const waiter = lockerOn(seen.backend, system);
+      const waiting = waiter.acquire("k", { waitMs: 2 * WAIT_MS });
       await eventually("it is in the wait queue", async () => seen.called() > 0);
 
       const before = seen.called();
       proxy.drop();
       await lease.release();
-      await eventually("another wake-up", async () => seen.called() > before);
+      // The attempt after the first wake-up may still be in flight. If it wins, nobody is left to wake.
+      await eventually("another wake-up", async () => seen.called() > before || waiter.status().leases > 0);
 
       Object.assign(system, processSystem);
       expect((await waiting).token).toBeGreaterThan(lease.token);
