@@ -53,7 +53,7 @@ await describeWithServer("postgres", "two processes", () => {
     await pool.query("DROP TABLE IF EXISTS accounts; CREATE TABLE accounts AS SELECT '7' id, 0 balance");
 
     const hosts = await Promise.all([startHost(server), startHost(server)]);
-    await Promise.all(hosts.map((run) => run("deposit", { file, count: 10 })));
+    await Promise.all(hosts.map((ask) => ask("deposit", { file, count: 10 })));
     expect((await pool.query("SELECT balance FROM accounts")).rows).toEqual([{ balance: 200 }]);
   });
 
@@ -135,7 +135,7 @@ await describeWithServer("redis-7", "two BullMQ workers", () => {
       markEncoded: async () => (isEncoded = true),
     };
     const hosts = await Promise.all([startHost(server, declared), startHost(server, declared)]);
-    await Promise.all(hosts.map((run) => run("encodeVideos", connection)));
+    await Promise.all(hosts.map((ask) => ask("encodeVideos", connection)));
 
     await vi.waitUntil(() => queue.getCompletedCount(), DEADLINE_MS);
     expect(encode).toHaveBeenCalledOnce();
