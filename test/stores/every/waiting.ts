@@ -128,11 +128,12 @@ export function itHandsOver(store: StoreOfKind): void {
 
       const before = seen.called();
       proxy.drop();
-      await lease.release();
-      // The attempt after the first wake-up may still be in flight. If it wins, nobody is left to wake.
-      await eventually("another wake-up", async () => seen.called() > before || waiter.status().leases > 0);
+      // A release may have been missed, so a new connection wakes every waiter. A real release at this point could let an
+      // attempt that is still in flight win without a wake-up.
+      await eventually("another wake-up", async () => seen.called() > before);
 
       Object.assign(system, processSystem);
+      await lease.release();
       expect((await waiting).token).toBeGreaterThan(lease.token);
     },
   );
