@@ -52,13 +52,13 @@ function disk(flush: string | undefined): Finding {
     return good("durability", `durable: innodb_flush_log_at_trx_commit is ${flush}`);
   }
   const cause = flush === "2" ? "a host crash" : "a crash";
-  const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} can silently lose about a second of locks`;
-  return problem("durability", text, "set innodb_flush_log_at_trx_commit = 1");
+  const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} can lose locks, so every restart starts a quarantine`;
+  return warning("durability", text, "set innodb_flush_log_at_trx_commit = 1");
 }
 
 function binlog(logBin: string | undefined, syncBinlog: string | undefined): readonly Finding[] {
   if (logBin === undefined || /^(0|OFF)$/i.test(logBin) || syncBinlog === "1") return [];
-  const text = `sync_binlog is ${syncBinlog ?? "unknown"}: after a crash a replica may lack locks that this server had granted`;
+  const text = `sync_binlog is ${syncBinlog ?? "unknown"}: a host crash can lose locks, so every restart starts a quarantine`;
   return [warning("durability", text, "set sync_binlog = 1")];
 }
 
