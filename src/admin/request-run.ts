@@ -279,7 +279,7 @@ class PendingRequest {
   /** Announces the request first, so that there is nothing to take back if that fails. */
   async send(): Promise<void> {
     const record = announcement(inboxSlotOf(this.#name), this.#request);
-    const { isWritten } = await writeJob(this.#core, INBOX, { record, claimAgeMs: 0, mustWrite: false });
+    const { isWritten } = await writeJob(this.#core, INBOX, { record, claimAgeMs: 0, mustWrite: true });
     if (!isWritten) throw noQuorumError(this.#core);
     // A write that failed may still have reached a backend, and hosts spread what they read. So the request is out either way.
     await this.#write(this.#request);

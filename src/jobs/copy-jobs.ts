@@ -121,7 +121,8 @@ async function copyJob(
   });
   const targets =
     isDeepStrictEqual(record, NO_JOB) || hasLapsed(record, nowMs) ? [] : [...behind, ...joining];
-  const update = { record, claimAgeMs, mustWrite: false };
+  // A server that is joining may soon have the only copy.
+  const update = { record, claimAgeMs, mustWrite: joining.length > 0 };
   const written = await Promise.all(
     targets.map((endpoint) => query(core, endpoint, (session) => jobRequest(session.mergeJob(name, update)))),
   );

@@ -181,21 +181,26 @@ export function writeJob(core: LockerCore, name: string, update: JobUpdate): Pro
   );
 }
 
-/** Writes `record`, which was derived from `snapshot`, unless every copy in the snapshot already equals it. */
+interface WriteBack extends Pick<JobUpdate, "record" | "mustWrite"> {
+  /** The read that `record` was derived from. */
+  readonly snapshot: JobSnapshot;
+}
+
+/** Without `mustWrite`, nothing is sent if every copy in the snapshot already equals the record. */
 export async function writeBack(
   core: LockerCore,
   name: string,
-  { snapshot, record }: { readonly snapshot: JobSnapshot; readonly record: JobRecord },
+  { snapshot, record, mustWrite }: WriteBack,
 ): Promise<WriteResult> {
   const { copies, corruption } = snapshot;
   const isCurrent =
     corruption === undefined && copies.every((copy) => isDeepStrictEqual(copy.record, record));
-  if (isCurrent) return { isWritten: true, record };
+  if (isCurrent && !mustWrite) return { isWritten: true, record };
 
   reportCorruption(core, name, snapshot);
   const isSameClaim = record.claim?.scheduledMs === snapshot.record.claim?.scheduledMs;
   const claimAgeMs = isSameClaim ? snapshot.claimAgeMs + elapsedMs(snapshot.readAt, core.system.now()) : 0;
-  return writeJob(core, name, { record, claimAgeMs, mustWrite: false });
+  return writeJob(core, name, { record, claimAgeMs, mustWrite });
 }
 
 /** Call this before a write, which replaces the corrupt copy. */

@@ -111,7 +111,11 @@ export class JobView {
     this.learn(this.withNextRun(this.#withOwnSchedule(this.record, dueMs)));
     this.#hasStoredSchedule = true;
 
-    const { isWritten, record } = await writeBack(this.#core, this.#name, { snapshot, record: this.record });
+    const { isWritten, record } = await writeBack(this.#core, this.#name, {
+      snapshot,
+      record: this.record,
+      mustWrite: false,
+    });
     this.learn(record);
     this.#observed = { ...this.#observed, corruption: isWritten ? undefined : snapshot.corruption };
     if (isWritten) this.syncedAt = snapshot.readAt;

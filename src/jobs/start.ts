@@ -126,7 +126,8 @@ export async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<
 
   const obstacle = obstacleOf(run, snapshot, clocksOf(lease));
   if (obstacle !== undefined) {
-    if (snapshot.hasQuorum) await writeBack(core, name, { snapshot, record: hooks.amend(snapshot.record) });
+    if (snapshot.hasQuorum)
+      await writeBack(core, name, { snapshot, record: hooks.amend(snapshot.record), mustWrite: false });
     return outcomeOf(obstacle, run, snapshot.record);
   }
 

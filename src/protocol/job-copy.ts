@@ -36,8 +36,8 @@ export interface JobUpdate {
   /** How long ago the claim in `record` was made. */
   readonly claimAgeMs: number;
   /**
-   * Write even if the server already shows the update. A standalone MongoDB shows a write before it is on disk, so only
-   * an acknowledged write proves that a claim will survive a crash.
+   * Write even if the server already shows the update; see `store/durably.ts`. False only for a repair, which many hosts
+   * may send at once, and which they repeat if it is lost.
    */
   readonly mustWrite: boolean;
 }
