@@ -290,7 +290,7 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
       const store = server.open(ANY_DEPLOYMENT);
       const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
       if (how !== "intact") server.restart("lost");
-      if (how === "behind" && metadata !== undefined) await store.swapMetadata(metadata.value, undefined);
+      if (how === "behind" && metadata !== undefined) await store.swapMetadata(metadata.value, undefined, "");
     }
     for (const link of links) link.revive();
   }

@@ -57,7 +57,7 @@ export class MetadataKeys {
     return { ...basis, metadata: { value, version }, serverId };
   }
 
-  async swap(text: string, seen: Revisions | undefined): Promise<Swapped> {
+  async swap(text: string, seen: Revisions | undefined, origin: string): Promise<Swapped> {
     const [metadataKey, quarantineKey] = this.keys;
     const metadata = parseMetadata(text);
     const before = seen?.text === undefined ? undefined : parseMetadata(seen.text);
@@ -77,7 +77,11 @@ export class MetadataKeys {
       ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
     ];
 
-    const { succeeded } = await this.#connection.txn({ compare: this.same(seen), success });
+    const succeeded = await this.#connection.call(async ({ kv }) => {
+      // A transaction can't compare the cluster id, so we ask for it on the same connection.
+      const { header } = await kv.txn({ compare: [], success: [] });
+      return header.cluster_id === origin && (await kv.txn({ compare: this.same(seen), success })).succeeded;
+    });
     if (!isOngoing) this.#leases.drop(succeeded ? seen?.lease : lease);
     return succeeded ? "written" : "conflict";
   }

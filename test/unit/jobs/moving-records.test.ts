@@ -47,7 +47,7 @@ async function snapshotOf(server: MemoryBackend): Promise<() => Promise<void>> {
   const { metadata, job } = await store.readJob("job", READ);
   return async () => {
     server.restart("lost");
-    await store.swapMetadata(metadata?.value ?? "", undefined);
+    await store.swapMetadata(metadata?.value ?? "", undefined, "");
     if (job !== undefined) await store.swapJob("job", job.value, await store.readJob("job", READ));
   };
 }

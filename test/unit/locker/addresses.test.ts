@@ -293,7 +293,7 @@ it("check describes the deployment that clients follow, while a server of anothe
   const store = (stage.memoryBackends[0] as MemoryBackend).open(ANY_DEPLOYMENT);
   const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
   stage.memoryBackends[0]?.restart("lost");
-  await store.swapMetadata(metadata?.value ?? "", undefined);
+  await store.swapMetadata(metadata?.value ?? "", undefined, "");
 
   expect(await check(stage, clientOf(stage, ABC))).toMatchObject({ votes: 2, quorum: 2 });
 });

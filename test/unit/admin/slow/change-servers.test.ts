@@ -240,10 +240,10 @@ describe("changeServers()", () => {
     let refusals = 5;
     const withoutNews: MemoryBackend["open"] = (deployment) => {
       const store = open(deployment);
-      const swapMetadata: typeof store.swapMetadata = async (text, seen) => {
+      const swapMetadata: typeof store.swapMetadata = async (text, seen, origin) => {
         const membership = parseMetadata(text)?.membership;
         const isNews = membership !== undefined && parseMembership(membership)?.ids.length === 2;
-        if (!isNews || refusals-- <= 0) return store.swapMetadata(text, seen);
+        if (!isNews || refusals-- <= 0) return store.swapMetadata(text, seen, origin);
         throw new BackendError("BACKEND_DISCONNECTED", {
           backend: leaving.name,
           detail: "a test cut it off",
