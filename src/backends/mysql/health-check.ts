@@ -28,6 +28,7 @@ export function health(
   return {
     server: `${product} ${number}`,
     wallMs: Number(nowMs),
+    failoverMs: 0,
     findings: [
       versionFinding(product, number, needed),
       role(readOnly),
