@@ -1,0 +1,29 @@
+/** One bug for each rule about restarts and failovers. `simulation/nightly/maintenance-rules.test.ts` must find them all. */
+import type { Edit } from "./edit.ts";
+
+const METADATA = "src/protocol/metadata";
+const IS_FROM_PREDECESSOR = "isIncarnationOf(predecessor, found.incarnation)";
+
+export const MAINTENANCE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
+  "the metadata record is written to any server": [
+    {
+      file: "src/store/batches",
+      find: "store.swapMetadata(text, seen, origin)",
+      put: "store.swapMetadata(text, seen)",
+    },
+  ],
+  "the default lease ignores restarts": [{ file: "src/options/locker", find: "2 * failoverMs", put: "0" }],
+  "a lossless switchover starts a quarantine": [{ file: METADATA, find: IS_FROM_PREDECESSOR, put: "false" }],
+  "a successor continues the record of any earlier server": [
+    { file: METADATA, find: IS_FROM_PREDECESSOR, put: "true" },
+  ],
+  "a lossless switchover counts as a data loss for jobs": [
+    { file: METADATA, find: "{ ...found, incarnation:", put: "{ ...found, since: fresh.since, incarnation:" },
+  ],
+  "a retry takes its own visible lock for a grant": [
+    { file: "src/store/durably", find: "next ?? stored", put: "next" },
+  ],
+  "a retry takes its own visible pause for a confirmed one": [
+    { file: "src/admin/jobs", find: "mustWrite: true", put: "mustWrite: false" },
+  ],
+};

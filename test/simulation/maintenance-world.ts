@@ -1,0 +1,204 @@
+/**
+ * A random world with one replicated SQL server and the default settings. Hosts compete for a lock and run a scheduled
+ * job, while the server is restarted, switched over and restored. Unlike the main simulation, it has writes that are
+ * visible before they are durable, and it judges what an incident costs as well as whether it is safe.
+ */
+import { createLocker } from "../../src/api/create-locker.js";
+import type { Locker } from "../../src/api/locker.js";
+import type { Lease } from "../../src/index.js";
+import { createVirtualTime, faulty, type VirtualTime } from "../../src/testing/index.js";
+import { ReplicatedServer } from "./replicated-server.js";
+
+const CRON = "*/30 * * * * *";
+const PERIOD_MS = 30_000;
+/** Longer than a quarantine, and than a lock whose release was lost. */
+const RECOVERY_MS = 40_000;
+/** How long locking may stay paused after an outage that has lost no data. */
+const MAX_EXTRA_PAUSE_MS = 3_000;
+
+const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
+  "a restart of 20 s": (world) => world.routinely(() => world.outage(20_000)),
+
+  "a lossless switchover": (world) =>
+    world.routinely(async () => {
+      await world.outage(world.upTo(12_000));
+      world.server.promoteStandby();
+    }),
+
+  "a restart of the load balancer": (world) =>
+    world.routinely(async () => {
+      world.server.misrouted = 0.5;
+      await world.time.advance(3_000);
+      world.server.misrouted = 0;
+    }),
+
+  async "a failover after the standby has stalled"(world) {
+    const [holder, { admin }] = [world.newHost(), world.newHost()];
+    // A request is only sent again if its connection has worked before.
+    await world.tryToLock("earlier", holder);
+    world.server.isStandbyStalled = true;
+    await world.tryToLock("stalled", holder);
+    const isPaused = await world.succeeds(() => admin.pauseJob("job"));
+    await world.time.advance(world.upTo(5_000));
+    world.server.promoteStandby();
+
+    await world.tryToLock("stalled");
+    if (isPaused && (await world.until(admin.job("job")))?.pausedAt === undefined)
+      world.wrong.add("a confirmed pause was lost");
+    // A pause that has failed may still take effect.
+    await world.until(admin.resumeJob("job"));
+  },
+
+  async "a failover that loses data"(world) {
+    await world.loseData();
+    await world.tryToLock("lost");
+  },
+
+  async "a lossless switchover just after a data loss"(world) {
+    await world.loseData();
+    if (world.upTo(1) < 0.5) await world.tryToLock("lost");
+    world.server.promoteStandby();
+    await world.tryToLock("lost");
+  },
+};
+
+/** Resolves to the violations of a world, which has every incident once, in random order. */
+export async function runMaintenanceWorld(seed: number): Promise<readonly string[]> {
+  const world = new World(seed);
+  const names = Object.keys(INCIDENTS);
+  await world.start();
+
+  while (names.length > 0) {
+    const [name = ""] = names.splice(Math.floor(world.upTo(names.length)), 1);
+    await world.time.advance(world.upTo(PERIOD_MS));
+    await INCIDENTS[name]?.(world);
+    await world.recover();
+    if (world.wrong.size > 0) return [...world.wrong].map((what) => `${name}: ${what}`);
+  }
+  return [];
+}
+
+class World {
+  readonly time: VirtualTime;
+  readonly server: ReplicatedServer;
+  readonly wrong = new Set<string>();
+  /** The latest lease on each key. */
+  readonly #leases = new Map<string, Lease>();
+  /** The scheduled times of the runs that have started. */
+  readonly #runs: number[] = [];
+  /** The hosts of the current incident. */
+  readonly #visitors: Locker[] = [];
+
+  constructor(seed: number) {
+    this.time = createVirtualTime({ seed, drain: () => new Promise((done) => setImmediate(done)) });
+    this.server = new ReplicatedServer(this.time);
+  }
+
+  async start(): Promise<void> {
+    for (const host of [this.#connect(), this.#connect()]) {
+      void this.#compete(host);
+      await host.schedule("job", { cron: CRON }, ({ scheduledAt }) => this.#noteRun(scheduledAt));
+    }
+    await this.time.advance(RECOVERY_MS);
+  }
+
+  /** Maintenance that may cost no lease, no run, and hardly any time beyond its own outage. */
+  async routinely(maintain: () => Promise<void>): Promise<void> {
+    const holder = this.newHost();
+    const lease = await this.until(holder.acquire("long job"));
+    await this.time.advance(this.upTo(10_000));
+    const lastRun = this.#runs.length - 1;
+
+    await maintain();
+
+    const lock = holder.acquire("free", { waitMs: MAX_EXTRA_PAUSE_MS });
+    await this.until(lock).catch(() => this.wrong.add("locking stayed paused"));
+    await this.time.advance(PERIOD_MS);
+    if (lease.signal.aborted) this.wrong.add("a lease was lost");
+    const runs = this.#runs.slice(lastRun);
+    const hasGap = runs.some((atMs, i) => atMs - (runs[i - 1] ?? atMs) > PERIOD_MS);
+    if (runs.length < 2 || hasGap) this.wrong.add("a run was skipped");
+  }
+
+  async outage(ms: number): Promise<void> {
+    this.server.isDown = true;
+    await this.time.advance(ms);
+    this.server.isDown = false;
+  }
+
+  /** Loses a lock that is in use, and often the record of a run. */
+  async loseData(): Promise<void> {
+    const { confirmed } = this.server;
+    await this.tryToLock("lost");
+    await this.time.advance(this.upTo(PERIOD_MS));
+    this.server.goBackTo(confirmed);
+  }
+
+  async recover(): Promise<void> {
+    await this.until(Promise.all(this.#visitors.splice(0).map((host) => host.close())));
+    await this.time.advance(RECOVERY_MS + PERIOD_MS);
+  }
+
+  /** The host takes the key if it can, and keeps it for the rest of the incident. */
+  async tryToLock(key: string, host = this.newHost()): Promise<void> {
+    await this.until(this.#lock(host, key));
+  }
+
+  /** An operator tries a command three times. */
+  async succeeds(command: () => Promise<unknown>): Promise<boolean> {
+    const [result] = await this.until(Promise.allSettled([command().catch(command).catch(command)]));
+    return result.status === "fulfilled";
+  }
+
+  newHost(): Locker {
+    const host = this.#connect();
+    this.#visitors.push(host);
+    return host;
+  }
+
+  upTo(limit: number): number {
+    return this.time.random() * limit;
+  }
+
+  until<T>(promise: Promise<T>): Promise<T> {
+    return this.time.until(promise, { limitMs: 120_000 });
+  }
+
+  #connect(): Locker {
+    const system = this.time.process();
+    const { sleep, random } = this.time;
+    const link = faulty(this.server.backend(), { sleep, random, receive: system.awake });
+    link.setDelay({ toMs: [1, 10], backMs: [1, 10] });
+    const locker = createLocker({ backends: [link], system });
+    locker.on("warning", ({ message }) => {
+      if (message.includes("internal error")) this.wrong.add(message);
+    });
+    return locker;
+  }
+
+  async #compete(host: Locker): Promise<never> {
+    for (;;) {
+      const lease = await this.#lock(host, "busy");
+      await this.time.sleep(this.upTo(4_000));
+      await lease?.release();
+    }
+  }
+
+  async #lock(host: Locker, key: string): Promise<Lease | undefined> {
+    // Failing to get a lock is always safe.
+    const lease = await host.acquire(key, { waitMs: 0 }).catch(() => undefined);
+    if (lease === undefined) return undefined;
+
+    const previous = this.#leases.get(key);
+    if (previous !== undefined && previous.remainingMs > 0) this.wrong.add(`"${key}" has two holders`);
+    if (previous !== undefined && previous.token >= lease.token)
+      this.wrong.add(`the token of "${key}" went back`);
+    this.#leases.set(key, lease);
+    return lease;
+  }
+
+  #noteRun(scheduledAt: Date): void {
+    if (this.#runs.includes(scheduledAt.getTime())) this.wrong.add("a run was repeated");
+    this.#runs.push(scheduledAt.getTime());
+  }
+}
