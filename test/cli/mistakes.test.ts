@@ -119,7 +119,7 @@ const ON_REDIS: readonly Mistake[] = [
       const replica = await started("redis-7", { args: ["--replicaof", "127.0.0.1", String(server.port)] });
       return { url: replica.url };
     },
-    says: /read-only replica.*; use the address of the primary$/,
+    says: /read-only replica.*; .*one address that always leads to the primary/,
   },
   {
     name: "a server that waits for replicas",
@@ -264,7 +264,7 @@ function onSql(
         await readOnly("on")();
         return { fix: readOnly("off") };
       },
-      says: /read-only.*; use the address of the primary$/,
+      says: /read-only.*; .*one address that always leads to the primary/,
     },
   ];
 }

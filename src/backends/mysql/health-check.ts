@@ -1,4 +1,5 @@
 /** The health check for MySQL and MariaDB. */
+import { FOLLOW_PRIMARY } from "../../errors/remedies.js";
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { grant, moveTable, quoted } from "./statements.js";
@@ -44,8 +45,7 @@ export function health(
 function role(readOnly: string | undefined): Finding {
   // "0" or "OFF", depending on the version.
   if (readOnly === undefined || /^(0|OFF)$/i.test(readOnly)) return good("role", "accepts writes");
-  const remedy = "use the address of a primary; a replica adds nothing to a quorum";
-  return problem("role", "read_only is on, as on a replica, which cannot vote", remedy);
+  return problem("role", "read_only is on, as on a replica, which cannot vote", FOLLOW_PRIMARY);
 }
 
 function disk(flush: string | undefined): Finding {
