@@ -1,0 +1,53 @@
+/** A server that acknowledges commits before they are on disk. */
+import { expect } from "vitest";
+import { acquire, BOB, eventually, grant, putInService } from "../../../tools/kit.ts";
+import { describeWithServers } from "../../../tools/servers/needs.ts";
+import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
+import { as, test } from "./kit.ts";
+
+await describeWithServers(MYSQL_SERVERS, "a crash", (product) => {
+  test.for(["innodb_flush_log_at_trx_commit", "sync_binlog"])(
+    "starts a quarantine if %s was turned off, although the server comes back with it on",
+    async (setting, { mysqlServer, pool, ready }) => {
+      const server = await mysqlServer(product, ["--log-bin=log", "--sync-binlog=1"]);
+      const admin = pool(server);
+      const session = await ready(server);
+      await admin.query(`SET GLOBAL ${setting} = 0`);
+      await putInService(session);
+      // The quarantine that we have just skipped would have lasted until well after the next flush.
+      await eventually("the log is flushed", async () => {
+        const status = JSON.stringify((await admin.query("SHOW ENGINE INNODB STATUS"))[0]);
+        return /Log sequence number +(\d+).*Log flushed up to +\1\b/.test(status);
+      });
+      await grant(session, "k");
+
+      await server.restart("kept");
+
+      await eventually("it is back", () => session.peek());
+      expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+    },
+  );
+
+  test("starts a quarantine on a server that never flushes, but a new connection doesn't", async ({
+    mysqlServer,
+    pool,
+    ready,
+  }) => {
+    const server = await mysqlServer(product, [
+      "--innodb-flush-log-at-trx-commit=2",
+      "--performance-schema=OFF",
+    ]);
+    const admin = pool(server);
+    await admin.query("CREATE USER app");
+    await admin.query("GRANT ALL ON test.* TO app");
+    const session = await ready(as("app", server));
+    const { incarnation } = (await session.status()).identity;
+    await admin.query("DO SLEEP(1.5)");
+    expect((await (await ready(server)).status()).identity.incarnation).toBe(incarnation);
+
+    await server.restart("kept");
+
+    await eventually("it is back", () => session.peek());
+    expect((await session.status()).kind).toBe("quarantined");
+  });
+});
