@@ -4,21 +4,23 @@
  * The locker runs in virtual time, on memory backends with the capabilities of the real adapters. So this shows what the
  * locker does once an adapter has reported an event. `test/stores` shows that the adapters detect those events.
  */
+import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { memory } from "../../src/backends/memory.js";
 import { loadConfig } from "../../src/config/index.js";
 import { createLocker, type LockerOptions } from "../../src/index.js";
 import type { Backend } from "../../src/store/backend.js";
 import { createVirtualTime, faulty, type FaultyBackend } from "../../src/testing/index.js";
+import { switchable } from "../simulation/server.js";
 import { ANY_DEPLOYMENT, drain } from "../unit/locker/stage.js";
 
 /**
  * - "intact": the server comes back with everything, under the same origin.
+ * - "promoted": it has everything, and a new origin that names the old one as its predecessor.
  * - "behind": it has its metadata record but a new origin, and lacks the latest writes, like a replica or a snapshot.
  * - "empty": it has nothing.
  */
-type Return = "intact" | "behind" | "empty";
+type Return = "intact" | "promoted" | "behind" | "empty";
 
 interface Setup {
   readonly urls: readonly string[];
@@ -31,7 +33,12 @@ const SETUPS: Readonly<Record<string, Setup>> = {
   "One PostgreSQL or MySQL server": {
     urls: ["postgres://127.0.0.1:1/app", "mysql://127.0.0.1:1/app"],
     servers: 1,
-    events: { "Restart or crash": ["intact", 1], Failover: ["behind", 1], "Total data loss": ["empty", 1] },
+    events: {
+      "Restart or crash": ["intact", 1],
+      Failover: ["behind", 1],
+      "Lossless failover": ["promoted", 1],
+      "Total data loss": ["empty", 1],
+    },
   },
   "One Redis server": {
     urls: ["redis://127.0.0.1:1"],
@@ -265,7 +272,7 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
   const time = createVirtualTime({ seed: 1, drain });
   const until = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 120_000 });
   const servers = Array.from({ length: count }, () =>
-    Object.assign(memory({ clock: time.backendClock() }), { capabilities }),
+    Object.assign(switchable({ clock: time.backendClock() }, randomUUID), { capabilities }),
   );
   const linksOfClients: (readonly FaultyBackend[])[] = [];
 
@@ -289,7 +296,8 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
     for (const server of servers.slice(0, affected)) {
       const store = server.open(ANY_DEPLOYMENT);
       const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
-      if (how !== "intact") server.restart("lost");
+      if (how === "promoted") server.switchOver();
+      else if (how !== "intact") server.restart("lost");
       if (how === "behind" && metadata !== undefined) await store.swapMetadata(metadata.value, undefined, "");
     }
     for (const link of links) link.revive();
