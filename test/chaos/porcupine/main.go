@@ -1,5 +1,5 @@
 // Judges the histories of one phase of chaos with Porcupine, a checker that knows nothing of this project.
-// It reads the files of the clients by itself, and prints a line for each lock or resource that misbehaved.
+// It reads the files of the clients by itself, and prints a line for each lock, resource or run that misbehaved.
 //
 //	go run . FOLDER
 package main
@@ -26,6 +26,7 @@ const never = math.MaxInt64 / 2e6
 type line struct {
 	Kind, Lease, Key, Token, Resource, Outcome string
 	AtMs, ValidUntilMs, AnsweredMs             float64
+	Scheduled                                  *int64
 }
 
 // What the run itself knows of a phase.
@@ -44,25 +45,31 @@ type lease struct {
 	attemptMs, acquiredMs, validUntilMs, believedMs float64
 }
 
-// One step of a lock or of a resource.
+// One step of a lock, a resource or a scheduled run.
 type step struct {
 	does  string
 	token int64
 }
 
-type state struct{ holder, highest int64 }
+type state struct {
+	holder, highest int64
+	started         bool
+}
 
 // A lock has one holder, and its tokens grow. A resource takes a write unless it has seen a higher token.
+// A scheduled run starts once.
 func (s state) after(next step) (bool, state) {
 	switch next.does {
 	case "lock":
-		return s.holder == 0 && next.token > s.highest, state{next.token, next.token}
+		return s.holder == 0 && next.token > s.highest, state{holder: next.token, highest: next.token}
 	case "unlock":
-		return s.holder == next.token, state{0, s.highest}
+		return s.holder == next.token, state{highest: s.highest}
 	case "lock for no time":
-		return s.holder == 0 && next.token > s.highest, state{0, next.token}
+		return s.holder == 0 && next.token > s.highest, state{highest: next.token}
 	case "write":
-		return next.token >= s.highest, state{0, next.token}
+		return next.token >= s.highest, state{highest: next.token}
+	case "start":
+		return !s.started, state{started: true}
 	default: // a write that was refused
 		return next.token < s.highest, s
 	}
@@ -109,6 +116,10 @@ func main() {
 				of.validUntilMs = math.Max(of.validUntilMs, each.ValidUntilMs)
 			case "signal", "releasing":
 				of.believedMs = math.Min(of.believedMs, each.AtMs)
+			case "run":
+				if each.Scheduled != nil && described.Exclusion {
+					add(fmt.Sprint("run ", *each.Scheduled), step{"start", *each.Scheduled}, each.AtMs, each.AtMs)
+				}
 			case "write":
 				object := each.Resource + " " + of.key
 				switch each.Outcome {
