@@ -28,6 +28,7 @@ const PATTERNS = {
   faults: /^test\/stores\/faults\./,
   adapters: /^test\/stores\/nightly\//,
   stores: /^test\/stores\//,
+  patroni: /^test\/chaos\/patroni\//,
   chaos: /^test\/chaos\//,
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\//,

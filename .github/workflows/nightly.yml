@@ -15,6 +15,7 @@ jobs:
           - faults
           - adapters
           - stores
+          - patroni
           - chaos
           - exhaustive
           - specification

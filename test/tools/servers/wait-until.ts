@@ -5,6 +5,8 @@ export interface Waiting {
   /** What is waited for, for the message. */
   what: string;
   timeoutMs: number;
+  /** The pause between two questions. Default: 10. */
+  intervalMs?: number;
   /** More for the message, such as a log; asked for only when the time is up. */
   detail?: () => string;
 }
@@ -28,7 +30,7 @@ export async function waitUntil(waiting: Waiting, ask: () => Promise<boolean>): 
       const detail = waiting.detail === undefined ? "" : `\n${waiting.detail()}`;
       throw new Error(`${waiting.what}: not within ${waiting.timeoutMs} ms${detail}`, { cause });
     }
-    await sleep(10);
+    await sleep(waiting.intervalMs ?? 10);
   }
 }
 
