@@ -69,7 +69,8 @@ const test = kitTest.extend<{ play: (setup: Setup, scenario: Scenario) => Promis
 
 await describeWithAllServers(PATRONI_SERVERS, "Patroni", () => {
   describe("planned maintenance", () => {
-    test.concurrent("with losslessFailover, a switchover loses no lease, skips no run, and adds little to the outage", async ({
+    // It runs alone. The hosts of other tests would share its event loop, and their work would count as its pause.
+    test("with losslessFailover, a switchover loses no lease, skips no run, and adds little to the outage", async ({
       play,
     }) => {
       const { violations, lost, quarantines, outageMs, pausesMs } = await play(
