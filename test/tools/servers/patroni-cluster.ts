@@ -1,13 +1,13 @@
 // A PostgreSQL primary and its standby under Patroni, with etcd and HAProxy. Patroni's timing is the default.
+import { spawnSync } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { serversFolder } from "../../../scripts/servers/debian-packages.mjs";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { killTree } from "./process-tree.mjs";
 import { startKind, type Seat } from "./running-server.ts";
 import { startEtcd } from "./start-etcd.ts";
 import { startHaproxy, type RunningHaproxy, type Target } from "./start-haproxy.ts";
-import { reachable, UNPRIVILEGED } from "./start-sql.ts";
+import { UNPRIVILEGED } from "./start-sql.ts";
 import { startTcpProxy, type TcpProxy } from "./tcp-proxy.ts";
 import { waitUntil } from "./wait-until.ts";
 
@@ -107,7 +107,7 @@ async function startNode(options: NodeOptions, after: After): Promise<PatroniNod
     furtherPorts: 1,
     keepsData: true,
     uid: UNPRIVILEGED,
-    program: (command, dir) => reachable(command, { top: join(serversFolder, "patroni"), dir }),
+    program: requireReachable,
     portTaken: /address already in use/i,
     url: ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
     args: (seat) => [fileOf(seat)],
@@ -147,6 +147,16 @@ async function startNode(options: NodeOptions, after: After): Promise<PatroniNod
     restart: () => running.restart("kept"),
     log: () => running.log(),
   };
+}
+
+/** A copy in another folder wouldn't help, because conda-forge's PostgreSQL reads its files from where it was installed. */
+async function requireReachable(command: string): Promise<string> {
+  const { error } = spawnSync(command, ["--version"], { uid: UNPRIVILEGED, gid: UNPRIVILEGED, cwd: "/" });
+  if (error === undefined) return command;
+  const remedy = "run the tests as an ordinary user, or in a checkout that every user can read";
+  throw new Error(`PostgreSQL refuses to run as root, and no other user may run ${command}; ${remedy}`, {
+    cause: error,
+  });
 }
 
 function configOf({ dir, found, token }: Seat, links: Links, { name, replication }: NodeOptions): object {
