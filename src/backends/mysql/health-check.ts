@@ -54,7 +54,7 @@ function disk(flush: string | undefined): Finding {
   }
   const cause = flush === "2" ? "a host crash" : "a crash";
   const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} can lose locks, so every restart starts a quarantine`;
-  return warning("durability", text, "set innodb_flush_log_at_trx_commit = 1");
+  return problem("durability", text, "set innodb_flush_log_at_trx_commit = 1");
 }
 
 function binlog(logBin: string | undefined, syncBinlog: string | undefined): readonly Finding[] {

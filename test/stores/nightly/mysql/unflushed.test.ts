@@ -51,3 +51,25 @@ await describeWithServers(MYSQL_SERVERS, "a crash", (product) => {
     expect((await session.status()).kind).toBe("quarantined");
   });
 });
+
+await describeWithServers(MYSQL_SERVERS, "a connection to a server that never flushes", (product) => {
+  test("asks for the start time again only when the metadata record has changed", async ({
+    mysqlServer,
+    pool,
+    ready,
+  }) => {
+    const server = await mysqlServer(product, ["--innodb-flush-log-at-trx-commit=2", "--log-output=TABLE"]);
+    const admin = pool(server);
+    const session = await ready(server, { maxConnections: 1 });
+    await session.quarantine();
+    await admin.query("SET GLOBAL general_log = 1");
+
+    await session.status();
+    await session.status();
+
+    const [asked] = await admin.query(
+      "SELECT 1 FROM mysql.general_log WHERE argument LIKE 'SELECT UNIX_TIMESTAMP() -%'",
+    );
+    expect(asked).toHaveLength(1);
+  });
+});
