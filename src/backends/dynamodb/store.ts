@@ -26,7 +26,7 @@ import { good, warning } from "../shared/findings.js";
 import { fieldOf } from "../shared/field-of.js";
 import { requestFaultOf } from "../shared/http-agent.js";
 import { clockIn } from "../shared/http.js";
-import { formatRecord, parseRecord, recordIn } from "../shared/record-text.js";
+import { formatRecord, LOCK_MARKER, parseRecord, recordIn } from "../shared/record-text.js";
 import { notALockRecord, orDenied } from "../../store/backend-errors.js";
 import { shareConnection, type SharedConnection } from "../shared/kept-connection.js";
 import { faultOf, isConflict, otherRegion, unconfirmed, type DynamoLike } from "./client.js";
@@ -57,6 +57,18 @@ const MAX_KEYS = 12;
 const METADATA_KEY = "meta";
 const RECORD_PREFIX = "key ";
 const JOB_PREFIX = "job ";
+
+const UNRELEASED_LOCKS = {
+  FilterExpression: "contains(#text, :marker)",
+  ExpressionAttributeNames: { "#text": "text" },
+  ExpressionAttributeValues: { ":marker": { S: LOCK_MARKER } },
+};
+const JOB_KEYS = {
+  FilterExpression: "begins_with(#key, :prefix)",
+  ProjectionExpression: "#key",
+  ExpressionAttributeNames: { "#key": "key" },
+  ExpressionAttributeValues: { ":prefix": { S: JOB_PREFIX } },
+};
 
 export class DynamoStore implements Store<string> {
   readonly metadataLocation: MetadataLocation;
@@ -168,7 +180,7 @@ export class DynamoStore implements Store<string> {
   }
 
   async list({ prefix, cursor, pageSize }: ListRequest): Promise<ListPage> {
-    const { Items = [], LastEvaluatedKey, date } = await this.#scan({ cursor, pageSize });
+    const { Items = [], LastEvaluatedKey, date } = await this.#scan({ cursor, pageSize }, UNRELEASED_LOCKS);
     const now = clockIn(this.#options.name, date);
     const records = Items.flatMap((item) => recordIn(textIn(item, "text") ?? "") ?? []);
     const locked = records.filter(({ value }) => withoutExpired(value, now).lock !== undefined);
@@ -194,9 +206,9 @@ export class DynamoStore implements Store<string> {
 
   /** Scans the whole table, which has no sort key to query by. */
   async listJobs(request: PageRequest): Promise<ListPage> {
-    const { Items = [], LastEvaluatedKey } = await this.#scan(request);
+    const { Items = [], LastEvaluatedKey } = await this.#scan(request, JOB_KEYS);
     const ids = Items.map((item) => textIn(item, "key") ?? "");
-    const names = ids.filter((id) => id.startsWith(JOB_PREFIX)).map((id) => id.slice(JOB_PREFIX.length));
+    const names = ids.map((id) => id.slice(JOB_PREFIX.length));
     return { keys: names, next: textIn(LastEvaluatedKey, "key") };
   }
 
@@ -234,10 +246,10 @@ export class DynamoStore implements Store<string> {
     return { date, items: ids.map((id) => Responses?.[table]?.find((item) => textIn(item, "key") === id)) };
   }
 
-  #scan({ cursor, pageSize }: PageRequest): Promise<Answer> {
+  #scan({ cursor, pageSize }: PageRequest, filter: object): Promise<Answer> {
     const ExclusiveStartKey = cursor === undefined ? undefined : { key: { S: cursor } };
     const page = { TableName: this.#options.table, Limit: pageSize, ExclusiveStartKey, ConsistentRead: true };
-    return this.#fetch("scan", page);
+    return this.#fetch("scan", { ...page, ...filter });
   }
 
   #recordIn(item: Item, key: string): Stored<LockRecord, string> {

@@ -57,9 +57,8 @@ export function mayPurge({ text }: { readonly text: string }, now: ClockReading)
   return record !== undefined && isExpired(record.value, now);
 }
 
-/** Up to `max` consecutive items, starting at a random one. It wraps around, so that each item is equally likely. */
-export function someOf<T>(items: readonly T[], max: number): readonly T[] {
-  if (items.length <= max) return items;
+/** Starts at a random item and wraps around, so that clients don't all purge the same records first. */
+export function rotatedAtRandom<T>(items: readonly T[]): T[] {
   const from = Math.floor(Math.random() * items.length);
-  return [...items.slice(from), ...items.slice(0, from)].slice(0, max);
+  return [...items.slice(from), ...items.slice(0, from)];
 }

@@ -2,6 +2,9 @@
 import type { LockRecord } from "../../protocol/lock-record.js";
 import { notALockRecord } from "../../store/backend-errors.js";
 
+/** Occurs in the text of every record whose lock hasn't been released, so that a server can filter by it. */
+export const LOCK_MARKER = '"owner":';
+
 /** Serializes a record. The text includes the key, because the store may only know its hash. */
 export function formatRecord(key: string, { lock, counter, retainUntil }: LockRecord): string {
   return JSON.stringify({

@@ -20,6 +20,8 @@ export interface TcpProxy {
   readonly connections: number;
   /** The pieces that clients have sent so far. Each is a request, or several that were sent together. */
   readonly requests: number;
+  /** How much the clients have received so far. */
+  readonly replyBytes: number;
   /**
    * Counts the round trips of an operation: its longest chain of requests in which each was sent after the reply to
    * the one before. Requests that travel side by side count once, however long the server takes.
@@ -59,6 +61,7 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     cuts: new Set(),
     answered: () => undefined,
     requests: 0,
+    replyBytes: 0,
     chain: { length: 0 },
   };
   let { targetPort } = options;
@@ -92,6 +95,9 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     },
     get requests() {
       return network.requests;
+    },
+    get replyBytes() {
+      return network.replyBytes;
     },
     async roundTripsOf(operation) {
       const chain = (network.chain = { length: 0 });
@@ -151,6 +157,7 @@ interface Network {
   /** Called before a client gets a piece of an answer. */
   answered: () => void;
   requests: number;
+  replyBytes: number;
   /** The longest chain of answered requests. Each count has its own, so that it ignores replies to earlier requests. */
   chain: { length: number };
 }
@@ -173,6 +180,7 @@ function openLink(
   const toClient = openLane("to-client", network, (item) => {
     if (item.kind === "bytes") {
       network.answered();
+      network.replyBytes += item.bytes.length;
       item.onReply?.();
     }
     deliver(item, client);
