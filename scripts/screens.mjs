@@ -6,6 +6,7 @@ import { reportText } from "../dist/cli/commands/inspect.js";
 import { diagnose } from "../dist/cli/check/diagnose.js";
 import { checkReportText } from "../dist/cli/check/report.js";
 import { jobListText } from "../dist/cli/output/job-text.js";
+import { jobRow } from "../dist/cli/summary/job-summary.js";
 import { aclProbes, health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
@@ -107,7 +108,7 @@ export function jobsScreen() {
     job("invoices", "web-1:4121", 2, { outcome: "failed", reason: "ENOSPC: no space left on device" }),
     job("nightly-report", "web-2:977", 3, { outcome: "succeeded" }),
   ];
-  const text = at(Date.UTC(2026, 11, 21, 9), () => jobListText(jobs));
+  const text = at(Date.UTC(2026, 11, 21, 9), () => jobListText(jobs.map(jobRow)));
   return `\`\`\`console\n$ npx quorum-lock jobs\n${text}\n\`\`\``;
 }
 

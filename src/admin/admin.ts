@@ -51,6 +51,11 @@ export interface Admin {
    */
   jobs(): Promise<readonly JobReport[]>;
   /**
+   * Like {@link Admin.jobs}, but reads the jobs a few hundred at a time, so that only their names must all fit in memory.
+   * Can be iterated once.
+   */
+  iterateJobs(): AsyncIterable<JobReport>;
+  /**
    * Resolves to the job with this name, or to undefined if there is none. Works on every backend. Rejects with a
    * `BackendError` if too few backends respond, or with `INVALID_KEY`.
    */

@@ -72,6 +72,12 @@ export class LockerAdmin implements Admin {
   }
 
   async jobs(): Promise<readonly JobReport[]> {
+    const reports: JobReport[] = [];
+    for await (const report of this.iterateJobs()) reports.push(report);
+    return reports;
+  }
+
+  iterateJobs(): AsyncIterable<JobReport> {
     return listJobs(this.#core);
   }
 

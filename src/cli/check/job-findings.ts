@@ -2,7 +2,7 @@
 import type { Locker } from "../../api/locker.js";
 import { BackendError, LASTING_FAULTS } from "../../errors/errors.js";
 import type { JobReport } from "../../locker/report/job.js";
-import { jobsStatus, summarizeJobs } from "../summary/job-summary.js";
+import { jobRow, statusOfCounts } from "../summary/job-summary.js";
 import type { CheckFinding, CheckReport } from "./diagnose.js";
 
 const MAX_NAMED_JOBS = 5;
@@ -14,7 +14,7 @@ export async function jobFindings(locker: Locker, report: CheckReport): Promise<
   if (responding.length < report.quorum) return [];
 
   try {
-    return findingsAbout(await locker.admin.jobs());
+    return await findingsAbout(locker.admin.iterateJobs());
   } catch (error) {
     if (!(error instanceof BackendError)) throw error;
     // A store that can't list jobs, or a user who may only take locks, would get this warning forever.
@@ -23,14 +23,24 @@ export async function jobFindings(locker: Locker, report: CheckReport): Promise<
   }
 }
 
-function findingsAbout(reports: readonly JobReport[]): readonly CheckFinding[] {
-  if (reports.length === 0) return [];
-  const jobs = summarizeJobs(reports);
-  const { text } = jobsStatus(jobs);
-  const unhealthy = jobs.filter(({ problems }) => problems.length > 0);
-  if (unhealthy.length === 0) return [{ level: "good", topic: "jobs", text, remedy: undefined }];
+async function findingsAbout(reports: AsyncIterable<JobReport>): Promise<readonly CheckFinding[]> {
+  const counts = { total: 0, unhealthy: 0, paused: 0 };
+  const names: string[] = [];
+  for await (const report of reports) {
+    counts.total++;
+    if (report.pausedAt !== undefined) counts.paused++;
+    if (report.problems.length === 0) continue;
 
-  const names = unhealthy.slice(0, MAX_NAMED_JOBS).map(({ name, status }) => `${name} (${status.text})`);
-  if (unhealthy.length > MAX_NAMED_JOBS) names.push("…");
+    counts.unhealthy++;
+    if (names.length === MAX_NAMED_JOBS) continue;
+    const { name, status } = jobRow(report);
+    names.push(`${name} (${status.text})`);
+  }
+
+  if (counts.total === 0) return [];
+  const { text } = statusOfCounts(counts);
+  if (counts.unhealthy === 0) return [{ level: "good", topic: "jobs", text, remedy: undefined }];
+
+  if (counts.unhealthy > MAX_NAMED_JOBS) names.push("…");
   return [{ level: "warning", topic: "jobs", text: `${text}: ${names.join(", ")}`, remedy: SEE_JOBS }];
 }

@@ -1,12 +1,12 @@
 /** Jobs and their runs in a terminal. */
 import type { JobReport } from "../../locker/report/job.js";
 import {
+  byUrgency,
   jobFacts,
   OUTCOMES,
   summarizeJob,
-  summarizeJobs,
   summarizeRun,
-  type JobSummary,
+  type JobRow,
   type Outcome,
   type RunSummary,
 } from "../summary/job-summary.js";
@@ -14,7 +14,7 @@ import { timeZoneText } from "../summary/text.js";
 import { fittedTable, painted, type Column } from "./table.js";
 import { columnsOfStdout, cut, shortened, wrapped } from "./terminal.js";
 
-const JOB_COLUMNS: readonly Column<JobSummary>[] = [
+const JOB_COLUMNS: readonly Column<JobRow>[] = [
   { title: "NAME", cell: ({ name }) => name, minWidth: 16 },
   { title: "STATUS", cell: ({ status }) => painted(status) },
   { title: "RECENT", cell: ({ recentRuns }) => recentRuns.map(markOf).join(""), isOptional: true },
@@ -39,8 +39,8 @@ const NAME_WIDTH_IN_NOTE = 30;
 const LABEL_WIDTH = "Last success: ".length;
 
 /** One row for each job, followed by one line for each job that has a problem or is paused. */
-export function jobListText(reports: readonly JobReport[]): string {
-  const jobs = summarizeJobs(reports);
+export function jobListText(rows: readonly JobRow[]): string {
+  const jobs = byUrgency(rows);
   const notes = [...notesText(jobs, ({ problems }) => problems[0]), ...notesText(jobs, ({ pause }) => pause)];
   const hint = `For details, run quorum-lock jobs NAME.${notes.length === 0 ? "" : ` ${timeZoneText()}`}`;
   const footer = [...legendText(jobs), hint].map((line) => wrapped(line));
@@ -86,10 +86,7 @@ function runsText(runs: readonly RunSummary[]): readonly string[] {
   return [header, ...withDetails];
 }
 
-function notesText(
-  jobs: readonly JobSummary[],
-  noteOf: (job: JobSummary) => string | undefined,
-): readonly string[] {
+function notesText(jobs: readonly JobRow[], noteOf: (job: JobRow) => string | undefined): readonly string[] {
   const noted = jobs.filter((job) => noteOf(job) !== undefined);
   const width = columnsOfStdout() ?? NOTE_WIDTH_IN_PIPE;
   const lines = noted
@@ -98,10 +95,9 @@ function notesText(
   return noted.length > MAX_NOTES ? [...lines, `… and ${noted.length - MAX_NOTES} more`] : lines;
 }
 
-function legendText(jobs: readonly JobSummary[]): readonly string[] {
-  const shown = new Set(jobs.flatMap(({ recentRuns }) => recentRuns));
+function legendText(jobs: readonly JobRow[]): readonly string[] {
   const entries = Object.values(OUTCOMES)
-    .filter((outcome) => shown.has(outcome))
+    .filter((outcome) => jobs.some(({ recentRuns }) => recentRuns.includes(outcome)))
     .map((outcome) => `${markOf(outcome)} ${outcome.text}`);
   return entries.length === 0 ? [] : [`Recent runs, oldest first: ${entries.join(", ")}.`];
 }

@@ -43,6 +43,22 @@ export function printJson<T>(from: T, fields: JsonFields<T>): void {
   print(JSON.stringify(toJson(from, fields), null, 2));
 }
 
+/** Prints `{ [name]: elements }` as `printJson` would, but one element at a time. After an error, the JSON is incomplete. */
+export async function printJsonList<T>(
+  name: string,
+  elements: AsyncIterable<T>,
+  fields: JsonFields<T>,
+): Promise<void> {
+  const opening = `{\n  "${name}": [`;
+  /** Held back until we know whether a comma follows. */
+  let last: string | undefined;
+  for await (const element of elements) {
+    print(last === undefined ? opening : `${last},`);
+    last = `    ${JSON.stringify(toJson(element, fields), null, 2).replaceAll("\n", "\n    ")}`;
+  }
+  print(last === undefined ? `${opening}]\n}` : `${last}\n  ]\n}`);
+}
+
 export function toJson<T>(from: T, fields: JsonFields<T>): object {
   const entries = Object.entries(fields).map(([name, { types, of, elements }]) => {
     const value = of(from);

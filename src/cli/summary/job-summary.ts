@@ -8,8 +8,12 @@ import type { JobProblem, JobReport, RunReport } from "../../locker/report/job.j
 import { ageText, keyText, printable, roughMs, timeText } from "./text.js";
 import type { Status } from "./tone.js";
 
-export interface JobSummary {
+export interface JobSummary extends JobRow {
   readonly report: JobReport;
+}
+
+/** What a list shows of a job. It takes a fraction of the memory of a report. */
+export interface JobRow {
   readonly name: string;
   /** A word or two, such as "ok" or "failed, running". */
   readonly status: Status;
@@ -24,6 +28,12 @@ export interface JobSummary {
   readonly nextRun: string;
   /** Oldest first. */
   readonly recentRuns: readonly Outcome[];
+}
+
+export interface JobCounts {
+  readonly total: number;
+  readonly unhealthy: number;
+  readonly paused: number;
 }
 
 export interface Outcome extends Status {
@@ -56,17 +66,24 @@ export const OUTCOMES: Readonly<Record<RunReport["outcome"], Outcome>> = {
 const PROBLEMS: readonly JobProblem[] = ["hung", "blocked", "overdue", "failed", "skipped", "corrupt"];
 const NONE = "-";
 
-/** Jobs with a problem first, then paused jobs, and otherwise by name. */
 export function summarizeJobs(reports: readonly JobReport[]): readonly JobSummary[] {
-  const rank = ({ problems, pausedAt }: JobReport): number =>
-    problems.length > 0 ? 0 : pausedAt === undefined ? 2 : 1;
-  return reports.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1)).map(summarizeJob);
+  return byUrgency(reports.map(summarizeJob));
+}
+
+/** Jobs with a problem first, then paused jobs, and otherwise by name. */
+export function byUrgency<Row extends JobRow>(jobs: readonly Row[]): readonly Row[] {
+  const rank = ({ problems, pause }: JobRow): number =>
+    problems.length > 0 ? 0 : pause === undefined ? 2 : 1;
+  return jobs.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
 }
 
 export function summarizeJob(report: JobReport): JobSummary {
+  return { report, ...jobRow(report) };
+}
+
+export function jobRow(report: JobReport): JobRow {
   const problems = PROBLEMS.filter((problem) => report.problems.includes(problem));
   return {
-    report,
     name: keyText(report.name),
     status: statusOf(report, problems[0]),
     problems: problems.map((problem) => problemText(report, problem)),
@@ -82,10 +99,14 @@ export function summarizeJob(report: JobReport): JobSummary {
 export function jobsStatus(jobs: readonly JobSummary[]): Status {
   const unhealthy = jobs.filter(({ problems }) => problems.length > 0).length;
   const paused = jobs.filter(({ pause }) => pause !== undefined).length;
-  const all = `${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`;
+  return statusOfCounts({ total: jobs.length, unhealthy, paused });
+}
+
+export function statusOfCounts({ total, unhealthy, paused }: JobCounts): Status {
+  const all = `${total} ${total === 1 ? "job" : "jobs"}`;
   const pauses = paused === 0 ? "" : `, ${paused} paused`;
 
-  if (jobs.length === 0) return { text: "no jobs", tone: "neutral" };
+  if (total === 0) return { text: "no jobs", tone: "neutral" };
   if (unhealthy === 0) return { text: `${all}, none failing${pauses}`, tone: "good" };
   return {
     text: `${unhealthy} of ${all} ${unhealthy === 1 ? "needs" : "need"} attention${pauses}`,

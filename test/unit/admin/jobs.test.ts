@@ -19,6 +19,22 @@ it("a job that was forgotten while a server was down does not come back with the
   await locker.close();
 });
 
+it("iterateJobs yields every job in order, and doesn't read them all first", async () => {
+  const backend = faulty(memory());
+  const locker = createLocker({ backends: [backend] });
+  const names = Array.from({ length: 1_100 }, (_, i) => `customer-${i}`);
+  for (const name of names) await locker.runOnce(name, { everyMs: 60_000 }, () => undefined);
+
+  const readBefore = backend.calls.readJob;
+  const listed: string[] = [];
+  for await (const { name } of locker.admin.iterateJobs()) {
+    expect(backend.calls.readJob - readBefore - listed.length).toBeLessThanOrEqual(512);
+    listed.push(name);
+  }
+  expect(listed).toEqual(names.toSorted());
+  await locker.close();
+});
+
 it("jobs are not shown as none when one of two servers is down", async () => {
   const backends = [faulty(memory()), faulty(memory())];
   const locker = createLocker({ backends });

@@ -1,6 +1,7 @@
 import { stripVTControlCharacters } from "node:util";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { jobDetailText, jobListText, jobText } from "../../../src/cli/output/job-text.ts";
+import { jobRow } from "../../../src/cli/summary/job-summary.ts";
 import { widthOf } from "../../../src/cli/output/terminal.ts";
 import { roughMs } from "../../../src/cli/summary/text.ts";
 import type { JobReport, RunReport } from "../../../src/locker/report/job.ts";
@@ -70,7 +71,7 @@ test("the overview lists problems first, then paused jobs, and says why below th
     job("usage", [run()], { problems: ["overdue"], nextRunAt: at(-HOUR_MS) }),
   ];
 
-  expect(jobListText(jobs)).toBe(`\
+  expect(jobListText(jobs.map(jobRow))).toBe(`\
 NAME       STATUS           RECENT  LAST RUN  HOST        NEXT RUN
 sync       failed, running  FR      7h ago    web-1:4121  in 17h
 usage      overdue          .       7h ago    web-1:4121  1h late
@@ -117,7 +118,7 @@ test.skipIf(process.platform === "win32").each([
 ])("with TZ=%s, the output says that its times are %s", (zone, shown) => {
   vi.stubEnv("TZ", zone);
   const failed = job("report", [FAILED]);
-  for (const text of [jobListText([failed]), jobDetailText(failed)])
+  for (const text of [jobListText([jobRow(failed)]), jobDetailText(failed)])
     expect(text).toContain(`All times are ${shown}.`);
 });
 
@@ -132,7 +133,7 @@ test.each([40, 60, 80, 120])(
     });
     const names = ["月次請求書".repeat(20), "🚀".repeat(50), `${"tenant/".repeat(30)}42`, "é"];
 
-    const text = jobListText(names.map((name) => job(name, Array(10).fill(failed))));
+    const text = jobListText(names.map((name) => jobRow(job(name, Array(10).fill(failed)))));
 
     const lines = stripVTControlCharacters(text).split("\n");
     // Independent of `widthOf`: each of these characters takes two columns.
@@ -148,7 +149,7 @@ test.each([40, 60, 80, 120])(
 
 test("in a pipe, names are complete and there are no colours", () => {
   const name = "x".repeat(300);
-  const text = jobListText([job(name, [FAILED])]);
+  const text = jobListText([jobRow(job(name, [FAILED]))]);
   expect(text).toContain(`\n${name}  failed`);
   expect(text).not.toContain("\x1b");
 });
@@ -167,7 +168,7 @@ test("no untrusted text can send control characters to the terminal, or add a li
     timeZone: evil,
   });
 
-  for (const text of [jobListText([report]), jobDetailText(report), jobText(report)]) {
+  for (const text of [jobListText([jobRow(report)]), jobDetailText(report), jobText(report)]) {
     expect(text.replaceAll("\n", "")).not.toMatch(/[\p{C}\p{Zl}]/u);
     expect(text).not.toMatch(/^FAKE/m);
   }
