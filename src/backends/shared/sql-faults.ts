@@ -20,7 +20,11 @@ const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what:
     ["3D000 1049", "BACKEND_REFUSED", "it has no such database", CREATE_DATABASE],
     ["57P03", "BACKEND_LOADING", "it is starting or shutting down"],
     ["55P03", "BACKEND_BUSY", "another transaction has locked the row or the table"],
-    ["1205 1213 1020 1969 3024 1317", "BACKEND_BUSY", "another transaction has locked the row or the table"],
+    [
+      "1205 1213 1020 1969 3024 1317 3572",
+      "BACKEND_BUSY",
+      "another transaction has locked the row or the table",
+    ],
     ["57014", "BACKEND_BUSY", "the statement timed out and was canceled"],
     ["40001", "BACKEND_BUSY", "the statement conflicted with another transaction"],
     ["40P01", "BACKEND_BUSY", "the statement deadlocked with other transactions"],

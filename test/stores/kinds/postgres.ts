@@ -58,7 +58,7 @@ const direct: Store = {
     const pool = new pg.Pool({ ...ADMIN, host, port, connectionTimeoutMillis: connectTimeoutMs });
     pool.on("error", () => undefined);
     after(() => pool.end());
-    return postgres(pool, { table: place, maxConnections: 3 });
+    return postgres(pool, { table: place });
   },
   fromUrl(connectionString, after) {
     const pool = new pg.Pool({ connectionString });

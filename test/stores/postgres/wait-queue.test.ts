@@ -53,8 +53,9 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
     const timeouts = (): number => server.log().split("due to lock timeout").length;
     const before = timeouts();
     await expectFault(session.release("k", ALICE), "BACKEND_BUSY");
-    // The fast path and the slow path each wait for the row once.
-    expect(timeouts() - before).toBe(2);
+    // The fast path waits for the row once, and the slow path for up to eight turns.
+    expect(timeouts() - before).toBeGreaterThanOrEqual(2);
+    expect(timeouts() - before).toBeLessThanOrEqual(1 + 8);
     await client.query("ROLLBACK");
     const { rows } = await client.query(`SELECT wait_queue FROM ${table} WHERE key = 'k'`);
     expect(rows).toEqual([{ wait_queue: null }]);

@@ -18,6 +18,8 @@ export interface TcpProxy {
   delayMs: number;
   /** Connections from clients that neither side has finished. */
   readonly connections: number;
+  /** The connections that clients have opened so far. */
+  readonly dials: number;
   /** The pieces that clients have sent so far. Each is a request, or several that were sent together. */
   readonly requests: number;
   /** How much the clients have received so far. */
@@ -65,10 +67,12 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     chain: { length: 0 },
   };
   let { targetPort } = options;
+  let dials = 0;
   const links = new Set<Link>();
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
     const link = openLink(client, targetPort, { network, closed: () => links.delete(link) });
     links.add(link);
+    dials++;
   });
   const port = await listen(server);
   server.unref();
@@ -92,6 +96,9 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     },
     get connections() {
       return links.size;
+    },
+    get dials() {
+      return dials;
     },
     get requests() {
       return network.requests;
