@@ -34,7 +34,11 @@ export function agentOn(
 
   const createConnection: CreateConnection = (target, ...rest) => {
     clearTimeout(timer);
-    return sockets.add(create(target, ...rest), target).once("close", closeIfUnused);
+    const socket = sockets.add(create(target, ...rest), target).once("close", closeIfUnused);
+    return socket.once("close", () => {
+      // A load balancer without a server accepts each socket and drops it. Only dials pause between their tries.
+      if (socket.bytesRead === 0 && !sockets.hasResponsive) void link.end(closedByServer());
+    });
   };
   Reflect.set(agent, "createConnection", createConnection);
   link.onClose(() => agent.destroy());

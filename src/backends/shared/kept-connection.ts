@@ -9,6 +9,7 @@ import {
 import { Dialer, type DialOptions } from "./dialer.js";
 import { IDLE_MS, type Link } from "./link.js";
 import type { Winner } from "./race.js";
+import { ON_DEMAND, RedialPause } from "./redial-pause.js";
 import { SharedByClient } from "./shared-by-client.js";
 
 export interface OpenConnection<Client> {
@@ -19,7 +20,7 @@ export interface OpenConnection<Client> {
 export interface KeptOptions<Client> extends DialOptions<Client> {
   /** Connect at once, and reconnect after every loss. By default, only a request starts a dial. */
   readonly staysConnected?: boolean;
-  /** The pause after a failed dial starts at 50 ms, and doubles up to this. Default: 500, or 100 if only requests dial. */
+  /** With `staysConnected`: the longest pause after a failed dial. Default 500. */
   readonly maxPauseMs?: number;
   /** The connection leads to several servers with different keys, so a stalled request says nothing about the next. */
   readonly isSharded?: boolean;
@@ -32,7 +33,6 @@ export interface KeptOptions<Client> extends DialOptions<Client> {
  * would be redialed without a pause.
  */
 const WORKED_MS = 200;
-const FIRST_PAUSE_MS = 50;
 
 export class KeptConnection<Client> implements Connectivity {
   /** Undefined while there is no connection. */
@@ -40,9 +40,7 @@ export class KeptConnection<Client> implements Connectivity {
   readonly #options: KeptOptions<Client>;
   readonly #dialer: Dialer<Client>;
   readonly #waiters: ((turn: OpenConnection<Client> | Promise<never>) => void)[] = [];
-  #failures = 0;
-  /** The pause before the next dial. Requests that arrive during it fail with `fault`, or wait if there is none. */
-  #pause: { readonly timer: NodeJS.Timeout; readonly fault: BackendError | undefined } | undefined;
+  readonly #pause: RedialPause;
   #isClosed = false;
 
   constructor(options: KeptOptions<Client>) {
@@ -54,11 +52,16 @@ export class KeptConnection<Client> implements Connectivity {
       // If a stalled connection's rival fails, its next second of silence starts another.
       onFailure: (fault) => this.current === undefined && this.#onFailure(fault),
     });
-    if (options.staysConnected === true) this.connect();
+
+    const { staysConnected = false, maxPauseMs = 500 } = options;
+    this.#pause = new RedialPause(staysConnected ? { maxPauseMs, maxWaitMs: 0 } : ON_DEMAND, () => {
+      if (staysConnected || this.#waiters.length > 0) this.connect();
+    });
+    if (staysConnected) this.connect();
   }
 
   connect(): void {
-    if (this.current === undefined && this.#pause === undefined) this.#dialer.dial();
+    if (this.current === undefined && !this.#pause.isRunning) this.#dialer.dial();
   }
 
   disconnectIfIdle(): void {
@@ -92,7 +95,9 @@ export class KeptConnection<Client> implements Connectivity {
   /** Like {@link KeptConnection.now}, but dials if necessary, and waits during the first second of a dial. */
   async soon(): Promise<OpenConnection<Client>> {
     this.connect();
-    if (this.current !== undefined || this.#unavailable() !== undefined) return this.now();
+    if (this.current !== undefined) return this.now();
+    const fault = this.#unavailable();
+    if (fault !== undefined) throw fault;
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
@@ -102,14 +107,14 @@ export class KeptConnection<Client> implements Connectivity {
     this.#isClosed = true;
     this.current = undefined;
     this.#dialer.stop();
-    clearTimeout(this.#pause?.timer);
+    this.#pause.reset();
     this.#rejectWaiters(closedFault(this.#options.name));
     await current?.link.end();
   }
 
   #unavailable(): BackendError | undefined {
     if (this.#isClosed) return closedFault(this.#options.name);
-    return this.#pause?.fault ?? this.#dialer.slowFault();
+    return this.#pause.fault ?? this.#dialer.slowFault();
   }
 
   #onOpen({ link, client, dialedAt }: Winner<Client>): void {
@@ -131,22 +136,13 @@ export class KeptConnection<Client> implements Connectivity {
     this.current = undefined;
     if (openMs < WORKED_MS) return this.#onFailure(this.#options.faultOf(cause));
 
-    this.#failures = 0;
+    this.#pause.reset();
     if (this.#options.staysConnected === true) this.connect();
   }
 
   #onFailure(fault: BackendError): void {
     this.#rejectWaiters(fault);
-    if (this.#dialer.isDialing) return;
-
-    const { staysConnected = false, maxPauseMs = staysConnected ? 500 : 100 } = this.#options;
-    const resume = (): void => {
-      this.#pause = undefined;
-      if (staysConnected || this.#waiters.length > 0) this.connect();
-    };
-    const timer = setTimeout(resume, Math.min(FIRST_PAUSE_MS * 2 ** this.#failures++, maxPauseMs));
-    // Where only requests dial, each deserves a dial that was made after it arrived.
-    this.#pause = { timer, fault: staysConnected ? fault : undefined };
+    if (!this.#dialer.isDialing) this.#pause.startAfter(fault);
   }
 
   #rejectWaiters(fault: BackendError): void {

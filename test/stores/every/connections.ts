@@ -2,6 +2,7 @@
 import { expect, type TestAPI } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { acquire, eventually, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
+import { freePort } from "../../tools/servers/free-port.ts";
 import { signsOfLife } from "../../tools/servers/signs-of-life.ts";
 import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.ts";
 import type { Kit } from "./kit.ts";
@@ -31,6 +32,25 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>): void {
       if (first.fault !== undefined) await grant(session, freshKey());
       await expectClean(session, [first]);
     }
+  });
+
+  test("that is refused is dialed only a few times a second, however many requests need it", async ({
+    behindProxy: { proxy, session },
+  }) => {
+    const { targetPort } = proxy;
+    proxy.targetPort = await freePort();
+    proxy.drop();
+    const dialsDuring = async (ms: number): Promise<number> => {
+      const [before, until] = [proxy.dials, performance.now() + ms];
+      for (; performance.now() < until; await sleep(5)) void timed(acquire(session, freshKey()));
+      return proxy.dials - before;
+    };
+    // The first pauses are shorter.
+    await dialsDuring(500);
+    expect(await dialsDuring(2_000)).toBeLessThanOrEqual(12);
+
+    proxy.targetPort = targetPort;
+    await recovers(session);
   });
 
   test("that was silently dropped is replaced by the second request", async ({

@@ -192,3 +192,21 @@ test("the last connection is only closed on request, if it is idle, and the next
   await pass(100);
   expect(next.value).toBe(1);
 });
+
+test("a server that is down is dialed four times a second, and no request waits long for that", async () => {
+  const { connect, network } = server(0, 1);
+  const pool = connect();
+  const outcomes = [];
+  for (let ms = 0; ms < 10_000; ms += 10) {
+    outcomes.push(watch(pool.use((client) => client.ask())));
+    await pass(10);
+  }
+  expect(network.dials).toHaveLength(42);
+
+  network.capacity = 1;
+  await pass(250);
+  expect(Math.max(...outcomes.map(({ afterMs = Infinity }) => afterMs))).toBeLessThanOrEqual(100);
+  const next = watch(pool.use((client) => client.ask()));
+  await pass(10);
+  expect(next.value).toBeDefined();
+});
