@@ -42,6 +42,10 @@ export function waiterId(ticketId: string, channel: string): string {
   return `${ticketId}|${channel}`;
 }
 
+export function ticketIdOf(waiter: string): string {
+  return waiter.replace(ID, "$1");
+}
+
 export function addressOf(waiter: string): string {
   return waiter.replace(ID, "$2|$1");
 }

@@ -75,3 +75,36 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
     expect(await stalled.swap("k", next, { seen, underMetadata: true })).toBe("conflict");
   });
 });
+
+await describeWithServer("postgres", "a PostgreSQL that crashes just after a waiter has joined", () => {
+  test("rejects a write that is based on the lost ticket, although an extension has reused its transaction id", async ({
+    postgresServer,
+    ready,
+    admin,
+    pool,
+    after,
+  }) => {
+    const server = await postgresServer(QUIET);
+    const session = await ready(server);
+    const stalled = postgres(pool(server)).open(DEPLOYMENT);
+    after(() => stalled.close());
+    const before = await admin(server);
+    await stopWalWriter(before);
+    const token = await grant(session, "k", { ttlMs: 15_000 });
+    const ticket = { id: "1", since: 1n, waitsMs: 1_000 };
+    await session.acquire({ key: "k", owner: BOB, ttlMs: 1_000, proposal: 1n, ticket });
+    const seen = await stalled.read("k", { mayLockForMs: 1_000 });
+    const joinedBy = await writerOf(before, "k");
+    await server.restart("kept");
+
+    await eventually("it is extended", () =>
+      session.extend({ key: "k", owner: ALICE, ttlMs: 15_000, token, mayHeal: false }),
+    );
+    expect(await writerOf(await admin(server), "k"), "the scenario needs the same id").toEqual(joinedBy);
+
+    // This write would undo the extension.
+    await eventually("it is connected again", () => stalled.read(undefined, { mayLockForMs: undefined }));
+    const old = seen.key?.value ?? expect.fail("no row");
+    expect(await stalled.swap("k", old, { seen, underMetadata: true })).toBe("conflict");
+  });
+});

@@ -61,7 +61,9 @@ describe("a wait queue", () => {
     const full = lineOf(
       ...Array.from({ length: MAX_QUEUE }, (_, i) => ({ id: `w${i}`, since: 5n, until: 9_000 })),
     );
-    expect(withTicket(full, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)).toBe(full);
+    expect(withTicket(full, { id: "a", since: 6n, waitsMs: 50 }, NOW.now)).toBe(full);
+    const withEarlier = withTicket(full, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)?.waiting;
+    expect([withEarlier?.[0]?.id, withEarlier?.length]).toEqual(["a", MAX_QUEUE]);
     const one = lineOf(...full.waiting.slice(1), GONE);
     expect(withTicket(one, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)?.waiting[0]?.id).toBe("a");
   });
