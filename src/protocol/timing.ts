@@ -20,6 +20,20 @@ export function retryDelayMs(attempts: number, bounds: RetryBounds, random: numb
   return bounds.minDelayMs + random * Math.max(0, ceiling - bounds.minDelayMs);
 }
 
+/** The longest delay of a waiter that can't be woken, and so the longest that a released key goes unnoticed. */
+export const SLOWEST_POLL_MS = 980;
+const MIN_COURTESY_PAUSE_MS = 50;
+/** What the pauses cost a host that locks a key in a loop. */
+const COURTESY_FRACTION = 1 / 20;
+
+/**
+ * How long a host leaves a key alone after holding it for `heldMs`, where waiters can only poll. A waiter that has seen
+ * the same holder for `heldMs` may therefore sleep this long without missing its turn.
+ */
+export function courtesyPauseMs(heldMs: number): number {
+  return Math.min(Math.max(MIN_COURTESY_PAUSE_MS, COURTESY_FRACTION * heldMs), SLOWEST_POLL_MS);
+}
+
 /** The longest wait for a reply, regardless of the TTL, unless the backends are known to be slower. */
 export const MAX_REQUEST_DEADLINE_MS = 2_000;
 /** The largest fraction of a TTL that may be spent waiting for replies. The holder needs the rest. */

@@ -121,7 +121,7 @@ describe("a key with a wait queue", () => {
   it("is refused while locked, and queues the ticket without changing anything else", () => {
     const step = acquireKey(kept({ lock: LOCK, queue: lineOf(B) }), asks("p", "a"), NOW);
     expect(step).toEqual({
-      answer: { kind: "held", remainingMs: 4_000 },
+      answer: { kind: "held", remainingMs: 4_000, holderFence: 7n },
       next: kept({ lock: LOCK, queue: lineOf(A, B) }),
       isBestEffort: true,
     });

@@ -71,7 +71,7 @@ describe("an acquire", () => {
 
   it("is refused while another's lock lives, and changes nothing", () => {
     expect(acquireKey(LIVE, request, NOW)).toEqual({
-      answer: { kind: "held", remainingMs: 1 },
+      answer: { kind: "held", remainingMs: 1, holderFence: 7n },
       next: undefined,
     });
   });
