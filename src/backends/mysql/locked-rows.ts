@@ -18,7 +18,7 @@ export class LockedRows {
   readonly #table: string;
   #checksUntilMs = 0;
   /** By key in hex: the errors of writes that passed the check and still waited, as an insert into a locked gap does. */
-  readonly #undetected = new Map<string, unknown>();
+  readonly #undetected = new Map<string, BackendError>();
 
   constructor(table: string) {
     this.#table = table;
@@ -36,7 +36,7 @@ export class LockedRows {
     try {
       return await connection.change(statement);
     } catch (error) {
-      if (!hasWaitedInVain(error)) throw error;
+      if (!(error instanceof BackendError) || !hasWaitedInVain(error)) throw error;
       if (!mustCheck) {
         this.#checksUntilMs = performance.now() + CHECK_FOR_MS;
         this.#undetected.clear();
@@ -57,9 +57,6 @@ export class LockedRows {
 }
 
 /** The server's timeout may fire so late that a rival overtakes the statement first. */
-function hasWaitedInVain(error: unknown): boolean {
-  return (
-    refusalOf(error) === LOCK_WAIT_TIMEOUT ||
-    (error instanceof BackendError && error.code === "BACKEND_TIMEOUT")
-  );
+function hasWaitedInVain(error: BackendError): boolean {
+  return refusalOf(error) === LOCK_WAIT_TIMEOUT || error.code === "BACKEND_TIMEOUT";
 }
