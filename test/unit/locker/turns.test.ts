@@ -29,9 +29,10 @@ async function loop(turn: () => Promise<unknown>): Promise<never> {
 }
 
 async function pollsPerSecond(stage: Stage, { links }: Client): Promise<number> {
-  const total = (): number => links.reduce((sum, { calls }) => sum + calls.read, 0);
+  const total = (): number => links.reduce((sum, { calls }) => sum + calls.acquire, 0);
   const before = total();
   await stage.wait(stage.time.sleep(30_000));
+  expect(total(), "it polls").toBeGreaterThan(before);
   return (total() - before) / 30 / links.length;
 }
 
