@@ -15,3 +15,17 @@ test("counters get a new lease after a suspend, during which only the wall clock
   onTestFinished(() => wallClock.mockRestore());
   expect(await leases.forCounter(0)).toBe("2");
 });
+
+test("a waiter's estimate of a lease counts down, but never shows a restarted lease as expired", async () => {
+  const call = vi.fn(async () => ({ TTL: "9" }));
+  const leases = new Leases({ call } as unknown as EtcdConnection, HOUR_MS);
+  const clock = vi.spyOn(performance, "now");
+  onTestFinished(() => clock.mockRestore());
+  const ends = [];
+  for (const nowMs of [0, 4_000, 11_000]) {
+    clock.mockReturnValue(nowMs);
+    ends.push(await leases.estimatedEndOf("1"));
+  }
+  expect(ends).toEqual([10_000, 6_000, 10_000]);
+  expect(call).toHaveBeenCalledTimes(2);
+});
