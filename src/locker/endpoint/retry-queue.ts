@@ -35,6 +35,7 @@ export class RetryQueue {
   readonly #system: System;
   readonly #endpoint: Caller;
   readonly #deliveries = new Map<string, Delivery>();
+  readonly #inFlight = new WeakSet<Delivery>();
   readonly #postponed = new Set<Timer>();
   #timer: Timer | undefined;
   #delayMs = MIN_RETRY_DELAY_MS;
@@ -115,6 +116,11 @@ export class RetryQueue {
   }
 
   #send(delivery: Delivery): void {
+    // Each reply starts another round. If that repeated the deliveries that are still in a slow backend's backlog, every
+    // reply would cause sixteen more requests, and the backend would never catch up.
+    if (this.#inFlight.has(delivery)) return;
+    this.#inFlight.add(delivery);
+
     const { id } = delivery;
     this.#endpoint.call(
       delivery.request,
@@ -124,6 +130,7 @@ export class RetryQueue {
         if (!this.isEmpty) this.#retryIn(MIN_RETRY_DELAY_MS);
       },
       (fault) => {
+        this.#inFlight.delete(delivery);
         this.#delayMs = Math.min(this.#delayMs * 2, MAX_RETRY_DELAY_MS);
         if (this.#deliveries.get(id) === delivery) {
           this.#deliveries.delete(id);
