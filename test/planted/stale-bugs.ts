@@ -11,6 +11,7 @@ import { applyEdit, type Edit } from "./edit.ts";
 import { LATE_BUGS } from "./late-bugs.ts";
 import { MAINTENANCE_BUGS } from "./maintenance-bugs.ts";
 import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
+import { OVERLOAD_BUGS } from "./overload-bugs.ts";
 import { RETENTION_BUGS } from "./retention-bugs.ts";
 import { REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.ts";
 import { SPECIFICATION_BUGS } from "./specification-bugs.ts";
@@ -26,12 +27,16 @@ export const ALL_BUGS: readonly PlantedBug[] = [
     name: without,
     edits,
   })),
-  ...Object.entries({ ...SCHEDULE_BUGS, ...REQUEST_BUGS, ...ADDRESS_BUGS, ...MAINTENANCE_BUGS }).map(
-    ([name, edits]) => ({
-      name,
-      edits,
-    }),
-  ),
+  ...Object.entries({
+    ...SCHEDULE_BUGS,
+    ...REQUEST_BUGS,
+    ...ADDRESS_BUGS,
+    ...MAINTENANCE_BUGS,
+    ...OVERLOAD_BUGS,
+  }).map(([name, edits]) => ({
+    name,
+    edits,
+  })),
   ...RETENTION_BUGS.map(({ rule, edit }) => ({ name: rule, edits: [edit] })),
   ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },
