@@ -25,6 +25,9 @@ export const OVERLOAD_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a call that has timed out doesn't look up a holder": [
     { file: "src/locker/wait/acquire", find: 'if (reasonOf(this.#shown) === "no-quorum") return;', put: "" },
   ],
+  "a queued call needs time for a whole attempt": [
+    { file: "src/locker/wait/acquire", find: "attemptQueue.isOverloaded ?", put: "false ?" },
+  ],
   "a release in flight is not sent again": [
     { file: "src/locker/endpoint/retry-queue", find: "if (this.#inFlight.has(delivery)) return;", put: "" },
   ],

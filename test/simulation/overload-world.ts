@@ -31,6 +31,8 @@ export interface OverloadPlan {
   /** Of all hosts together. */
   readonly callsPerSecond: number;
   readonly waitMs: number;
+  /** How long the servers stay slow, once the hosts have had time to adapt. */
+  readonly slowMs: number;
 }
 
 export interface OverloadOutcome {
@@ -41,12 +43,13 @@ export interface OverloadOutcome {
   /** Locks per second, soon after the servers have recovered. */
   readonly recoveredRate: number;
   readonly lostLeases: number;
+  /** The calls that failed with a server's timeout, although that server didn't have its full time. */
+  readonly earlyTimeouts: number;
 }
 
 export const HEALTHY: Speed = { workMs: 0, roundTripMs: 1 };
 const HOLDERS = 3;
 const ADAPT_MS = 30_000;
-const SLOW_MS = 60_000;
 const RECOVER_MS = 10_000;
 const RECOVERED_MS = 5_000;
 const LIMIT = { limitMs: 60_000 };
@@ -74,6 +77,15 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
     });
   }
 
+  let earlyTimeouts = 0;
+  for (const host of hosts) {
+    host.on("acquireFailed", ({ attempts, votes }) => {
+      const timeouts = votes.filter(({ code }) => code === "BACKEND_TIMEOUT");
+      if (attempts > 0 && timeouts.some(({ elapsedMs }) => elapsedMs < 0.9 * MAX_REQUEST_DEADLINE_MS))
+        earlyTimeouts++;
+    });
+  }
+
   let calls = 0;
   let winners: Locker[] = [];
   /** Resolves to the host of each lock that was granted meanwhile. */
@@ -93,17 +105,18 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
   await callFor(1_000);
   servers.forEach((server, i) => (server.speed = plan.servers[i] as Speed));
   await callFor(ADAPT_MS);
-  const whileSlow = await callFor(SLOW_MS);
+  const whileSlow = await callFor(plan.slowMs);
 
   for (const server of servers) server.speed = HEALTHY;
   await callFor(RECOVER_MS);
   const afterwards = await callFor(RECOVERED_MS);
 
   return {
-    slowRate: (1_000 * whileSlow.length) / SLOW_MS,
+    slowRate: (1_000 * whileSlow.length) / plan.slowMs,
     servedHosts: new Set(whileSlow).size,
     recoveredRate: (1_000 * afterwards.length) / RECOVERED_MS,
     lostLeases,
+    earlyTimeouts,
   };
 }
 

@@ -1,10 +1,11 @@
 /** Judges the worlds of `overload-world.ts`. `nightly/overload-rules.test.ts` plants bugs, and expects them to be found here. */
 import { expect, test } from "vitest";
-import { HEALTHY, runOverloadWorld, type OverloadPlan, type Speed } from "../overload-world.js";
+import { runOverloadWorld, type OverloadPlan, type Speed } from "../overload-world.js";
 
 const nightly = test.runIf(process.env["QUORUM_LOCK_NIGHTLY"] === "1");
 /** Fifty operations a second. */
 const SLOW: Speed = { workMs: 20, roundTripMs: 1 };
+const DISTANT: Speed = { workMs: 0, roundTripMs: 200 };
 const USUAL: OverloadPlan = {
   seed: 1,
   hosts: 10,
@@ -12,6 +13,7 @@ const USUAL: OverloadPlan = {
   hasFastPath: true,
   callsPerSecond: 50,
   waitMs: 10_000,
+  slowMs: 60_000,
 };
 
 /** Checks the recovery. `share` is the rate of locks as a part of what a slow server could grant if it did nothing else. */
@@ -34,6 +36,7 @@ nightly.each<[string, Partial<OverloadPlan>]>([
   ["one host at six times the capacity", { hosts: 1, callsPerSecond: 150 }],
   ["calls that don't wait", { waitMs: 0, callsPerSecond: 75 }],
   ["a store without a fast path", { hasFastPath: false, callsPerSecond: 33 }],
+  ["five minutes of overload", { slowMs: 300_000 }],
   ["three servers", { servers: [SLOW, SLOW, SLOW] }],
 ])("the same goes for %s", (_, changes) => expectNoHarm(changes));
 
@@ -41,8 +44,12 @@ nightly("locking goes on even if one attempt from each host is too many", async 
   expect((await run({ hosts: 100, callsPerSecond: 150 })).share).toBeGreaterThan(0.4);
 });
 
+nightly("no server is blamed for the time that a call has spent in the queue", async () => {
+  expect((await run({ hasFastPath: false, slowMs: 300_000 })).earlyTimeouts).toBe(0);
+});
+
 nightly("one slow server of three slows nobody down", async () => {
-  const { slowRate, lostLeases } = await run({ servers: [SLOW, HEALTHY, HEALTHY] });
+  const { slowRate, lostLeases } = await run({ servers: [SLOW, DISTANT, DISTANT] });
   expect(slowRate).toBeGreaterThan(0.99 * USUAL.callsPerSecond);
   expect(lostLeases).toBe(0);
 });
