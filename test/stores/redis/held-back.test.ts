@@ -1,5 +1,5 @@
 /** While a server has a backlog, operations of different turns wait for a place, and then share a request. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
@@ -75,6 +75,24 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
 
     expect(await reply).toMatchObject({ code: "BACKEND_NOT_CONNECTED", effect: "none" });
     await expect.poll(() => session.inspect("held-0"), { timeout: 5_000 }).toMatchObject({ counter: 0n });
+  });
+
+  it("is not sent on a rival that replaces its connection", async ({ via, inService }) => {
+    const session = await inService(via);
+    await congest(session, via);
+    via.blackhole();
+    via.heal();
+
+    // Acquires keep arriving, so that some are held back when the rival wins and the requests in flight fail.
+    const old = { isAbandoned: false };
+    acquire(session, "lost").catch(() => (old.isAbandoned = true));
+    const replies: Promise<unknown>[] = [];
+    while (!old.isAbandoned) {
+      replies.push(...(await acquireInTurns(session, `held-${replies.length}`, 1)));
+      await sleep(1);
+    }
+
+    expect((await Promise.all(replies)).filter((reply) => !(reply instanceof Error))).toEqual([]);
   });
 
   it("is not held back if the server is only far away", async ({ redisServer, via, inService }) => {
