@@ -168,8 +168,8 @@ class LimitedServer {
 
   async #serve(store: Store<unknown>, operation: string, args: readonly unknown[]): Promise<unknown> {
     const keys = Array.isArray(args[0]) ? args[0].length : 1;
-    this.#backlog = this.#backlog.then(
-      () => this.speed.workMs > 0 && this.#time.sleep(keys * this.speed.workMs),
+    this.#backlog = this.#backlog.then(() =>
+      this.speed.workMs > 0 ? this.#time.sleep(keys * this.speed.workMs) : undefined,
     );
     await this.#backlog;
 

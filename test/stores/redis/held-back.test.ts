@@ -17,7 +17,7 @@ async function acquireInTurns(session: BackendSession, prefix: string, count: nu
     replies.push(acquire(session, `${prefix}-${i}`).catch((error: unknown) => error));
     await nextTurn();
   }
-  return replies;
+  return { replies };
 }
 
 /** Shows the session one slow reply, and then takes all places with requests whose replies are cut off. */
@@ -69,7 +69,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     const session = await inService(via);
     await congest(session, via);
 
-    const [reply] = await acquireInTurns(session, "held", 1);
+    const [reply] = (await acquireInTurns(session, "held", 1)).replies;
     via.drop();
     via.heal();
 
@@ -88,7 +88,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     acquire(session, "lost").catch(() => (old.isAbandoned = true));
     const replies: Promise<unknown>[] = [];
     while (!old.isAbandoned) {
-      replies.push(...(await acquireInTurns(session, `held-${replies.length}`, 1)));
+      replies.push(...(await acquireInTurns(session, `held-${replies.length}`, 1)).replies);
       await sleep(1);
     }
 
@@ -101,7 +101,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     const session = await inService(via);
     await redisServer.cli("CONFIG", "RESETSTAT");
 
-    await Promise.all(await acquireInTurns(session, "far", 20));
+    await Promise.all((await acquireInTurns(session, "far", 20)).replies);
     expect(await scriptsRun(redisServer)).toBe(20);
   });
 });
