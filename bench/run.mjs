@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { format } from "oxfmt";
 import { faults } from "./cases/faults.mjs";
+import { fleetCleanup, fleetContention, fleetLeaders, fleetOverload, fleetTick } from "./cases/fleet.mjs";
 import { guards } from "./cases/guards.mjs";
 import { jobs } from "./cases/jobs.mjs";
 import { leases } from "./cases/leases.mjs";
@@ -34,6 +35,11 @@ const CASES = {
   leases,
   jobs,
   manyJobs,
+  fleetContention,
+  fleetLeaders,
+  fleetTick,
+  fleetOverload,
+  fleetCleanup,
   guards,
   protocol,
 };

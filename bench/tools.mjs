@@ -39,8 +39,8 @@ export async function createTools({ quick }) {
     },
 
     /** A server of another kind, as durable as it can be. */
-    async startServer(name) {
-      const server = await startServer(name);
+    async startServer(name, options) {
+      const server = await startServer(name, options);
       closes.push(() => server.stop());
       versions.add(`${name.replace(/-[\d.]+$/, "")} ${server.version}`);
       return server;
@@ -61,9 +61,9 @@ export async function createTools({ quick }) {
       return (await once(child, "message"))[0];
     },
 
-    /** A process that runs lock libraries. See worker.mjs for the calls that it accepts. */
-    startWorker() {
-      const child = fork(new URL("worker.mjs", import.meta.url));
+    /** A process that runs lock libraries. See its program for the calls that it accepts. */
+    startWorker(program = new URL("worker.mjs", import.meta.url)) {
+      const child = fork(program);
       const kill = () => child.kill("SIGKILL");
       closes.push(kill);
       const ask = (call, argument) =>
@@ -78,6 +78,7 @@ export async function createTools({ quick }) {
           child.send({ call, argument });
         });
       return {
+        ask,
         open(options) {
           if (LIBRARIES.includes(options.library)) {
             versions.add(`${options.library} ${versionOf(options.library)}`);

@@ -1,0 +1,85 @@
+/**
+ * One host of a fleet, for each library. `lock` and `permit` run a job under that kind of lock, and `lead` campaigns
+ * until the process ends. A host lacks the methods that its library has no equivalent for.
+ */
+import { once } from "node:events";
+import { openLocker } from "../../dist/lib/config/index.js";
+
+export const OURS = "quorum-lock";
+export const PERMITS = 50;
+/** The same for every library that has such an option. */
+const WAIT_MS = 20_000;
+
+export const HOSTS = {
+  async [OURS](urls, label) {
+    // These hosts share a process, and each could otherwise start a renewal thread in it.
+    const locker = await openLocker({ backends: urls, file: false, label, waitMs: WAIT_MS, maxBlockMs: 0 });
+    // Failed calls are counted instead.
+    locker.on("warning", () => undefined);
+    await locker.withLock(label, () => undefined);
+    let semaphore;
+    return {
+      lock: (key, job) => locker.withLock(key, job),
+      permit: (key, job) => (semaphore ??= locker.semaphore(key, { permits: PERMITS })).withPermit(job),
+      lead: (key) => locker.runAsLeader(key, {}, ({ signal }) => once(signal, "abort")),
+      schedule: (name, cron, job) => locker.schedule(name, { cron, timeZone: "UTC" }, job),
+    };
+  },
+
+  async "advisory lock"([url]) {
+    const { default: pg } = await import("pg");
+    const client = new pg.Client(url);
+    await client.connect();
+    const call = (name, key) =>
+      client.query({ name, text: `SELECT pg_advisory_${name}(hashtext($1))`, values: [key] });
+    return {
+      lock: (key, job) =>
+        call("lock", key)
+          .then(job)
+          .then(() => call("unlock", key)),
+      lead: (key) => call("lock", key),
+    };
+  },
+
+  async GET_LOCK([url]) {
+    const { createConnection } = await import("mysql2/promise");
+    const client = await createConnection(url);
+    const lead = (key) => client.execute("SELECT GET_LOCK(?, 3600)", [key]);
+    return {
+      lead,
+      lock: (key, job) =>
+        lead(key)
+          .then(job)
+          .then(() => client.execute("SELECT RELEASE_LOCK(?)", [key])),
+    };
+  },
+
+  "redis-semaphore": (urls) => redisSemaphore(urls, { enableAutoPipelining: false }),
+  "redis-semaphore, pipelined": (urls) => redisSemaphore(urls, { enableAutoPipelining: true }),
+
+  /** etcd3's lock doesn't wait, so its election stands in. */
+  async "etcd3's election"([url], label) {
+    const { Etcd3 } = await import("etcd3");
+    const client = new Etcd3({ hosts: url.replace("etcd:", "http:") });
+    await client.get(label);
+    const lead = (key) => client.election(key, 10).campaign(label).wait();
+    return { lead, lock: (key, job) => lead(key).then((campaign) => job().then(() => campaign.resign())) };
+  },
+};
+
+async function redisSemaphore(urls, settings) {
+  const { Redis } = await import("ioredis");
+  const { RedlockMutex, RedlockSemaphore } = await import("redis-semaphore");
+  const clients = urls.map((url) => new Redis(url, settings));
+  await Promise.all(clients.map((client) => client.ping()));
+  const options = { acquireTimeout: WAIT_MS };
+  const under = (lock, job) =>
+    lock
+      .acquire()
+      .then(job)
+      .then(() => lock.release());
+  return {
+    lock: (key, job) => under(new RedlockMutex(clients, key, options), job),
+    permit: (key, job) => under(new RedlockSemaphore(clients, key, PERMITS, options), job),
+  };
+}

@@ -1,0 +1,29 @@
+/** A proxy that makes a server slow: it takes `costMs` for each request, one request at a time. */
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** A request of this size costs twice as much as an empty one, so batching helps, but isn't free. */
+const DOUBLE_COST_BYTES = 2_000;
+
+export async function startThrottle({ url, port }, { after }) {
+  const throttle = { url, costMs: 0 };
+  let queue = Promise.resolve();
+
+  const listener = createServer({ noDelay: true }, (client) => {
+    const server = connect({ host: "127.0.0.1", port, noDelay: true });
+    const forward = async (bytes) => {
+      if (throttle.costMs > 0 && !client.destroyed)
+        await sleep(throttle.costMs * (1 + bytes.length / DOUBLE_COST_BYTES));
+      server.write(bytes);
+    };
+    client.on("data", (bytes) => (queue = queue.then(() => forward(bytes))));
+    client.on("error", () => undefined).on("close", () => server.destroy());
+    server.on("error", () => client.destroy()).pipe(client);
+  });
+  await once(listener.listen(0, "127.0.0.1"), "listening");
+  after(() => listener.close());
+
+  throttle.url = url.replace(`:${port}`, `:${listener.address().port}`);
+  return throttle;
+}
