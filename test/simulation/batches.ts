@@ -20,7 +20,10 @@ const MAX_KEYS = 6;
 const READ_ONLY: Intent = { mayLockForMs: undefined, readOnly: true };
 
 /** The client's end. */
-export function remoteBatches(style: BatchStyle, send: Send): Required<Batches<unknown>> {
+export function remoteBatches(
+  style: BatchStyle,
+  send: Send,
+): Required<Omit<Batches<unknown>, "connections">> {
   const readMany = (keys: readonly string[], intent: Intent) =>
     send("readMany", [keys, intent]) as Promise<readonly Read<unknown>[]>;
 
@@ -48,7 +51,10 @@ export function remoteBatches(style: BatchStyle, send: Send): Required<Batches<u
 }
 
 /** Both ends, without a network in between. */
-export function localBatches(store: Store<unknown>, style: BatchStyle): Required<Batches<unknown>> {
+export function localBatches(
+  store: Store<unknown>,
+  style: BatchStyle,
+): Required<Omit<Batches<unknown>, "connections">> {
   return remoteBatches(
     style,
     (operation, args) => batchOperation(store, operation)?.(...(args as [never, never])) ?? Promise.resolve(),

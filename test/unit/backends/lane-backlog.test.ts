@@ -6,6 +6,7 @@ import { createLane } from "../../../src/store/lane.js";
 
 /** A lane whose earlier replies have taken this long. */
 async function laneAfter(...repliesMs: readonly number[]) {
+  const pool = { connections: Infinity };
   const clock = { nowMs: 0 };
   const inFlight: { readonly ops: string; readonly answer: () => void }[] = [];
   const many = (ops: readonly string[]) =>
@@ -15,6 +16,7 @@ async function laneAfter(...repliesMs: readonly number[]) {
   const lane = createLane<string, unknown>({
     backend: "a",
     max: 3,
+    connections: () => pool.connections,
     monotonicMs: () => clock.nowMs,
     one: (op) => many([op]),
     many,
@@ -36,7 +38,7 @@ async function laneAfter(...repliesMs: readonly number[]) {
     await addInTurns("earlier");
     await answerAfter(ms);
   }
-  return { lane, clock, addInTurns, answerAfter, sent: () => inFlight.map(({ ops }) => ops) };
+  return { lane, pool, clock, addInTurns, answerAfter, sent: () => inFlight.map(({ ops }) => ops) };
 }
 
 test("operations wait for the request in flight, and then share the next", async () => {
@@ -72,4 +74,22 @@ test("nothing waits for a store that is only far away", async () => {
   const { addInTurns, sent } = await laneAfter(200, 200);
   await addInTurns("a", "b", "c");
   expect(sent()).toEqual(["a", "b", "c"]);
+});
+
+test("an urgent operation doesn't wait for the others", async () => {
+  const { lane, addInTurns, sent } = await laneAfter(1, 200);
+  await addInTurns("a", "b");
+  void lane.add("!", true);
+  await nextTurn();
+  expect(sent()).toEqual(["a", "!"]);
+});
+
+test("no more batches are closed than there are connections", async () => {
+  const { pool, addInTurns, answerAfter, sent } = await laneAfter();
+  pool.connections = 1;
+  await addInTurns("a", "b", "c", "d", "e");
+  for (const batch of ["a", "bcd", "e"]) {
+    expect(sent()).toEqual([batch]);
+    await answerAfter(1);
+  }
 });
