@@ -23,12 +23,7 @@ interface RecentLease {
   readonly reuseUntilMs: number;
   /** Undefined if the lease has no spare second. The entry then only records that locks are being taken. */
   readonly shared: Grant | undefined;
-  /** The request for its remaining TTL, until that has been sent. */
-  pendingCheck: Promise<number> | undefined;
 }
-
-// Captured at import, because fake timers in tests replace it.
-const { nextTick } = process;
 
 /** A shared lease lasts this much longer than its locks need. */
 const SPARE_SECONDS = 1;
@@ -53,7 +48,7 @@ export class LockLeases {
   }
 
   /** Resolves to a lease for one write, which lasts at least `ttlMs` from this call. Usually takes one round trip. */
-  async lasting(ttlMs: number): Promise<string> {
+  async lasting(ttlMs: number, isUrgent?: boolean): Promise<string> {
     const seconds = secondsOf(ttlMs);
     const recent = this.#recent.get(seconds);
     if (recent === undefined || performance.now() > recent.reuseUntilMs) {
@@ -62,17 +57,20 @@ export class LockLeases {
       return this.unshared(ttlMs);
     }
     const { shared } = recent;
-    // A lease without users has been revoked.
-    if (shared === undefined || shared.users === 0 || shared.users >= MAX_USERS)
-      return this.#grantShared(seconds);
+    if (!hasRoom(shared)) return this.#grantShared(seconds);
 
     // Only etcd knows how much is left. If this host was suspended since the grant, its clock may have stood still
     // while the lease ran down, and the lock would expire long before its holder expects.
     shared.users++;
-    const [lease, secondsLeft] = await Promise.all([shared.id, this.#check(recent, shared.id)]);
-    if (secondsLeft >= seconds) return lease;
+    const lease = await shared.id;
+    if ((await this.#leases.secondsLeft(lease, isUrgent)) >= seconds) return lease;
     this.leave(lease);
-    return this.#grantShared(seconds);
+
+    // On a slow server, many locks fail the check together. Any lease that was requested after this call will do.
+    const newer = this.#recent.get(seconds)?.shared;
+    if (newer === shared || !hasRoom(newer)) return this.#grantShared(seconds);
+    newer.users++;
+    return newer.id;
   }
 
   /** Like {@link lasting}, but never with a spare second. */
@@ -109,21 +107,16 @@ export class LockLeases {
     return grant.id;
   }
 
-  /** Callers share a request only until it is sent. The reply to an earlier request could predate a suspension. */
-  #check(recent: RecentLease, shared: Promise<string>): Promise<number> {
-    recent.pendingCheck ??= shared.then(async (lease) => {
-      await new Promise((resolve) => nextTick(resolve));
-      recent.pendingCheck = undefined;
-      return this.#leases.secondsLeft(lease);
-    });
-    return recent.pendingCheck;
-  }
-
   #remember(seconds: number, shared: Grant | undefined): void {
     const nowMs = performance.now();
     for (const [each, { reuseUntilMs }] of this.#recent) if (nowMs > reuseUntilMs) this.#recent.delete(each);
-    this.#recent.set(seconds, { reuseUntilMs: nowMs + REUSE_MS, shared, pendingCheck: undefined });
+    this.#recent.set(seconds, { reuseUntilMs: nowMs + REUSE_MS, shared });
   }
+}
+
+/** A lease without users has been revoked. */
+function hasRoom(grant: Grant | undefined): grant is Grant {
+  return grant !== undefined && grant.users > 0 && grant.users < MAX_USERS;
 }
 
 function secondsOf(ttlMs: number): number {

@@ -29,3 +29,13 @@ test("a waiter's estimate of a lease counts down, but never shows a restarted le
   expect(ends).toEqual([10_000, 6_000, 10_000]);
   expect(call).toHaveBeenCalledTimes(2);
 });
+
+test("callers share a request for a lease's TTL, but only until it has been sent", async () => {
+  const call = vi.fn(() => new Promise(() => undefined));
+  const leases = new Leases({ call } as unknown as EtcdConnection, HOUR_MS);
+  for (const requests of [1, 2]) {
+    void Promise.all([leases.secondsLeft("1"), leases.endOf("1")]);
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(call).toHaveBeenCalledTimes(requests);
+  }
+});

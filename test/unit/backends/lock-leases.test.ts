@@ -45,6 +45,14 @@ it("doesn't reuse a lease that has run down while this host's clock stood still"
   expect(await leases.lasting(10_000)).toBe("3: 11000 ms");
 });
 
+it("replaces such a lease only once for all the locks that were waiting for it", async () => {
+  const { leases, secondsLeft } = setUp();
+  await leases.lasting(10_000);
+  secondsLeft.set(await leases.lasting(10_000), 9);
+  const given = await Promise.all([1, 2, 3].map(() => leases.lasting(10_000)));
+  expect(new Set(given)).toEqual(new Set(["3: 11000 ms"]));
+});
+
 it("revokes a long lease when its last lock has left, and doesn't hand it out again", async () => {
   const { leases, revoked } = setUp();
   await leases.lasting(120_000);
