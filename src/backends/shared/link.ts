@@ -20,6 +20,7 @@ const QUIET_MS = IDLE_MS / 2;
 /** How long the last replies and the goodbye may take when a link is ended. */
 const END_WITHIN_MS = 200;
 const CANCEL_WITHIN_MS = 2_000;
+const MIN_REPLIES_FOR_DISTANCE = 10;
 
 export interface LinkOptions {
   /** The server's name, for errors. */
@@ -35,7 +36,8 @@ export interface LinkOptions {
 }
 
 interface Request {
-  /** When it was sent, plus the time that the server may spend on it. */
+  readonly sentAt: number;
+  /** When it was sent, plus the time that it may spend in the server's backlog, and that the server may spend on it. */
   readonly dueAt: number;
   readonly reject: (fault: BackendError) => void;
 }
@@ -58,6 +60,13 @@ export class Link {
   #fault: BackendError | undefined;
   #isClosed = false;
   #repliedAt = 0;
+  #replies = 0;
+  #quickestMs = Infinity;
+  /**
+   * How much slower than the quickest one the last reply was. The next request gets that much longer. Otherwise every
+   * host would keep dialing rivals to an overloaded server, whose time would go to their handshakes.
+   */
+  #backlogMs = 0;
   #usedAt = performance.now();
   #stalls = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -69,6 +78,11 @@ export class Link {
 
   get isOpen(): boolean {
     return this.#fault === undefined;
+  }
+
+  /** The time of the quickest reply. It is 0 at first, since a few replies from a busy server would pass for distance. */
+  get distanceMs(): number {
+    return this.#replies < MIN_REPLIES_FOR_DISTANCE ? 0 : this.#quickestMs;
   }
 
   /** The time since the last request, or 0 while one is in flight. */
@@ -97,7 +111,7 @@ export class Link {
 
       const reply = send();
       this.#usedAt = performance.now();
-      const request = { dueAt: this.#usedAt + serverMs, reject };
+      const request = { sentAt: this.#usedAt, dueAt: this.#usedAt + this.#backlogMs + serverMs, reject };
       this.#inFlight.add(request);
       if (this.#timer === undefined) this.#checkIn(STALL_MS);
       reply.then(
@@ -114,9 +128,14 @@ export class Link {
   #accepts(request: Request): boolean {
     if (this.#fault !== undefined) return false;
 
+    this.#repliedAt = performance.now();
+    this.#replies++;
+    const tookMs = this.#repliedAt - request.sentAt;
+    this.#quickestMs = Math.min(this.#quickestMs, tookMs);
+    this.#backlogMs = Math.min(tookMs - this.#quickestMs, STALL_MS);
+
     this.#inFlight.delete(request);
     if (this.#inFlight.size === 0) this.#onIdle?.();
-    else this.#repliedAt = performance.now();
 
     if (this.stalledSince !== undefined && this.stalledSince !== this.#silentSince()) {
       this.stalledSince = undefined;
@@ -197,6 +216,10 @@ export class Link {
    */
   end(cause?: unknown): Promise<void> {
     this.cause ??= cause;
+    const closed = new Promise<void>((resolve) => this.onClose(resolve));
+    // An abandoned link closes by itself. PgBouncer crashes if that happens while it is forwarding the cancel request.
+    if (!this.isOpen) return closed;
+
     const close = (): void => this.close(cause ?? new Error("the connection was no longer needed"));
     const leave = (): void => {
       this.#onIdle = undefined;
@@ -204,12 +227,12 @@ export class Link {
       else this.goodbye().then(close, close);
     };
 
-    if (!this.isOpen || this.stalledSince !== undefined) close();
+    if (this.stalledSince !== undefined) close();
     else if (this.#inFlight.size === 0) leave();
     else this.#onIdle = leave;
 
     const timer = setTimeout(close, END_WITHIN_MS);
-    return new Promise<void>((resolve) => this.onClose(resolve)).finally(() => clearTimeout(timer));
+    return closed.finally(() => clearTimeout(timer));
   }
 
   /** Calls `listener` at once if the link is already closed. */

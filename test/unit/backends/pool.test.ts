@@ -1,12 +1,14 @@
 /** Requests that share a few connections, and never wait forever. */
 import { expect, test, vi } from "vitest";
 import { sharePool, type Pool } from "../../../src/backends/shared/pool.js";
+import { BackendError } from "../../../src/errors/errors.js";
 import { FakeNetwork, pass, useVirtualTime, watch, type FakeClient } from "./fake-network.ts";
 
 useVirtualTime();
 
 /** A server that takes `capacity` connections. */
-function server(capacity: number, maxConnections = 3) {
+function server(capacity: number, limit: number | "default" = 3) {
+  const maxConnections = limit === "default" ? undefined : limit;
   const network = new FakeNetwork();
   network.capacity = capacity;
   const client = {};
@@ -209,4 +211,68 @@ test("a server that is down is dialed four times a second, and no request waits 
   const next = watch(pool.use((client) => client.ask()));
   await pass(10);
   expect(next.value).toBeDefined();
+});
+
+test.for([
+  { what: "far away", firstMs: 150, laterMs: 150, dials: 4 },
+  { what: "busy", firstMs: 1, laterMs: 150, dials: 1 },
+  { what: "only slow at first", firstMs: 150, laterMs: 1, dials: 1 },
+])("by default, a server that is $what gets $dials connections", async ({ firstMs, laterMs, dials }) => {
+  const { connect, network } = server(10, "default");
+  const pool = connect();
+  let requests = 0;
+  for (let round = 0; round < 4; round++) {
+    for (let i = 0; i < 8; i++) void pool.use((client) => client.ask(++requests <= 4 ? firstMs : laterMs));
+    await pass(1_500);
+  }
+  expect(network.dials).toHaveLength(dials);
+});
+
+test("urgent work goes first", async () => {
+  const pool = server(1, 1).connect();
+  const order: string[] = [];
+  for (const name of ["a", "b", "urgent"]) void pool.use(async () => order.push(name), name === "urgent");
+  await pass(10);
+  expect(order).toEqual(["urgent", "a", "b"]);
+});
+
+test("a server with a growing backlog gets no rivals", async () => {
+  const { connect, network } = server(10, 1);
+  void connect().use(async (client) => {
+    for (const ms of [1, 800, 1_500, 1_500]) await client.ask(ms);
+  });
+  await pass(4_000);
+  expect(network.dials).toHaveLength(1);
+});
+
+test("a read-only server is dialed four times a second, and every request learns why it failed", async () => {
+  const { connect, network } = server(10, 1);
+  const pool = connect();
+  const fault = new BackendError("BACKEND_READONLY", { backend: "b", detail: "it is a standby" });
+  const outcomes = [];
+  for (let ms = 0; ms < 10_000; ms += 10) {
+    outcomes.push(watch(pool.use((client) => client.ask().then(() => Promise.reject(fault)))));
+    await pass(10);
+  }
+  await pass(250);
+  expect(network.dials.length).toBeLessThan(45);
+  expect(outcomes).toMatchObject(outcomes.map(() => ({ error: { code: "BACKEND_READONLY" } })));
+});
+
+test("closing the pool doesn't hang up on a cancel request, which would crash PgBouncer", async () => {
+  const { connect, network } = server(10, 1);
+  const pool = connect();
+  watch(
+    pool.use((client) => {
+      client.link.cancel = () => new Promise((resolve) => setTimeout(resolve, 500));
+      return client.ask(5_000);
+    }),
+  );
+  await pass(1_100);
+
+  const left = watch(pool.leave());
+  await pass(300);
+  expect(network.dials[0]?.closedBy).toBeUndefined();
+  await pass(200);
+  expect(left.afterMs).toBeDefined();
 });
