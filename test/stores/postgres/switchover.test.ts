@@ -74,6 +74,14 @@ await describeWithServer("postgres", "a server that only looks like a successor"
     );
     expect(await store.swapMetadata("a quarantine", metadata?.version, origin)).toBe("conflict");
   });
+
+  test("a standby that lacks a lock doesn't report it as gone", async ({ pair, ready }) => {
+    const servers = await pair();
+    const session = await ready(servers);
+    servers.pointTo(servers.standby);
+
+    await eventualFault(() => session.forceRelease("not-replicated"), "BACKEND_READONLY");
+  });
 });
 
 test.for(["postgres://app:hunter2@a:5432,b:5432/app", "postgres://a,b/app"])(
