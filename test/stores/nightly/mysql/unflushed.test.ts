@@ -1,6 +1,6 @@
 /** A server that acknowledges commits before they are on disk. */
 import { expect } from "vitest";
-import { acquire, BOB, eventually, grant, putInService } from "../../../tools/kit.ts";
+import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../../tools/kit.ts";
 import { describeWithServers } from "../../../tools/servers/needs.ts";
 import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
 import { as, test } from "./kit.ts";
@@ -27,6 +27,24 @@ await describeWithServers(MYSQL_SERVERS, "a crash", (product) => {
       expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
     },
   );
+
+  test("right after flushing was turned off and a lock was extended starts a quarantine", async ({
+    mysqlServer,
+    pool,
+    ready,
+  }) => {
+    const server = await mysqlServer(product);
+    const session = await ready(server);
+    const token = await grant(session, "k", { ttlMs: 10_000 });
+    await pool(server).query("SET GLOBAL innodb_flush_log_at_trx_commit = 0");
+    const reply = await session.extend({ key: "k", owner: ALICE, ttlMs: 15_000, token, mayHeal: false });
+    expect(reply.kind).toBe("extended");
+
+    await server.restart("kept");
+
+    await eventually("it is back", () => session.peek());
+    expect((await session.status()).kind).toBe("quarantined");
+  });
 
   test("starts a quarantine on a server that never flushes, but a new connection doesn't", async ({
     mysqlServer,
