@@ -3,10 +3,10 @@
  * date.
  */
 import { reportText } from "../dist/cli/commands/inspect.js";
-import { diagnose } from "../dist/cli/check/diagnose.js";
+import { diagnose } from "../dist/summary/diagnose.js";
 import { checkReportText } from "../dist/cli/check/report.js";
 import { jobListText } from "../dist/cli/output/job-text.js";
-import { jobRow } from "../dist/cli/summary/job-summary.js";
+import { jobRow } from "../dist/summary/job-summary.js";
 import { aclProbes, health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/options/locker.js";
 import { memory } from "../dist/backends/memory.js";

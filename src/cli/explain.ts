@@ -13,7 +13,7 @@ import {
 import { remedyFor } from "../errors/remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import { elapsedText } from "./output/terminal.js";
-import { keyText } from "./summary/text.js";
+import { keyText } from "../summary/text.js";
 
 export function explain(error: unknown): { readonly exitCode: number; readonly line: string } {
   const line = (text: string): string => text.replace(/\s*\n\s*/g, " ");

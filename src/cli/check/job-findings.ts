@@ -2,8 +2,8 @@
 import type { Locker } from "../../api/locker.js";
 import { BackendError, LASTING_FAULTS } from "../../errors/errors.js";
 import type { JobReport } from "../../locker/report/job.js";
-import { jobRow, statusOfCounts } from "../summary/job-summary.js";
-import type { CheckFinding, CheckReport } from "./diagnose.js";
+import { jobRow, statusOfCounts } from "../../summary/job-summary.js";
+import type { CheckFinding, CheckReport } from "../../summary/diagnose.js";
 
 const MAX_NAMED_JOBS = 5;
 const SEE_JOBS = "run quorum-lock jobs";

@@ -1,15 +1,15 @@
 /** Formats the report of `check` for a terminal. */
 import { formatMs } from "../../config/duration.js";
 import { coloursOfStdout, wrapped } from "../output/terminal.js";
-import { printable } from "../summary/text.js";
-import type { Status } from "../summary/tone.js";
+import { printable } from "../../summary/text.js";
+import type { Status } from "../../summary/tone.js";
 import {
   findingsOf,
   type BackendReport,
   type CheckFinding,
   type CheckedState,
   type CheckReport,
-} from "./diagnose.js";
+} from "../../summary/diagnose.js";
 
 const { bold, good, doubtful, bad } = coloursOfStdout();
 

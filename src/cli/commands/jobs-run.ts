@@ -13,7 +13,7 @@ import { usage } from "../parse-arguments.js";
 import { requester } from "../requester.js";
 import { SCHEDULED_RULE, timeOf } from "../run/settings.js";
 import { ENDING_SIGNALS } from "../signals.js";
-import { keyText, timeIn } from "../summary/text.js";
+import { keyText, timeIn } from "../../summary/text.js";
 
 const EXITS: Readonly<Record<RunRequestError["reason"], ExitCode>> = {
   "not-found": EXIT.problem,

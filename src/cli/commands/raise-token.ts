@@ -6,7 +6,7 @@ import { EXIT } from "../exit-codes.js";
 import { withOperatorLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { print, wrapped } from "../output/terminal.js";
-import { keyText } from "../summary/text.js";
+import { keyText } from "../../summary/text.js";
 
 /** Tokens are roughly microseconds since 1970, so one that is more than a day ahead is probably a typo. */
 const MAX_AHEAD_MICROS = 86_400_000_000;

@@ -9,8 +9,8 @@ import {
   type JobRow,
   type Outcome,
   type RunSummary,
-} from "../summary/job-summary.js";
-import { timeZoneText } from "../summary/text.js";
+} from "../../summary/job-summary.js";
+import { timeZoneText } from "../../summary/text.js";
 import { fittedTable, painted, type Column } from "./table.js";
 import { columnsOfStdout, cut, shortened, wrapped } from "./terminal.js";
 

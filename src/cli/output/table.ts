@@ -1,5 +1,5 @@
 /** Tables that fit the terminal. */
-import type { Status } from "../summary/tone.js";
+import type { Status } from "../../summary/tone.js";
 import { coloursOfStdout, columnsOfStdout, shortened, widthOf } from "./terminal.js";
 
 export interface Column<Row> {

@@ -8,7 +8,7 @@ import { isatty } from "node:tty";
 import { stripVTControlCharacters } from "node:util";
 import { sentenceWithoutPasswords } from "../../errors/secrets.js";
 import { EXIT } from "../exit-codes.js";
-import { printable } from "../summary/text.js";
+import { printable } from "../../summary/text.js";
 
 /** The size to assume if the terminal reports 0. */
 const COLUMNS = 80;

@@ -1,9 +1,9 @@
 import { stripVTControlCharacters } from "node:util";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { jobDetailText, jobListText, jobText } from "../../../src/cli/output/job-text.ts";
-import { jobRow } from "../../../src/cli/summary/job-summary.ts";
+import { jobRow } from "../../../src/summary/job-summary.ts";
 import { widthOf } from "../../../src/cli/output/terminal.ts";
-import { roughMs } from "../../../src/cli/summary/text.ts";
+import { roughMs } from "../../../src/summary/text.ts";
 import type { JobReport, RunReport } from "../../../src/locker/report/job.ts";
 
 const terminal = vi.hoisted(() => ({ isOpen: false }));

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { hasWork } from "../../../src/admin/server-change-plan.js";
 import type { MemoryBackend } from "../../../src/backends/memory.js";
-import { diagnose, findingsOf, type CheckReport } from "../../../src/cli/check/diagnose.js";
+import { diagnose, findingsOf, type CheckReport } from "../../../src/summary/diagnose.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import {
   formatMembership,

@@ -1,7 +1,7 @@
 /** Every error about the membership names a remedy, and following that remedy leads to a lock. */
 import { expect, it } from "vitest";
 import { QuarantinedError } from "../../../src/index.js";
-import { diagnose, findingsOf } from "../../../src/cli/check/diagnose.js";
+import { diagnose, findingsOf } from "../../../src/summary/diagnose.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "./stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;

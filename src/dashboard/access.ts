@@ -4,7 +4,7 @@
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import { LOCAL_NAME, RequestError } from "../serve/local-request.js";
+import { LOCAL_NAME, RequestError } from "../cli/serve/local-request.js";
 import { SCRIPT } from "./script.js";
 import { STYLE } from "./style.js";
 

@@ -1,9 +1,9 @@
 /** What an operator sees of a lock in a list. `list` and the dashboard both use this. All strings are printable. */
-import type { KeyReport } from "../../admin/inspect.js";
-import type { ListCoverage, ListedBackend } from "../../admin/list.js";
-import type { Locker } from "../../api/locker.js";
-import { messageWithoutBackend } from "../../errors/errors.js";
-import type { ListOptions } from "../../options/calls.js";
+import type { KeyReport } from "../admin/inspect.js";
+import type { ListCoverage, ListedBackend } from "../admin/list.js";
+import type { Locker } from "../api/locker.js";
+import { messageWithoutBackend } from "../errors/errors.js";
+import type { ListOptions } from "../options/calls.js";
 import { ageText, keyText, printable, roughMs } from "./text.js";
 import type { Status, Tone } from "./tone.js";
 

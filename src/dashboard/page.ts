@@ -1,8 +1,14 @@
 /** Renders the dashboard. It only lays out what `summary/` and `check/` have derived for the terminal too. */
 import { createHash } from "node:crypto";
-import type { JobReport } from "../../locker/report/job.js";
-import type { BackendReport, CheckFinding, CheckReport } from "../check/diagnose.js";
-import { backendStatus, findingStatus, latencyText, problemsFirst, quorumStatus } from "../check/report.js";
+import type { JobReport } from "../locker/report/job.js";
+import type { BackendReport, CheckFinding, CheckReport } from "../summary/diagnose.js";
+import {
+  backendStatus,
+  findingStatus,
+  latencyText,
+  problemsFirst,
+  quorumStatus,
+} from "../cli/check/report.js";
 import {
   jobFacts,
   jobsStatus,

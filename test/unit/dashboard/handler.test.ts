@@ -2,7 +2,7 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { createDashboard } from "../../../src/cli/dashboard/server.js";
+import { createDashboard } from "../../../src/dashboard/handler.js";
 import { createLocker } from "../../../src/index.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { useVirtualProcess } from "../locker/virtual-process.js";

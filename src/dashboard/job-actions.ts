@@ -1,11 +1,11 @@
 /** The dashboard's buttons: what they offer, what they do, and the notices that report their results. */
-import type { Locker } from "../../api/locker.js";
-import { QuorumLockError, RunRequestError } from "../../errors/errors.js";
-import type { RunReport } from "../../locker/report/job.js";
-import { explain } from "../explain.js";
-import { explainedByOutage } from "../quorum-warning.js";
-import { requester } from "../requester.js";
-import { RequestError } from "../serve/local-request.js";
+import type { Locker } from "../api/locker.js";
+import { QuorumLockError, RunRequestError } from "../errors/errors.js";
+import type { RunReport } from "../locker/report/job.js";
+import { explain } from "../cli/explain.js";
+import { explainedByOutage } from "../cli/quorum-warning.js";
+import { requester } from "../cli/requester.js";
+import { RequestError } from "../cli/serve/local-request.js";
 import { OUTCOMES, resultText, summarizeRun } from "../summary/job-summary.js";
 import { keyText, printable, timeText } from "../summary/text.js";
 import type { Status } from "../summary/tone.js";

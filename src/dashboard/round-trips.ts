@@ -3,7 +3,7 @@
  * locks measures hundreds of milliseconds on an idle server. Queueing only ever adds time, so the shortest of the recent
  * round trips is the server's own.
  */
-import type { BackendHealth } from "../../admin/check-health.js";
+import type { BackendHealth } from "../admin/check-health.js";
 
 /** About 20 seconds of an open page. */
 const SAMPLES = 10;

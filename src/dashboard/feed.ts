@@ -2,9 +2,9 @@
  * The latest result of a read from the backends. It is refreshed only while a page asks for it, and all pages share one
  * read at a time, so an idle dashboard sends no requests and ten open tabs cost as much as one.
  */
-import { processSystem } from "../../locker/time/system.js";
-import { orTimeout } from "../../locker/time/waiting.js";
-import { explain } from "../explain.js";
+import { processSystem } from "../locker/time/system.js";
+import { orTimeout } from "../locker/time/waiting.js";
+import { explain } from "../cli/explain.js";
 
 export interface Reading<T> {
   /** Undefined until a read has succeeded. It outlives later failures. */

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { BackendHealth } from "../../../src/admin/check-health.ts";
-import { RoundTrips } from "../../../src/cli/dashboard/round-trips.ts";
-import { Feed, type Reading } from "../../../src/cli/dashboard/feed.ts";
+import { RoundTrips } from "../../../src/dashboard/round-trips.ts";
+import { Feed, type Reading } from "../../../src/dashboard/feed.ts";
 import { BackendError } from "../../../src/errors/errors.ts";
 
 // The real one ignores fake timers on purpose.

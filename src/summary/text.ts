@@ -1,5 +1,5 @@
 /** Untrusted strings and times as text, for the terminal and the dashboard. */
-import { hostTimeZone } from "../host-time-zone.js";
+import { hostTimeZone } from "./host-time-zone.js";
 
 /** Control characters, line breaks, invisible characters, and those that change the direction of text. */
 const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;

@@ -2,9 +2,9 @@
  * What an operator sees of a job: its status, why, and where it belongs in a list. `jobs`, `check`, `inspect` and the
  * dashboard all use this, so they agree. All strings are printable.
  */
-import { formatMs } from "../../config/duration.js";
-import { INTERRUPTED_REASON } from "../../jobs/run-tracker.js";
-import type { JobProblem, JobReport, RunReport } from "../../locker/report/job.js";
+import { formatMs } from "../config/duration.js";
+import { INTERRUPTED_REASON } from "../jobs/run-tracker.js";
+import type { JobProblem, JobReport, RunReport } from "../locker/report/job.js";
 import { ageText, keyText, printable, roughMs, timeText } from "./text.js";
 import type { Status } from "./tone.js";
 

@@ -1,24 +1,24 @@
 /** Turns the health of each backend into the findings that `check` reports. Pure functions. */
-import type { BackendIdentity, Deployment, Finding } from "../../store/backend.js";
-import { formatList } from "../../errors/format.js";
-import { majority } from "../../protocol/quorum.js";
+import type { BackendIdentity, Deployment, Finding } from "../store/backend.js";
+import { formatList } from "../errors/format.js";
+import { majority } from "../protocol/quorum.js";
 import {
   isBootstrapped,
   isVoter,
   parseMembership,
   quorumOf,
   type StoredMembership,
-} from "../../protocol/membership.js";
-import { isAfterEviction } from "../../protocol/metadata.js";
-import { wasInterrupted } from "../../protocol/reconfiguration.js";
-import { canOutlastFailover, maxAttemptMs, reconnectAllowanceMs } from "../../protocol/timing.js";
-import { trustedTtlMs } from "../../protocol/validity.js";
-import { hostWrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
-import { messageWithoutBackend, type BackendError } from "../../errors/errors.js";
-import type { BackendHealth } from "../../admin/check-health.js";
-import { movedText } from "../../locker/membership/problems.js";
-import { formatMs } from "../../config/duration.js";
-import { GRANT_PERMISSIONS, specificRemedy, STOP_EVICTIONS } from "../../errors/remedies.js";
+} from "../protocol/membership.js";
+import { isAfterEviction } from "../protocol/metadata.js";
+import { wasInterrupted } from "../protocol/reconfiguration.js";
+import { canOutlastFailover, maxAttemptMs, reconnectAllowanceMs } from "../protocol/timing.js";
+import { trustedTtlMs } from "../protocol/validity.js";
+import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
+import { messageWithoutBackend, type BackendError } from "../errors/errors.js";
+import type { BackendHealth } from "../admin/check-health.js";
+import { movedText } from "../locker/membership/problems.js";
+import { formatMs } from "../config/duration.js";
+import { GRANT_PERMISSIONS, specificRemedy, STOP_EVICTIONS } from "../errors/remedies.js";
 
 export const TOPICS = [
   "version",

@@ -1,14 +1,14 @@
 /** The HTTP server of `quorum-lock dashboard`: `GET /` renders the page, and three POST routes change a job. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { text } from "node:stream/consumers";
-import type { Locker } from "../../api/locker.js";
-import { QuorumLockError } from "../../errors/errors.js";
-import { checkJobName } from "../../jobs/job-store.js";
-import { diagnose, type CheckedDeployment, type CheckReport } from "../check/diagnose.js";
-import { explain } from "../explain.js";
-import { printError } from "../output/terminal.js";
-import { explainedByOutage } from "../quorum-warning.js";
-import { RequestError } from "../serve/local-request.js";
+import type { Locker } from "../api/locker.js";
+import { QuorumLockError } from "../errors/errors.js";
+import { checkJobName } from "../jobs/job-store.js";
+import { diagnose, type CheckedDeployment, type CheckReport } from "../summary/diagnose.js";
+import { explain } from "../cli/explain.js";
+import { printError } from "../cli/output/terminal.js";
+import { explainedByOutage } from "../cli/quorum-warning.js";
+import { RequestError } from "../cli/serve/local-request.js";
 import { findLocks } from "../summary/lock-summary.js";
 import { checkAccess, SECURITY_HEADERS } from "./access.js";
 import { Feed } from "./feed.js";
