@@ -10,7 +10,7 @@ import {
   QuorumLockError,
   formatValue,
 } from "../errors/errors.js";
-import { remedyFor } from "../errors/remedies.js";
+import { withRemedy } from "../errors/remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import { elapsedText } from "./output/terminal.js";
 import { keyText } from "../summary/text.js";
@@ -84,10 +84,4 @@ export function noFreePermit({ key }: LockHeldError, permits: number): CommandLi
     `lock ${formatValue(key)} has no free permit (limit ${permits}); to wait longer, use --wait 5m; to see the holders, run ` +
     `quorum-lock list ${formatValue(`${key}#permit-`)}`;
   return new CommandLineError(EXIT.held, text);
-}
-
-/** Appends the advice for these faults, unless their messages already contain it. */
-export function withRemedy(text: string, faults: readonly BackendError[]): string {
-  const remedy = remedyFor(faults);
-  return remedy === undefined ? text : `${text}; ${remedy}`;
 }

@@ -8,7 +8,7 @@ import {
   latencyText,
   problemsFirst,
   quorumStatus,
-} from "../cli/check/report.js";
+} from "../summary/backend-summary.js";
 import {
   jobFacts,
   jobsStatus,

@@ -1,27 +1,17 @@
 /** Formats the report of `check` for a terminal. */
-import { formatMs } from "../../config/duration.js";
 import { coloursOfStdout, wrapped } from "../output/terminal.js";
 import { printable } from "../../summary/text.js";
-import type { Status } from "../../summary/tone.js";
+import { backendStatus, latencyText, plural, problemsFirst } from "../../summary/backend-summary.js";
 import {
   findingsOf,
   type BackendReport,
   type CheckFinding,
-  type CheckedState,
   type CheckReport,
 } from "../../summary/diagnose.js";
 
 const { bold, good, doubtful, bad } = coloursOfStdout();
 
 const COLUMN = 22;
-const STATUSES: Readonly<Record<CheckedState, Status>> = {
-  voting: { text: "healthy", tone: "good" },
-  quarantined: { text: "quarantined", tone: "doubtful" },
-  new: { text: "new", tone: "neutral" },
-  refused: { text: "unusable", tone: "bad" },
-  unreachable: { text: "unreachable", tone: "bad" },
-  duplicate: { text: "duplicate", tone: "bad" },
-};
 
 export function checkReportText(report: CheckReport): string {
   const sections = [
@@ -39,43 +29,6 @@ export function checkReportText(report: CheckReport): string {
   ].join("\n");
 }
 
-/** A stable sort. */
-export function problemsFirst<T>(
-  items: readonly T[],
-  findingsIn: (item: T) => readonly CheckFinding[],
-): readonly T[] {
-  const rank = (item: T): number => (hasProblem(findingsIn(item)) ? 0 : 1);
-  return items.toSorted((a, b) => rank(a) - rank(b));
-}
-
-function hasProblem(findings: readonly CheckFinding[]): boolean {
-  return findings.some(({ level }) => level === "problem");
-}
-
-/** The dashboard shows the same status. */
-export function backendStatus({ state, findings }: BackendReport): Status {
-  if (state === "voting" && hasProblem(findings)) return { text: "unhealthy", tone: "bad" };
-  return STATUSES[state];
-}
-
-/** Whether there is a quorum, and whether `check` finds other problems although there is one. */
-export function quorumStatus(report: CheckReport): Status {
-  const { level } = report.availability;
-  if (level === "problem") return { text: "no quorum", tone: "bad" };
-
-  const problems = findingsOf(report).filter(({ finding }) => finding.level === "problem").length;
-  if (level === "warning") return { text: "quorum at risk", tone: "doubtful" };
-  if (problems > 0) return { text: `quorum, but ${plural(problems, "problem")}`, tone: "bad" };
-  return { text: "quorum ok", tone: "good" };
-}
-
-export function findingStatus({ level, text }: CheckFinding): Status {
-  return {
-    text: printable(text),
-    tone: ({ good: "good", warning: "doubtful", problem: "bad" } as const)[level],
-  };
-}
-
 function titleOf(report: BackendReport): string {
   const { backend, server, latencyMs } = report;
   const parts = [
@@ -84,10 +37,6 @@ function titleOf(report: BackendReport): string {
     latencyMs === undefined ? undefined : latencyText(latencyMs),
   ];
   return `${backend}: ${parts.filter((part) => part !== undefined).join(", ")}`;
-}
-
-export function latencyText(ms: number): string {
-  return ms < 10 ? `${ms.toFixed(1)}ms` : formatMs(ms);
 }
 
 /** Each problem and warning gets its own line. The good findings share one. */
@@ -134,8 +83,4 @@ function summary(report: CheckReport): string {
   if (problems + warnings === 0) return "No problems found.";
   const text = `${plural(problems, "problem")}, ${plural(warnings, "warning")}.`;
   return text.charAt(0).toUpperCase() + text.slice(1);
-}
-
-function plural(count: number, word: string): string {
-  return `${count === 0 ? "no" : count} ${word}${count === 1 ? "" : "s"}`;
 }
