@@ -1,19 +1,24 @@
-/**
- * Decides who may use the dashboard. It listens on the loopback address, which leaves two kinds of attacker: other users
- * of this host, and web pages that are open in the operator's browser.
- */
-import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+/** Decides who may use the dashboard, and keeps other web pages from acting with that user's cookies. */
+import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import { LOCAL_NAME, RequestError } from "../cli/serve/local-request.js";
+import { processSystem } from "../locker/time/system.js";
+import { orTimeout } from "../locker/time/waiting.js";
+import { printable } from "../summary/text.js";
+import { RequestError } from "./http.js";
 import { SCRIPT } from "./script.js";
 import { STYLE } from "./style.js";
 
-/** The token travels in the URL. A cookie would also be sent to every other port of this host. */
-export function newToken(): string {
-  return randomBytes(24).toString("base64url");
+/** Someone who may see the dashboard. */
+export interface DashboardUser {
+  /** Recorded with the runs and pauses that this user asks for. A long name is shortened. */
+  readonly name: string;
+  /** Whether the user may run, pause and resume jobs. */
+  readonly canChange: boolean;
 }
 
-/** Sent with every response. Even if markup were injected, it could neither run a script nor load anything. */
+const AUTHORIZE_TIMEOUT_MS = 5_000;
+
+/** Sent with every response. Even if markup were injected, it could neither run a script nor load anything. @internal */
 export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   "content-security-policy": [
     "default-src 'none'",
@@ -34,34 +39,71 @@ export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   "cache-control": "no-store",
 };
 
-/** Throws a `RequestError` unless the request has the token, and comes from our own page or from no page at all. */
-export function checkAccess(
-  { method, headers }: IncomingMessage,
-  query: URLSearchParams,
-  token: string,
-): void {
-  // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header. Any port is
-  // allowed, because an SSH tunnel may use another one.
-  if (!LOCAL_NAME.test(headers.host ?? "")) {
-    throw new RequestError(403, "this Host value is not allowed; use the address 127.0.0.1");
-  }
+/** Rejects with a `RequestError` unless the application's `authorize` returns a well-formed user in time. @internal */
+export async function authorizedUser(authorize: () => Promise<unknown>): Promise<DashboardUser> {
+  const settled = Promise.allSettled([authorize().then(fieldsOf)]);
+  const [result] = (await orTimeout(processSystem, AUTHORIZE_TIMEOUT_MS, settled)) ?? [];
+  if (result === undefined) throw new RequestError(403, "access denied: authorize() took too long");
+  // Anyone may read this response, so it must not quote the error.
+  if (result.status === "rejected") throw new RequestError(403, "access denied: authorize() threw an error");
+  if (result.value === undefined) throw new RequestError(403, "access denied");
 
-  // Following a link to the dashboard is fine, as from a terminal that runs in the browser.
-  const isLink = method === "GET" && headers["sec-fetch-dest"] === "document";
-  const isFromOtherSite = ["cross-site", "same-site"].includes(String(headers["sec-fetch-site"]));
-  const isOtherOrigin = headers.origin !== undefined && headers.origin !== `http://${headers.host}`;
-  if (isOtherOrigin || (isFromOtherSite && !isLink)) {
-    throw new RequestError(403, "requests from other web pages are not allowed");
-  }
-
-  if (!timingSafeEqual(sha256(query.get("token") ?? ""), sha256(token))) {
+  // A merely truthy `canChange` could be the string "false", or a promise that wasn't awaited.
+  const { name, canChange } = result.value;
+  if (typeof name !== "string" || name.trim() === "" || typeof canChange !== "boolean") {
     throw new RequestError(
       403,
-      "the token is missing or out of date; open the URL that quorum-lock dashboard printed",
+      "access denied: authorize() must return { name: string, canChange: boolean }",
     );
+  }
+  return { name: printable(name), canChange };
+}
+
+/** The fields may be getters, which can throw too. */
+function fieldsOf(user: unknown): Record<keyof DashboardUser, unknown> | undefined {
+  if (!user) return undefined;
+  const { name, canChange } = user as DashboardUser;
+  return { name, canChange };
+}
+
+/**
+ * Throws a `RequestError` if another web page may have sent the request. Like Go's `http.CrossOriginProtection`, this
+ * relies on headers that a page can't forge, so the instances of an application need no shared secret.
+ * @internal
+ */
+export function checkSender(request: IncomingMessage): void {
+  const { method, headers } = request;
+  // Following a link to the dashboard is fine, as from an alert or a login page.
+  if (method === "GET" && headers["sec-fetch-dest"] === "document") return;
+
+  const sender = senderOf(request);
+  if (sender === "other-page") throw new RequestError(403, "requests from other web pages are not allowed");
+  // Behind a proxy that drops both headers, a hostile form would look just like ours.
+  if (sender === "unknown" && method === "POST") {
+    throw new RequestError(403, "a change needs the browser's Sec-Fetch-Site or Origin header");
   }
 }
 
-function sha256(text: string): Buffer {
+function senderOf({ headers, socket }: IncomingMessage): "own-page" | "other-page" | "unknown" {
+  // The browser's own verdict holds even if a proxy has rewritten Host. "same-site" is not enough: that may be a
+  // sibling subdomain, whose requests carry even SameSite=Strict cookies.
+  const { "sec-fetch-site": site = "none", origin } = headers;
+  if (site !== "none") return site === "same-origin" ? "own-page" : "other-page";
+  if (origin === undefined) return "unknown";
+
+  // Browsers only send Sec-Fetch-Site over HTTPS and to localhost.
+  const isHttps = "encrypted" in socket || firstOf(headers["x-forwarded-proto"]) === "https";
+  const isOriginOf = (host: string | undefined): boolean =>
+    host !== undefined && (origin === `https://${host}` || (!isHttps && origin === `http://${host}`));
+  return [headers.host, firstOf(headers["x-forwarded-host"])].some(isOriginOf) ? "own-page" : "other-page";
+}
+
+/** Each proxy appends to the header, so the first value describes the browser's request. */
+function firstOf(header: string | string[] | undefined): string | undefined {
+  return header?.toString().split(",")[0]?.trim();
+}
+
+/** @internal */
+export function sha256(text: string): Buffer {
   return createHash("sha256").update(text).digest();
 }

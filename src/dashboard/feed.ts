@@ -4,7 +4,6 @@
  */
 import { processSystem } from "../locker/time/system.js";
 import { orTimeout } from "../locker/time/waiting.js";
-import { explain } from "../cli/explain.js";
 
 export interface Reading<T> {
   /** Undefined until a read has succeeded. It outlives later failures. */
@@ -33,6 +32,7 @@ interface Refresh {
 
 export class Feed<T> {
   readonly #read: () => Promise<T>;
+  readonly #explain: (error: unknown) => string;
   #value: T | undefined;
   #arrivedMs = 0;
   #failure: string | undefined;
@@ -41,8 +41,9 @@ export class Feed<T> {
   /** Increases with each change that a read in progress may have missed. */
   #version = 0;
 
-  constructor(read: () => Promise<T>) {
+  constructor(read: () => Promise<T>, explain: (error: unknown) => string) {
     this.#read = read;
+    this.#explain = explain;
   }
 
   /** Never rejects, and resolves within `MAX_WAIT_MS`. */
@@ -73,7 +74,7 @@ export class Feed<T> {
     if (version !== this.#version) return;
 
     if (result.status === "fulfilled") [this.#value, this.#arrivedMs] = [result.value, nowMs()];
-    this.#failure = result.status === "fulfilled" ? undefined : explain(result.reason).line;
+    this.#failure = result.status === "fulfilled" ? undefined : this.#explain(result.reason);
     const restMs = Math.min(Math.max(MIN_REST_MS, REST_FACTOR * (nowMs() - startedMs)), MAX_REST_MS);
     this.#restsUntilMs = nowMs() + restMs;
     this.#refresh = undefined;

@@ -1,25 +1,31 @@
-/** The dashboard's buttons: what they offer, what they do, and the notices that report their results. */
+/**
+ * The dashboard's buttons: what they offer, and what they do. Nothing is kept in this process, because a load balancer
+ * may send the page, its form and the next page to three different instances.
+ */
+import { readFromAll } from "../admin/jobs.js";
 import type { Locker } from "../api/locker.js";
-import { QuorumLockError, RunRequestError } from "../errors/errors.js";
-import type { RunReport } from "../locker/report/job.js";
-import { explain } from "../cli/explain.js";
-import { explainedByOutage } from "../cli/quorum-warning.js";
-import { requester } from "../cli/requester.js";
-import { RequestError } from "../cli/serve/local-request.js";
-import { OUTCOMES, resultText, summarizeRun } from "../summary/job-summary.js";
-import { keyText, printable, timeText } from "../summary/text.js";
-import type { Status } from "../summary/tone.js";
+import { QuorumLocker } from "../api/quorum-locker.js";
+import { LockHeldError, QuorumLockError, RunRequestError } from "../errors/errors.js";
+import { printable } from "../summary/text.js";
+import { sha256 } from "./access.js";
+import { failureText } from "./failure-text.js";
+import { RequestError } from "./http.js";
 
-/** What a job's Run button would do. */
+/** What a job's Run button would do. `after` is the revision of the job's latest run request. */
 export type RunOffer =
-  | { readonly kind: "repeat"; readonly scheduledAt: Date }
-  | { readonly kind: "manual" }
+  | { readonly kind: "repeat"; readonly scheduledAt: Date; readonly after: number }
+  | { readonly kind: "manual"; readonly after: number }
   | { readonly kind: "unavailable"; readonly why: string };
 
-export interface Notice extends Status {
+export interface Change {
+  readonly locker: Locker;
   readonly job: string;
-  readonly at: Date;
+  readonly userName: string;
+  /** Cancels a run request that no host has taken yet. */
+  readonly signal: AbortSignal | undefined;
 }
+
+export type ChangeOutcome = { readonly kind: "done" } | { readonly kind: "failed"; readonly why: string };
 
 const HOUR_MS = 3_600_000;
 /** The value of the form's field `forMs`, and its label. */
@@ -32,151 +38,116 @@ export const PAUSE_DURATIONS: readonly (readonly [string, string])[] = [
   [String(7 * 24 * HOUR_MS), "for 7 days"],
 ];
 
-/** How long the result of an action stays on the page. A failure must survive a trip to the coffee machine. */
-const SHOW_SUCCESS_MS = 60_000;
-const SHOW_FAILURE_MS = 1_800_000;
+const DONE: ChangeOutcome = { kind: "done" };
+const ALREADY_REQUESTED = failed(
+  "This click started nothing, because a run has been requested since the page was loaded. Check the recent runs.",
+);
 
-export class JobActions {
-  readonly #locker: Locker;
-  readonly #onChange: (job: string) => void;
-  readonly #closing = new AbortController();
-  readonly #requests = new Map<string, Promise<void>>();
-  readonly #requestCounts = new Map<string, number>();
-  /** Each job has at most one notice about a run, and one about a pause. */
-  readonly #notices = new Map<`${"run" | "pause"}:${string}`, Notice & { readonly untilMs: number }>();
+const RUN_LOCK_PREFIX = "quorum-lock:request-run:";
+const RUN_LOCK_WAIT_MS = 2_000;
+/** Covers two of a host's default polls, and ends before the 30 seconds after which many proxies give up. */
+const HOST_WAIT_MS = 25_000;
 
-  constructor(locker: Locker, onChange: (job: string) => void) {
-    this.#locker = locker;
-    this.#onChange = onChange;
+export async function offerFor(locker: Locker, job: string): Promise<RunOffer> {
+  try {
+    // In this order, a request that arrives in between invalidates the offer.
+    const after = await latestRequest(locker, job);
+    const { scheduledAt } = await locker.admin.planRun(job);
+    return scheduledAt === "now" ? { kind: "manual", after } : { kind: "repeat", scheduledAt, after };
+  } catch (error) {
+    if (!(error instanceof QuorumLockError)) throw error;
+    return { kind: "unavailable", why: printable(failureText(locker, error)) };
+  }
+}
+
+/**
+ * The parameters of a Run form. They name the run that its button describes, so a page that is out of date can't
+ * start a different one. They also name the job's latest request, which makes each form good for one request.
+ */
+export function runParameters(offer: RunOffer): Readonly<Record<string, string>> {
+  if (offer.kind === "unavailable") return {};
+  const scheduledAt = offer.kind === "repeat" ? offer.scheduledAt.toISOString() : "now";
+  return { scheduledAt, after: String(offer.after) };
+}
+
+/** Resolves once a host has started the run. Rejects with a `RequestError` for a form that we didn't render. */
+export async function run(change: Change, parameters: URLSearchParams): Promise<ChangeOutcome> {
+  const { locker, job } = change;
+  const time = parameters.get("scheduledAt") ?? "";
+  const scheduledAt = time === "now" ? time : new Date(time);
+  const after = Number.parseInt(parameters.get("after") ?? "");
+  if (Number.isNaN(after) || (scheduledAt !== "now" && Number.isNaN(scheduledAt.getTime()))) {
+    throw new RequestError(400, "the form is incomplete; reload the page");
   }
 
-  async offerFor(job: string): Promise<RunOffer> {
-    try {
-      const { scheduledAt } = await this.#locker.admin.planRun(job);
-      return scheduledAt === "now" ? { kind: "manual" } : { kind: "repeat", scheduledAt };
-    } catch (error) {
-      if (!(error instanceof QuorumLockError)) throw error;
-      return { kind: "unavailable", why: this.#failure(error).text };
-    }
-  }
-
-  isRequesting(job: string): boolean {
-    return this.#requests.has(job);
-  }
-
-  /**
-   * The parameters of a Run form. They name the run that its button describes, so a page that is out of date can't
-   * start a different one. They also count this job's requests, which makes each form good for one request.
-   */
-  runParameters(job: string, offer: RunOffer): Readonly<Record<string, string>> {
-    const scheduledAt = offer.kind === "repeat" ? offer.scheduledAt.toISOString() : "now";
-    return { scheduledAt, count: String(this.#requestCounts.get(job) ?? 0) };
-  }
-
-  /** Returns at once, because the job may take hours. Throws a `RequestError` for a form that we didn't render. */
-  run(job: string, parameters: URLSearchParams): void {
-    const time = parameters.get("scheduledAt") ?? "";
-    const scheduledAt = time === "now" ? time : new Date(time);
-    if (!parameters.has("count") || (scheduledAt !== "now" && Number.isNaN(scheduledAt.getTime()))) {
-      throw new RequestError(400, "the form is incomplete; reload the page");
-    }
-
-    // A double click, a resubmitted form or a second tab. The page that follows shows how the first request went.
-    const count = this.#requestCounts.get(job) ?? 0;
-    if (this.isRequesting(job)) return;
-    if (parameters.get("count") !== String(count)) return this.#showIgnored(job);
-
-    this.#requestCounts.set(job, count + 1);
-    this.#requests.set(job, this.#request(job, scheduledAt));
-  }
-
-  pause(job: string, form: URLSearchParams): Promise<void> {
-    const forMs = form.get("forMs") ? Number(form.get("forMs")) : undefined;
-    const reason = form.get("reason")?.trim() || undefined;
-    return this.#change(job, "paused; a run in progress continues", () =>
-      this.#locker.admin.pauseJob(job, { forMs, reason, pausedBy: requester() }),
-    );
-  }
-
-  resume(job: string): Promise<void> {
-    return this.#change(job, "resumed; it runs again at its next scheduled time", () =>
-      this.#locker.admin.resumeJob(job),
-    );
-  }
-
-  /** The newest first. */
-  notices(): readonly Notice[] {
-    for (const [id, { untilMs }] of this.#notices) if (performance.now() > untilMs) this.#notices.delete(id);
-    return [...this.#notices.values()].toReversed();
-  }
-
-  /** Cancels the requests that no host has taken yet. */
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await Promise.all(this.#requests.values());
-  }
-
-  /** Never rejects. */
-  async #request(job: string, scheduledAt: Date | "now"): Promise<void> {
-    const what = scheduledAt === "now" ? "a manual run" : `the rerun of ${timeText(scheduledAt)}`;
-    const show = (status: Status): void => this.#show(`run:${job}`, job, status);
-    const onStart = ({ label }: RunReport): void =>
-      show({ text: `${what} is running on ${keyText(label)}`, tone: "active" });
-
-    show({ text: `waiting for a host to start ${what}`, tone: "active" });
-    try {
-      const requestedBy = `${requester()} (dashboard)`;
-      const run = await this.#locker.admin.requestRun(job, {
-        scheduledAt,
-        requestedBy,
-        signal: this.#closing.signal,
-        onStart,
-      });
-      const { host, took } = summarizeRun(run);
-      const caveat = run.reason === undefined ? "" : `; ${printable(run.reason)}`;
-      const result = run.outcome === "succeeded" ? `succeeded in ${took}${caveat}` : resultText(run);
-      show({ text: `${what} on ${host} ${result}`, tone: OUTCOMES[run.outcome].tone });
-    } catch (error) {
-      show(this.#failure(error));
-    }
-    this.#requests.delete(job);
-  }
-
-  async #change(job: string, done: string, change: () => Promise<object | undefined>): Promise<void> {
-    const status = await change().then(
-      (exists): Status =>
-        exists ? { text: done, tone: "good" } : { text: "there is no such job", tone: "bad" },
-      (error: unknown): Status => ({
-        text: `the change may have failed: ${this.#failure(error).text}`,
-        tone: "bad",
-      }),
-    );
-    this.#show(`pause:${job}`, job, status);
-  }
-
-  /** The first request's result is the better answer, if it is still shown. */
-  #showIgnored(job: string): void {
-    if (this.#notices.has(`run:${job}`)) return;
-    const text = "nothing was started, because this button had already been used; check the recent runs";
-    this.#show(`run:${job}`, job, { text, tone: "doubtful" });
-  }
-
-  #show(id: `${"run" | "pause"}:${string}`, job: string, status: Status): void {
-    const forMs =
-      status.tone === "active" ? Infinity : status.tone === "good" ? SHOW_SUCCESS_MS : SHOW_FAILURE_MS;
-    // Deleting it first moves it to the end.
-    this.#notices.delete(id);
-    this.#notices.set(id, { ...status, job, at: new Date(), untilMs: performance.now() + forMs });
-    this.#onChange(job);
-  }
-
-  #failure(error: unknown): Status {
+  // A double click may reach instances A and B. Without the lock, both would find the form unused, and if A's run
+  // ended before B stored its request, the job would run twice.
+  const key = RUN_LOCK_PREFIX + sha256(job).toString("hex", 0, 8);
+  try {
+    return await locker.withLock(key, { waitMs: RUN_LOCK_WAIT_MS }, async () => {
+      if ((await latestRequest(locker, job)) > after) return ALREADY_REQUESTED;
+      await startRun(change, scheduledAt);
+      return DONE;
+    });
+  } catch (error) {
+    if (error instanceof LockHeldError) return ALREADY_REQUESTED;
     if (error instanceof RunRequestError && error.reason === "already-succeeded") {
-      return {
-        text: "nothing was started, because that run has succeeded in the meantime",
-        tone: "doubtful",
-      };
+      return failed("Nothing was started, because that run has succeeded in the meantime.");
     }
-    return { text: printable(explain(explainedByOutage(this.#locker, error)).line), tone: "bad" };
+    return failed(failureText(locker, error));
   }
+}
+
+export function pause({ locker, job, userName }: Change, form: URLSearchParams): Promise<ChangeOutcome> {
+  const forMs = form.get("forMs") ? Number(form.get("forMs")) : undefined;
+  const reason = form.get("reason")?.trim() || undefined;
+  return outcomeOf(locker, locker.admin.pauseJob(job, { forMs, reason, pausedBy: userName }));
+}
+
+export function resume({ locker, job }: Change): Promise<ChangeOutcome> {
+  return outcomeOf(locker, locker.admin.resumeJob(job));
+}
+
+/** Doesn't wait for the result, which could mean hours of polling for a page that has long been closed. */
+async function startRun({ locker, job, userName, signal }: Change, scheduledAt: Date | "now"): Promise<void> {
+  const waiting = new AbortController();
+  const stopWaiting = (): void => waiting.abort();
+  if (signal?.aborted === true) stopWaiting();
+  signal?.addEventListener("abort", stopWaiting);
+
+  let hasStarted = false;
+  try {
+    await locker.admin.requestRun(job, {
+      scheduledAt,
+      requestedBy: userName,
+      waitMs: HOST_WAIT_MS,
+      signal: waiting.signal,
+      onStart() {
+        hasStarted = true;
+        stopWaiting();
+      },
+    });
+  } catch (error) {
+    // After the start, the error only says that we have stopped waiting. The job's page shows how the run goes.
+    if (!hasStarted) throw error;
+  } finally {
+    signal?.removeEventListener("abort", stopWaiting);
+  }
+}
+
+/** Resolves to the request's revision, or to 0 if no run has ever been requested. */
+async function latestRequest(locker: Locker, job: string): Promise<number> {
+  const { record } = await readFromAll(QuorumLocker.jobContextOf(locker).core, job);
+  return record.request?.revision ?? 0;
+}
+
+function outcomeOf(locker: Locker, changed: Promise<object | undefined>): Promise<ChangeOutcome> {
+  return changed.then(
+    (job) => (job === undefined ? failed("There is no such job.") : DONE),
+    (error: unknown) => failed(`The change may have failed: ${failureText(locker, error)}`),
+  );
+}
+
+function failed(why: string): ChangeOutcome {
+  return { kind: "failed", why };
 }

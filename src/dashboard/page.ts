@@ -1,4 +1,4 @@
-/** Renders the dashboard. It only lays out what `summary/` and `check/` have derived for the terminal too. */
+/** Renders the dashboard. It only lays out what `summary/` has derived for the terminal too. */
 import { createHash } from "node:crypto";
 import type { JobReport } from "../locker/report/job.js";
 import type { BackendReport, CheckFinding, CheckReport } from "../summary/diagnose.js";
@@ -30,16 +30,15 @@ import { keyText, printable, roughMs, timeText, timeZoneText } from "../summary/
 import type { Status } from "../summary/tone.js";
 import type { Reading } from "./feed.js";
 import { html, Html } from "./html.js";
-import { PAUSE_DURATIONS, type JobActions, type RunOffer } from "./job-actions.js";
+import { PAUSE_DURATIONS, runParameters, type RunOffer } from "./job-actions.js";
 import { SCRIPT } from "./script.js";
 import { STYLE } from "./style.js";
 
 export interface PageContext {
-  readonly token: string;
+  readonly token: string | undefined;
   readonly isReadOnly: boolean;
   readonly caveat: string;
   readonly query: URLSearchParams;
-  readonly actions: JobActions;
 }
 
 export interface JobListing {
@@ -61,12 +60,9 @@ const SHOW_AGE_AFTER_MS = 5_000;
 const STYLE_ELEMENT = new Html(`<style>${STYLE}</style>`);
 const SCRIPT_ELEMENT = new Html(`<script type="module">${SCRIPT}</script>`);
 
-export function urlOf(
-  token: string,
-  path: string,
-  parameters: Readonly<Record<string, string>> = {},
-): string {
-  return `${path}?${new URLSearchParams({ ...parameters, token }).toString()}`;
+/** A URL that is only a query keeps the browser's path, whatever it is, and whether or not it ends in a slash. */
+export function urlOf(token: string | undefined, parameters: Readonly<Record<string, string>> = {}): string {
+  return `?${new URLSearchParams({ ...parameters, ...(token !== undefined && { token }) }).toString()}`;
 }
 
 export function overviewPage(
@@ -89,7 +85,7 @@ export function overviewPage(
     html`<nav class="tiles" aria-label="Summary">
         ${tile("Backends", statuses.backends)}${tile("Jobs", statuses.jobs)}${tile("Locks", statuses.locks)}
       </nav>
-      ${notices(context)} ${section("Backends", health, backendsTable)}
+      ${section("Backends", health, backendsTable)}
       ${section("Jobs", jobs, (all) => jobsTable(context, all, listing.value?.offers))}
       ${section("Locks", locks, (found) => locksTable(context, found))}`,
   );
@@ -105,18 +101,28 @@ export function jobPage(
   return documentOf(
     context,
     keyText(name),
-    html`<p><a id="overview" href="${urlOf(context.token, "/")}">← Overview</a></p>
+    html`<p><a id="overview" href="${urlOf(context.token)}">← Overview</a></p>
       <div>
         ${isAtRisk && notice(quorumStatus(health), html`${status(quorumStatus(health))}: ${health.availability.text}`)}
       </div>
-      ${notices(context, name)} ${section("Job", details, (found) => jobDetails(context, name, found))}`,
+      ${section("Job", details, (found) => jobDetails(context, name, found))}`,
   );
+}
+
+/** The response to a change that has failed. It doesn't refresh, so it stays until the operator has read it. */
+export function failurePage(context: PageContext, job: string, why: string): string {
+  const content = html`<div role="alert">${notice({ tone: "bad" }, printable(why))}</div>
+    <p>
+      <a href="${urlOf(context.token, { job })}">← <bdi>${keyText(job)}</bdi></a>
+    </p>`;
+  return documentOf(context, keyText(job), content, { refreshes: false });
 }
 
 function documentOf(
   { token, isReadOnly, caveat, query }: PageContext,
   headline: string | undefined,
   content: Html,
+  { refreshes } = { refreshes: true },
 ): string {
   const remarks = [caveat, isReadOnly ? "read-only" : ""].filter((remark) => remark !== "");
   return html`<!doctype html>
@@ -126,16 +132,17 @@ function documentOf(
         <meta name="viewport" content="width=device-width, initial-scale=1" />
         <title>${headline !== undefined && `${headline} · `}quorum-lock</title>
         <link rel="icon" href="data:," />
-        ${STYLE_ELEMENT}${SCRIPT_ELEMENT}
+        ${STYLE_ELEMENT}${refreshes && SCRIPT_ELEMENT}
       </head>
       <body>
         <div id="offline" role="alert"></div>
+        <div id="waiting" role="status"></div>
         <main>
           <header>
-            <h1><a id="home" href="${urlOf(token, "/")}">quorum-lock</a></h1>
+            <h1><a id="home" href="${urlOf(token)}">quorum-lock</a></h1>
             <small>${[...remarks, `updated ${timeText(new Date())}`].join(" · ")}</small>
-            <form role="search" action="/">
-              <input type="hidden" name="token" value="${token}" />
+            <form role="search">
+              ${token !== undefined && html`<input type="hidden" name="token" value="${token}" />`}
               <input
                 id="filter"
                 type="search"
@@ -183,16 +190,6 @@ function section<T>(title: string, reading: Reading<T>, render: (value: T) => Ht
     <div>${warning !== undefined && notice({ tone: "doubtful" }, warning)}</div>
     <div class="${isStale ? "stale" : ""}">${value === undefined ? waiting : render(value)}</div>
   </section>`;
-}
-
-/** The results of the operator's own actions. With `name`, only that job's. */
-function notices({ token, actions }: PageContext, name?: string): Html {
-  const shown = actions.notices().filter(({ job }) => name === undefined || job === name);
-  const items = shown.map((each) => {
-    const link = html`<a href="${urlOf(token, "/", { job: each.job })}"><bdi>${keyText(each.job)}</bdi></a>`;
-    return notice(each, html`<small>${timeText(each.at)}</small> ${link}: ${printable(each.text)}`);
-  });
-  return html`<div role="status">${items}</div>`;
 }
 
 function backendsTable(report: CheckReport): Html {
@@ -255,7 +252,7 @@ function jobsTable(context: PageContext, jobs: readonly JobSummary[], offers?: J
 function jobRow(context: PageContext, job: JobSummary, offer: RunOffer | undefined): Html {
   const { report, name, recentRuns, lastRun, host, nextRun } = job;
   const id = idOf(report.name);
-  const url = urlOf(context.token, "/", { job: report.name });
+  const url = urlOf(context.token, { job: report.name });
   const buttons = html`${
     offer?.kind !== "repeat"
       ? html`<a id="run-${id}" class="button" href="${url}" aria-label="Run ${name}…">Run…</a>`
@@ -328,12 +325,12 @@ function runRow({ scheduled, outcome, started, took, host, attempt, details }: R
   </tbody>`;
 }
 
-function runForm({ token, actions }: PageContext, job: string, offer: RunOffer, explanation?: string): Html {
-  const url = urlOf(token, "/run", { job, ...actions.runParameters(job, offer) });
+function runForm({ token }: PageContext, job: string, offer: RunOffer, explanation?: string): Html {
+  const url = urlOf(token, { action: "run", job, ...runParameters(offer) });
   const label = offer.kind === "repeat" ? `Rerun ${timeText(offer.scheduledAt)}` : "Run now";
-  const isDisabled = offer.kind === "unavailable" || actions.isRequesting(job);
+  const isDisabled = offer.kind === "unavailable";
   const isPrimary = offer.kind === "repeat" && explanation !== undefined;
-  return html`<form method="post" action="${url}">
+  return html`<form method="post" action="${url}" data-waits>
     <button id="run-${idOf(job)}" class="${isPrimary ? "primary" : ""}" ${isDisabled && "disabled"}>
       ${label}
     </button>
@@ -354,7 +351,7 @@ function offerText(offer: RunOffer): string {
 
 function pauseForm({ token }: PageContext, job: string): Html {
   const options = PAUSE_DURATIONS.map(([value, text]) => html`<option value="${value}">${text}</option>`);
-  return html`<form method="post" action="${urlOf(token, "/pause", { job })}">
+  return html`<form method="post" action="${urlOf(token, { action: "pause", job })}">
     <button id="pause-${idOf(job)}">Pause</button>
     <select id="for" name="forMs" aria-label="Duration of the pause">
       ${options}
@@ -370,7 +367,7 @@ function pauseForm({ token }: PageContext, job: string): Html {
 }
 
 function resumeForm({ token }: PageContext, job: string): Html {
-  return html`<form method="post" action="${urlOf(token, "/resume", { job })}">
+  return html`<form method="post" action="${urlOf(token, { action: "resume", job })}">
     <button id="pause-${idOf(job)}">Resume</button>
   </form>`;
 }
@@ -426,7 +423,7 @@ function pagedTable<Item>(
   const shown = matching.slice(first, first + ROWS_PER_PAGE);
 
   const link = (text: string, to: number): Html => {
-    const url = urlOf(token, "/", { ...Object.fromEntries(query), [what]: String(to) });
+    const url = urlOf(token, { ...Object.fromEntries(query), [what]: String(to) });
     return html`<a id="${what}-${text}" class="button" href="${url}#${what}">${text}</a>`;
   };
   const navigation = html`<nav class="pages" aria-label="Pages of ${what}">

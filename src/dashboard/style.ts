@@ -66,8 +66,9 @@ td.short { white-space: nowrap } tr.notes td { padding-top: 0 }
 .summary { padding: 6px 14px; border-top: 1px solid var(--line) }
 dl { display: grid; grid-template-columns: auto 1fr; gap: 2px 16px; align-items: baseline }
 
-#offline { position: sticky; top: 0; z-index: 1; padding: 10px 16px; background: var(--doubtful); color: var(--card); font-weight: 600; text-align: center }
-#offline:empty { padding: 0 }
+#offline, #waiting { position: sticky; top: 0; z-index: 1; padding: 10px 16px; background: var(--doubtful); color: var(--card); font-weight: 600; text-align: center }
+#waiting { background: var(--active) }
+#offline:empty, #waiting:empty { padding: 0 }
 #offline:not(:empty) ~ main, .stale { filter: grayscale(1); opacity: .7 }
 
 @media (max-width: 860px) {

@@ -3,11 +3,9 @@ import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Locker } from "../../api/locker.js";
-import type { ResolvedOptions } from "../../options/locker.js";
 import type { Arguments } from "../command-spec.js";
 import { readCommonOptions } from "../common-options.js";
-import { newToken } from "../../dashboard/access.js";
-import { createDashboard } from "../../dashboard/handler.js";
+import { createDashboardServer } from "../dashboard/server.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
 import { scopeText, withLocker } from "../open-locker.js";
 import { print, printErrorIfTerminal } from "../output/terminal.js";
@@ -22,12 +20,9 @@ export async function dashboard(args: Arguments): Promise<number> {
   const wantedPort = args.number("port");
   const isDemo = args.has("demo");
 
-  const serve = async (locker: Locker, { deployment, ttlMs }: ResolvedOptions): Promise<number> => {
-    const token = newToken();
-    const { server, close } = createDashboard(locker, {
-      deployment: { ...deployment, ttlMs },
-      token,
-      isReadOnly: args.has("read-only"),
+  const serve = async (locker: Locker): Promise<number> => {
+    const { server, token, close } = createDashboardServer(locker, {
+      canChange: !args.has("read-only"),
       caveat: isDemo ? "demo with sample data" : scopeText().trim(),
     });
 
@@ -46,7 +41,7 @@ export async function dashboard(args: Arguments): Promise<number> {
   const conflicting = ["backend", "config"].find((option) => args.has(option));
   if (conflicting !== undefined) throw usage("dashboard", `--demo and --${conflicting} cannot be combined`);
   const { startDemo } = await import("../dashboard/demo.js");
-  return serve(...(await startDemo()));
+  return serve(await startDemo());
 }
 
 /** Resolves to the port that was bound. */

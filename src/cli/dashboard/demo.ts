@@ -5,7 +5,6 @@ import type { Locker } from "../../api/locker.js";
 import { memory } from "../../backends/memory.js";
 import { MissingPackageError } from "../../errors/errors.js";
 import { processSystem } from "../../locker/time/system.js";
-import { resolveOptions, type ResolvedOptions } from "../../options/locker.js";
 import { instant, type System } from "../../protocol/time.js";
 import { printError } from "../output/terminal.js";
 
@@ -71,7 +70,7 @@ const HOSTS = ["web-1:4121", "web-2:977", "worker-1:58"] as const;
 const RUN_MS = 1_500;
 
 /** Resolves to the operator's locker. The hosts keep running until the process exits. */
-export async function startDemo(): Promise<[Locker, ResolvedOptions]> {
+export async function startDemo(): Promise<Locker> {
   const clock = new CatchingUpClock();
   const backends = ["memory-a", "memory-b", "memory-c"].map((name) => memory({ name, clock }));
   const options = { backends, maxBlockMs: 0 };
@@ -89,7 +88,7 @@ export async function startDemo(): Promise<[Locker, ResolvedOptions]> {
 
   const operator = createLocker({ ...options, label: "on-call", system: clock.system });
   await operator.admin.pauseJob("payouts", { forMs: 12 * HOUR_MS, reason: "bank maintenance" });
-  return [operator, resolveOptions(options)];
+  return operator;
 }
 
 /** Runs the past runs in order, and moves the clock forward in between. Afterwards it shows the present. */

@@ -2,13 +2,3 @@
 
 /** The Host values that no web page can have as its own name, unless it is served from this host. */
 export const LOCAL_NAME: RegExp = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i;
-
-/** A request that is rejected before it reaches the locker. */
-export class RequestError extends Error {
-  readonly status: number;
-
-  constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
-  }
-}

@@ -66,7 +66,7 @@ await describeWithServer("chromium", "the dashboard", () => {
 
     const scheduled = new Date(runs[0] ?? 0).toTimeString().slice(0, 8);
     await page.getByRole("button", { name: `Rerun ${scheduled}` }).dblclick();
-    await shows(page, /on web-1 succeeded/);
+    await shows(page, "requested by");
     await page.reload();
     await shows(page, `repeats the run of ${scheduled}; requested by`);
     await page.getByRole("link", { name: "Overview" }).click();
@@ -82,11 +82,14 @@ await describeWithServer("chromium", "the dashboard", () => {
     await host.close();
     const { page } = await open(dashboard.url);
 
-    await page.getByRole("button", { name: "Rerun" }).click();
+    await page.getByRole("button", { name: "Rerun" }).waitFor();
 
-    await shows(page, "waiting for a host");
-    // The button offers no particular run once the backends have the request.
-    expect(await page.getByRole("button", { name: /Rerun|Run now/ }).isDisabled()).toBe(true);
+    // Playwright can't look at a page whose form is waiting for a response, so the page reports what it shows.
+    const banner = await page.evaluate(
+      'document.querySelector("[data-waits] button").click(), document.getElementById("waiting").innerText',
+    );
+
+    expect(banner).toContain("Waiting for a host");
     await shows(page, "no host took the request");
   });
 
@@ -125,7 +128,7 @@ await describeWithServer("chromium", "the dashboard", () => {
     expect((await host.admin.job("payouts"))?.pauseReason).toBe("bank outage");
     await tabTo("pause-");
     await page.keyboard.press("Enter");
-    await shows(page, "resumed");
+    await shows(page, "Next run");
     expect((await host.admin.job("payouts"))?.pausedAt).toBeUndefined();
     expect(errors).toEqual([]);
   });
@@ -164,7 +167,7 @@ await describeWithServer("chromium", "the dashboard", () => {
       async () => (await host.admin.job("payouts")) !== undefined,
     );
     const { href, origin, search, port } = dashboard.url;
-    const pause = `${origin}/pause${search}&job=payouts`;
+    const pause = `${origin}/${search}&action=pause&job=payouts`;
     const hostile = createServer((_request, response) => {
       response.setHeader("content-type", "text/html");
       response.end(
@@ -208,6 +211,28 @@ await describeWithServer("chromium", "the dashboard", () => {
     dashboard.signal("SIGTERM");
     expect(await dashboard.exited).toBe(0);
     await shows(page, "This page is stale");
+  });
+
+  test("drops its findings once the servers have recovered", async ({ cli, redises }) => {
+    const servers = await redises(3);
+    const [slow, restarted] = servers as [RunningRedis, RunningRedis];
+    const { dashboard } = await deploy(cli, servers);
+    const findingsOf = (page: Page): Promise<string[]> => page.locator("#backends .note").allInnerTexts();
+    const before = await open(dashboard.url);
+    await shows(before.page, "3 of 3 voting");
+    const usual = await findingsOf(before.page);
+
+    // This dashboard's connection opens slowly, because the server stalls for a while.
+    await slow.freeze();
+    const urls = servers.map(({ url }, i) => `${url}?name=redis-${"abc"[i]}`);
+    const { page } = await open((await startDashboard(cli, ["--backend", urls.join()])).url);
+    await slow.thaw();
+    await restarted.kill();
+    await shows(page, "one more failure halts locking");
+    await restarted.restart("lost");
+    await (await startHost(urls, "web-2")).acquire("leader", { keepAlive: true });
+
+    await expect.poll(() => findingsOf(page), { timeout: WITHIN_MS }).toEqual(usual);
   });
 
   test("stays small with 1,000 jobs and 10,000 locks, and finds one of each", async ({ cli, redises }) => {

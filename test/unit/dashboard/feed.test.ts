@@ -19,7 +19,10 @@ afterEach(() => void vi.useRealTimers());
 /** A feed whose reads end when the test says so. */
 function manualFeed() {
   const reads: { resolve(value: string): void; reject(error: Error): void }[] = [];
-  const feed = new Feed(() => new Promise<string>((resolve, reject) => reads.push({ resolve, reject })));
+  const feed = new Feed(
+    () => new Promise<string>((resolve, reject) => reads.push({ resolve, reject })),
+    (error) => (error as Error).message,
+  );
   const get = async (meanwhile?: () => void): Promise<Reading<string>> => {
     const reading = feed.get();
     meanwhile?.();

@@ -1,0 +1,70 @@
+/**
+ * The HTTP server of `quorum-lock dashboard`. It listens on the loopback address, which leaves two kinds of attacker:
+ * other users of this host, and web pages that are open in the operator's browser.
+ */
+import { randomBytes, timingSafeEqual } from "node:crypto";
+import { createServer, type IncomingMessage, type Server } from "node:http";
+import type { Locker } from "../../api/locker.js";
+import { sha256 } from "../../dashboard/access.js";
+import { createHandler } from "../../dashboard/handler.js";
+import { queryOf, RequestError } from "../../dashboard/http.js";
+import { requester } from "../requester.js";
+import { LOCAL_NAME } from "../serve/local-request.js";
+
+export interface DashboardServer {
+  readonly server: Server;
+  /** It travels in the URL. A cookie would also be sent to every other port of this host. */
+  readonly token: string;
+  /** Stops serving, and withdraws the run requests that no host has taken yet. */
+  close(): Promise<void>;
+}
+
+const REQUEST_TIMEOUT_MS = 10_000;
+
+export function createDashboardServer(
+  locker: Locker,
+  { canChange, caveat }: { readonly canChange: boolean; readonly caveat: string },
+): DashboardServer {
+  const token = randomBytes(24).toString("base64url");
+  const user = { name: `${requester()} (dashboard)`, canChange };
+  const closing = new AbortController();
+  const handle = createHandler(locker, {
+    async identify(request: IncomingMessage) {
+      checkHostAndToken(request, token);
+      return user;
+    },
+    token,
+    caveat,
+    signal: closing.signal,
+  });
+
+  const inProgress = new Set<Promise<unknown>>();
+  const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
+    const handled: Promise<unknown> = handle(request, response).then(() => inProgress.delete(handled));
+    inProgress.add(handled);
+  });
+
+  return {
+    server,
+    token,
+    async close() {
+      server.close().closeAllConnections();
+      closing.abort();
+      await Promise.all(inProgress);
+    },
+  };
+}
+
+function checkHostAndToken(request: IncomingMessage, token: string): void {
+  // With DNS rebinding, a web page reaches this host under its own name, which shows in the Host header. Any port is
+  // allowed, because an SSH tunnel may use another one.
+  if (!LOCAL_NAME.test(request.headers.host ?? "")) {
+    throw new RequestError(403, "this Host value is not allowed; use the address 127.0.0.1");
+  }
+  if (!timingSafeEqual(sha256(queryOf(request).get("token") ?? ""), sha256(token))) {
+    throw new RequestError(
+      403,
+      "the token is missing or out of date; open the URL that quorum-lock dashboard printed",
+    );
+  }
+}

@@ -1,0 +1,60 @@
+/** `createDashboard`: puts the handler behind the application's own login. */
+import type { IncomingMessage } from "node:http";
+import type { Locker } from "../api/locker.js";
+import { InvalidOptionError } from "../errors/errors.js";
+import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import { authorizedUser, type DashboardUser } from "./access.js";
+import { createHandler } from "./handler.js";
+import type { DashboardHandler, DashboardRequest } from "./http.js";
+
+/** Options for `createDashboard`. */
+export interface DashboardOptions<Request = IncomingMessage> {
+  /**
+   * Called with every request, as your framework passed it. Returns the user, or undefined, null or false to deny
+   * access. Access is also denied if it throws, returns anything else, or takes more than 5 seconds.
+   */
+  readonly authorize: (
+    request: Request,
+  ) => DashboardUser | undefined | null | false | PromiseLike<DashboardUser | undefined | null | false>;
+}
+
+const OPTIONS = optionNames<DashboardOptions>({ authorize: true });
+
+/**
+ * Creates a request handler that shows the locker's backends, jobs and locks, and can run, pause and resume jobs. Mount
+ * it under any path. It only contacts the backends to answer a request, so it doesn't need to be closed.
+ *
+ * @example
+ * ```ts
+ * import { createServer, type IncomingMessage } from "node:http";
+ * import { openLocker } from "quorum-lock/config";
+ * import { createDashboard } from "quorum-lock/dashboard";
+ *
+ * declare function userOf(request: IncomingMessage): Promise<{ email: string; isOnCall: boolean } | undefined>;
+ *
+ * const dashboard = createDashboard(await openLocker(), {
+ *   async authorize(request) {
+ *     const user = await userOf(request);
+ *     return user && { name: user.email, canChange: user.isOnCall };
+ *   },
+ * });
+ * createServer(dashboard).listen(3000);
+ * ```
+ *
+ * @throws InvalidOptionError
+ */
+export function createDashboard<Request extends DashboardRequest = IncomingMessage>(
+  locker: Locker,
+  options: DashboardOptions<Request>,
+): DashboardHandler<Request> {
+  if (locker?.admin === undefined) throw new InvalidOptionError("locker", "a locker", typeof locker);
+  if (typeof options?.authorize !== "function") {
+    const rule = "a function that returns the request's user, or undefined to deny access";
+    throw new InvalidOptionError("authorize", rule, typeof options?.authorize);
+  }
+  rejectUnknownOptions(options, OPTIONS, "the options of createDashboard");
+
+  return createHandler(locker, {
+    identify: (request) => authorizedUser(async () => options.authorize(request)),
+  });
+}

@@ -1,0 +1,16 @@
+import type { Locker } from "../api/locker.js";
+import { BackendError, QuorumLockError } from "../errors/errors.js";
+import { withRemedy } from "../errors/remedies.js";
+import { isDown, outageOf } from "../summary/outage.js";
+
+/** Says why a read or a change has failed. */
+export function failureText(locker: Locker, error: unknown): string {
+  if (!(error instanceof QuorumLockError)) return `internal error; please report this text: ${String(error)}`;
+  if (!(error instanceof BackendError)) return error.message;
+
+  // Without a quorum, the fault of whichever backend failed first would read like the harmless loss of one server.
+  const text = withRemedy(error.message, [error]);
+  const outage = outageOf(locker);
+  if (outage === undefined || outage.hasQuorum) return text;
+  return isDown(locker, error.backend) ? outage.text : `${text}; ${outage.text}`;
+}

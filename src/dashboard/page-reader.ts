@@ -1,0 +1,88 @@
+/** Reads what the pages show. All users share the data, but each request gets its own HTML. */
+import type { Locker } from "../api/locker.js";
+import { QuorumLocker } from "../api/quorum-locker.js";
+import { diagnose, type CheckReport } from "../summary/diagnose.js";
+import { findLocks } from "../summary/lock-summary.js";
+import { failureText } from "./failure-text.js";
+import { Feed } from "./feed.js";
+import { offerFor } from "./job-actions.js";
+import { jobPage, overviewPage, type JobDetails, type JobListing, type PageContext } from "./page.js";
+import { RoundTrips } from "./round-trips.js";
+
+export interface PageReader {
+  overview(context: PageContext): Promise<string>;
+  job(context: PageContext, name: string): Promise<string>;
+  /** Discards what was read before a job was changed. */
+  invalidate(): void;
+}
+
+/** Bounds the memory and the time of a listing. The page says when there are more. */
+const MAX_LOCKS = 20_000;
+/** The overview offers to repeat the runs of this many failing jobs. Each offer costs a few requests per refresh. */
+const MAX_OFFERS = 10;
+/** The details of this many jobs are cached. */
+const MAX_JOB_FEEDS = 50;
+
+export function createPageReader(locker: Locker): PageReader {
+  const { deployment, ttlMs } = QuorumLocker.jobContextOf(locker).core.resolved;
+  const feedOf = <T>(read: () => Promise<T>): Feed<T> =>
+    new Feed(read, (error) => failureText(locker, error));
+
+  const roundTrips = new RoundTrips();
+  const health = feedOf(checkBackends);
+  const jobs = feedOf(listJobs);
+  const locks = feedOf(() => findLocks(locker, { limit: MAX_LOCKS }));
+  const jobFeeds = new Map<string, Feed<JobDetails>>();
+
+  /**
+   * The diagnosis of `check --read-only`, without the time to connect. That is measured once per connection, so a
+   * server that stalled while we connected would be called slow for weeks.
+   */
+  async function checkBackends(): Promise<CheckReport> {
+    const examined = await locker.admin.checkHealth();
+    const current = examined.map((each) => ({ ...roundTrips.smoothed(each), connect: undefined }));
+    return diagnose(current, { ...deployment, ttlMs }, new Map());
+  }
+
+  async function listJobs(): Promise<JobListing> {
+    const reports = await locker.admin.jobs();
+    const offers = reports
+      .filter(({ problems }) => problems.length > 0)
+      .slice(0, MAX_OFFERS)
+      .map(async ({ name }) => [name, await offerFor(locker, name)] as const);
+    return { reports, offers: new Map(await Promise.all(offers)) };
+  }
+
+  async function readJob(name: string): Promise<JobDetails> {
+    const report = await locker.admin.job(name);
+    return { report, offer: await offerFor(locker, name) };
+  }
+
+  /** The page that follows a change has a new `changeId`, so that no instance answers it with older data. */
+  function jobFeed(name: string, changeId: string | null): Feed<JobDetails> {
+    const key = JSON.stringify([name, changeId]);
+    if (!jobFeeds.has(key) && jobFeeds.size >= MAX_JOB_FEEDS) jobFeeds.clear();
+    const feed = jobFeeds.get(key) ?? feedOf(() => readJob(name));
+    jobFeeds.set(key, feed);
+    return feed;
+  }
+
+  // The health check goes first, so that it doesn't queue behind the listings that the same request starts.
+  return {
+    async overview(context) {
+      return overviewPage(context, await health.get(), ...(await Promise.all([jobs.get(), locks.get()])));
+    },
+    async job(context, name) {
+      return jobPage(
+        context,
+        name,
+        await health.get(),
+        await jobFeed(name, context.query.get("change")).get(),
+      );
+    },
+    invalidate() {
+      jobs.invalidate();
+      jobFeeds.clear();
+    },
+  };
+}
