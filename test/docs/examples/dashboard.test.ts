@@ -1,0 +1,107 @@
+/** The examples of docs/dashboard.md, compiled and run against the published files. Only their port is changed. */
+import { spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { NEVER, startHost } from "../../cli/running-dashboard.ts";
+import { formIn, OWN_FORM, pageWith, send, urlWith } from "../../tools/dashboard-client.ts";
+import { freePort } from "../../tools/servers/free-port.ts";
+import { install, root, type Installed } from "../package/installed.ts";
+
+function example(title: string): string {
+  const [, section = ""] = readFileSync(`${root}docs/dashboard.md`, "utf8").split(`## ${title}\n`);
+  return /```typescript\n([^]*?)```/.exec(section)?.[1] ?? expect.fail(`no example for ${title}`);
+}
+
+const LOGIN = `
+export async function userOf({ headers: { cookie } }: { headers: { cookie?: string } }) {
+  return cookie === undefined ? undefined : { email: cookie + "@example.com", isOnCall: cookie === "alice" };
+}`;
+
+const nestOn = (adapter: string): string => `${example("NestJS")}
+import { Module } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { ExpressAdapter } from "@nestjs/platform-express";
+import { FastifyAdapter } from "@nestjs/platform-fastify";
+import { LockModule } from "quorum-lock/nestjs";
+
+@Module({ imports: [LockModule.forRoot()], controllers: [LocksController] })
+class AppModule {}
+const app = await NestFactory.create(AppModule, new ${adapter}, { logger: ["error"] });
+await app.listen(3000, "127.0.0.1");`;
+
+const PROGRAMS = {
+  http: example("node:http"),
+  express: example("Express"),
+  fastify: example("Fastify"),
+  "nest-express": nestOn("ExpressAdapter()"),
+  "nest-fastify": nestOn("FastifyAdapter({ routerOptions: { ignoreTrailingSlash: true } })"),
+};
+
+let project: Installed;
+beforeAll(async () => {
+  const nest = ["common", "core", "platform-express", "platform-fastify"].map((name) => `@nestjs/${name}`);
+  project = await install([
+    "@types/node",
+    "@types/express",
+    "express",
+    "fastify",
+    "libsql",
+    "croner",
+    ...nest,
+  ]);
+  await project.write("package.json", '{ "type": "module" }');
+  await project.write("login.ts", LOGIN);
+  for (const [name, code] of Object.entries(PROGRAMS)) {
+    await project.write(`${name}.ts`, code.replace("3000", "Number(process.env.PORT)"));
+  }
+  const flags =
+    "--module nodenext --target es2023 --strict --skipLibCheck --types node --experimentalDecorators --emitDecoratorMetadata";
+  await project.tsc([...flags.split(" "), ...Object.keys(PROGRAMS).map((name) => `${name}.ts`)]);
+});
+afterAll(() => project.remove());
+
+test.each(Object.keys(PROGRAMS))("%s serves it with and without a trailing slash", async (name) => {
+  const backend = `sqlite:${project.dir}/${name}.db`;
+  const host = await startHost([backend], "web-1");
+  await host.schedule("report", NEVER, () => undefined);
+  const port = await freePort();
+  const env = { ...process.env, PORT: String(port), QUORUM_LOCK_BACKENDS: backend };
+  const child = spawn(process.execPath, [`${name}.js`], {
+    cwd: project.dir,
+    env,
+    stdio: ["ignore", "ignore", "inherit"],
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const alice = { ...OWN_FORM, cookie: "alice" };
+
+  for (const path of ["/locks", "/locks/"]) {
+    const url = urlWith(new URL(path, `http://127.0.0.1:${port}`), { job: "report" });
+    const pause = formIn(await pageWith(url, "until resumed", alice), "pause", url);
+    expect((await send(url)).status).toBe(403);
+    expect((await send(pause, "POST", { ...alice, cookie: "bob" })).status).toBe(403);
+
+    const { headers } = await send(pause, "POST", alice, "forMs=&reason=bank+outage");
+    const next = new URL(headers.location ?? "/", pause);
+    expect(next.pathname).toBe(path);
+    const page = await pageWith(next, "bank outage (by alice@example.com)", alice);
+
+    expect((await send(formIn(page, "resume", next), "POST", alice)).status).toBe(303);
+    expect((await host.admin.job("report"))?.pausedAt).toBeUndefined();
+  }
+});
+
+test("the main entry point doesn't load it, and its CommonJS build accepts an imported locker", async () => {
+  await project.write(
+    "mixed.cjs",
+    `const { readFileSync } = require("node:fs");
+    const isLoaded = () => Object.keys(require.cache).some((file) => file !== __filename && readFileSync(file).includes("frame-ancestors"));
+    require("quorum-lock");
+    const before = isLoaded();
+    import("quorum-lock").then(({ createLocker }) => {
+      const locker = createLocker({ backends: [require("quorum-lock/memory").memory()] });
+      require("quorum-lock/dashboard").createDashboard(locker, { authorize: () => undefined });
+      console.log(JSON.stringify([before, isLoaded()]));
+    });`,
+  );
+  expect(await project.run(process.execPath, ["mixed.cjs"])).toBe("[false,true]\n");
+});
