@@ -1,6 +1,8 @@
-// An HAProxy that finds a primary by health checks, with the settings of Patroni's sample configuration.
+// HAProxy in front of PostgreSQL servers, or of a web application.
+import { readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { certificate } from "./certificates.ts";
 import { startKind, type RunningServer, type Seat } from "./running-server.ts";
 import { probeTimeoutMs } from "./start-options.ts";
 
@@ -16,19 +18,18 @@ export interface RunningHaproxy extends RunningServer {
   targetsInUse(): Promise<readonly string[]>;
 }
 
+/** Finds the primary by health checks, with the settings of Patroni's sample configuration. */
 export async function startHaproxy(targets: readonly Target[]): Promise<RunningHaproxy> {
-  const fileOf = ({ dir }: Seat): string => join(dir, "haproxy.cfg");
-  const started = await startKind({
-    server: "haproxy",
-    furtherPorts: 1,
-    keepsData: true,
-    portTaken: /cannot bind socket/,
-    url: ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
-    args: (seat) => ["-db", "-f", fileOf(seat)],
-    env: () => ({}),
-    wipe: (seat) => writeFile(fileOf(seat), configOf(seat, targets)),
-    answers: async (seat) => (await statisticsOf(seat)).includes(seat.token),
-  });
+  const started = await start(
+    ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
+    ({ port }) => [
+      `bind 127.0.0.1:${port}`,
+      "option httpchk",
+      "http-check expect status 200",
+      "default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions",
+      ...targets.map((each) => `server ${each.name} 127.0.0.1:${each.port} check port ${each.apiPort}`),
+    ],
+  );
 
   return Object.assign(started.running, {
     async targetsInUse() {
@@ -38,7 +39,55 @@ export async function startHaproxy(targets: readonly Target[]): Promise<RunningH
   });
 }
 
-function configOf({ port, furtherPorts: [statisticsPort], token }: Seat, targets: readonly Target[]): string {
+/** Terminates TLS, and balances in the least convenient way: a form never reaches the instance that rendered it. */
+export async function startReverseProxy(options: {
+  readonly getPort: number;
+  readonly postPort: number;
+  readonly rules: readonly string[];
+}): Promise<RunningServer> {
+  const { running } = await start(
+    ({ port }) => `https://locks.internal:${port}`,
+    ({ port, dir }) => [
+      "mode http",
+      `bind 127.0.0.1:${port} ssl crt ${bundleCertificate(dir)} alpn h2,http/1.1`,
+      ...options.rules,
+      "use-server post if METH_POST",
+      `server get 127.0.0.1:${options.getPort}`,
+      `server post 127.0.0.1:${options.postPort} weight 0`,
+    ],
+  );
+  return running;
+}
+
+/** HAProxy expects the certificate and its key in one file. Returns its path. */
+function bundleCertificate(dir: string): string {
+  const file = join(dir, "bundle.pem");
+  writeFileSync(
+    file,
+    Buffer.concat(["server.pem", "server.key"].map((name) => readFileSync(certificate(name)))),
+  );
+  return file;
+}
+
+function start(
+  url: (seat: Seat) => string,
+  listenerOf: (seat: Seat) => readonly string[],
+): ReturnType<typeof startKind> {
+  const fileOf = ({ dir }: Seat): string => join(dir, "haproxy.cfg");
+  return startKind({
+    server: "haproxy",
+    furtherPorts: 1,
+    keepsData: true,
+    portTaken: /cannot bind socket/,
+    url,
+    args: (seat) => ["-db", "-f", fileOf(seat)],
+    env: () => ({}),
+    wipe: (seat) => writeFile(fileOf(seat), configOf(seat, listenerOf(seat))),
+    answers: async (seat) => (await statisticsOf(seat)).includes(seat.token),
+  });
+}
+
+function configOf({ furtherPorts: [statisticsPort], token }: Seat, listener: readonly string[]): string {
   return `global
   maxconn 100
   nbthread 1
@@ -55,11 +104,7 @@ listen statistics
   bind 127.0.0.1:${statisticsPort}
   stats uri /
 listen ${token}
-  bind 127.0.0.1:${port}
-  option httpchk
-  http-check expect status 200
-  default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions
-${targets.map((each) => `  server ${each.name} 127.0.0.1:${each.port} check port ${each.apiPort}`).join("\n")}
+  ${listener.join("\n  ")}
 `;
 }
 
