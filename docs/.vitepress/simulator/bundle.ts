@@ -36,7 +36,7 @@ export function simulatorBundle(): Plugin {
 
 /** A module with the same exports, each of which throws if it is called. */
 function withoutImplementation(code: string): string {
-  const exported = code.matchAll(/^export (?:async )?(?:function|class|const) (\w+)/gm);
+  const exported = code.matchAll(/^export (?:async )?(?:function\*?|class|const) (\w+)/gm);
   const aliases = [...exported].map(([, name]) => `omitted as ${name}`);
   return `function omitted() { throw new Error("not available in the simulator"); }\nexport { ${aliases.join(", ")} };`;
 }
