@@ -222,7 +222,7 @@ test.for([
   const pool = connect();
   let requests = 0;
   for (let round = 0; round < 4; round++) {
-    for (let i = 0; i < 8; i++) void pool.use((client) => client.ask(++requests <= 4 ? firstMs : laterMs));
+    for (let i = 0; i < 8; i++) void pool.use((client) => client.ask(++requests <= 9 ? firstMs : laterMs));
     await pass(1_500);
   }
   expect(network.dials).toHaveLength(dials);
