@@ -37,6 +37,7 @@ import {
   unsuccessfulMs,
 } from "../protocol/run-request.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
+import { noQuorumText } from "../locker/query/condition.js";
 import { checkPerson, learnMembership, noQuorumError, readFromAll } from "./jobs.js";
 
 /** Options for `Admin.requestRun`. */
@@ -366,7 +367,9 @@ class PendingRequest {
 
   #doubt(verdict: JobSnapshot["verdict"]): string {
     const cause =
-      verdict === "unknown" ? "the backends have restarted or changed" : "too few backends are responding";
+      verdict === "unknown"
+        ? "the backends have restarted or changed"
+        : `there is ${noQuorumText(this.#core)}`;
     return `may have started, but ${cause}. The request expires at ${formatTime(this.#request.deadlineMs)}`;
   }
 

@@ -23,7 +23,7 @@ export function explainedByOutage(locker: Locker, error: unknown): unknown {
   if (error instanceof NoQuorumError || error instanceof QuarantinedError) return error;
 
   const isCovered = error instanceof BackendError && isDown(locker, error.backend);
-  const text = isCovered ? outage.text : `${explain(error).line}; ${outage.text}`;
+  const text = isCovered ? outage.text : `${outage.text}; ${explain(error).line}`;
   return new CommandLineError(EXIT.unavailable, text, { cause: error });
 }
 

@@ -12,5 +12,5 @@ export function failureText(locker: Locker, error: unknown): string {
   const text = withRemedy(error.message, [error]);
   const outage = outageOf(locker);
   if (outage === undefined || outage.hasQuorum) return text;
-  return isDown(locker, error.backend) ? outage.text : `${text}; ${outage.text}`;
+  return isDown(locker, error.backend) ? outage.text : `${outage.text}; ${text}`;
 }

@@ -6,6 +6,7 @@ import {
   backendStatus,
   findingStatus,
   latencyText,
+  outageText,
   problemsFirst,
   quorumStatus,
 } from "../summary/backend-summary.js";
@@ -77,6 +78,7 @@ export function overviewPage(
     jobs: statusOf(jobs, jobsStatus),
     locks: statusOf(locks, locksStatus),
   };
+  const outage = health.value && outageText(health.value);
   const headline = Object.values(statuses).find(({ tone }) => tone === "bad")?.text;
 
   return documentOf(
@@ -85,6 +87,7 @@ export function overviewPage(
     html`<nav class="tiles" aria-label="Summary">
         ${tile("Backends", statuses.backends)}${tile("Jobs", statuses.jobs)}${tile("Locks", statuses.locks)}
       </nav>
+      <div>${outage !== undefined && notice(statuses.backends, html`${outage}`)}</div>
       ${section("Backends", health, backendsTable)}
       ${section("Jobs", jobs, (all) => jobsTable(context, all, listing.value?.offers))}
       ${section("Locks", locks, (found) => locksTable(context, found))}`,
@@ -97,13 +100,14 @@ export function jobPage(
   { value: health }: Reading<CheckReport>,
   details: Reading<JobDetails>,
 ): string {
+  const outage = health && outageText(health);
   const isAtRisk = health !== undefined && health.availability.level !== "good";
   return documentOf(
     context,
     keyText(name),
     html`<p><a id="overview" href="${urlOf(context.token)}">← Overview</a></p>
       <div>
-        ${isAtRisk && notice(quorumStatus(health), html`${status(quorumStatus(health))}: ${health.availability.text}`)}
+        ${isAtRisk && notice(quorumStatus(health), outage === undefined ? html`${status(quorumStatus(health))}: ${health.availability.text}` : html`${outage}`)}
       </div>
       ${section("Job", details, (found) => jobDetails(context, name, found))}`,
   );

@@ -13,7 +13,8 @@ export interface VoteReport {
   readonly backend: string;
   /**
    * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the attempt
-   * did not need this backend (see the option `fanOut`).
+   * did not need this backend (see the option `fanOut`). "not-awaited": the backend is responding, but the others had
+   * already decided the attempt.
    */
   readonly vote:
     | "granted"
@@ -23,6 +24,7 @@ export interface VoteReport {
     | "confirmed"
     | "fault"
     | "no-answer"
+    | "not-awaited"
     | "not-asked";
   /** Milliseconds from the attempt's first request to this backend's response, or until the attempt stopped waiting. */
   readonly elapsedMs: number;

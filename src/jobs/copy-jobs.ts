@@ -10,7 +10,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { BackendError, type BackendErrorCode } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
-import { jobRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
+import { optionalRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
 import { query } from "../locker/query/query.js";
 import { NO_JOB } from "../protocol/job-record.js";
 import { hasLapsed } from "../protocol/job-retention.js";
@@ -95,7 +95,7 @@ async function copyJob(
   // A resume could be written while the reads are under way, so they only confirm the pause as of their start.
   const nowMs = clockWatch.timeOfDayMs();
   const answers = await Promise.all(
-    members.map((endpoint) => query(core, endpoint, (session) => jobRequest(session.readJob(name)))),
+    members.map((endpoint) => query(core, endpoint, (session) => optionalRequest(session.readJob(name)))),
   );
 
   const replies = answers.map((answer) => (answer.kind === "reply" ? answer.reply : "fault"));
@@ -124,7 +124,9 @@ async function copyJob(
   // A server that is joining may soon have the only copy.
   const update = { record, claimAgeMs, mustWrite: joining.length > 0 };
   const written = await Promise.all(
-    targets.map((endpoint) => query(core, endpoint, (session) => jobRequest(session.mergeJob(name, update)))),
+    targets.map((endpoint) =>
+      query(core, endpoint, (session) => optionalRequest(session.mergeJob(name, update))),
+    ),
   );
   return [...answers, ...written].flatMap((answer) => (answer.kind === "fault" ? [answer.error] : []));
 }

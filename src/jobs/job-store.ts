@@ -6,7 +6,7 @@ import { InvalidKeyError, formatValue } from "../errors/errors.js";
 import { checkKey } from "../keys.js";
 import { mayBeHeld } from "../locker/query/holders.js";
 import { gather, pagesOn } from "../locker/query/query.js";
-import { jobRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
+import { optionalRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
 import type { LockerCore } from "../locker/core.js";
 import type { JobObservation } from "../locker/report/job.js";
 import type { JobCopy, JobUpdate } from "../protocol/job-copy.js";
@@ -93,7 +93,7 @@ export function readJob(core: LockerCore, name: string, options: ReadOptions): P
   const voters = membership.listedMembers();
 
   const read = async (session: BackendSession): Promise<{ copy: JobCopy; receivedAt: Instant }> => ({
-    copy: await jobRequest(isReadOnly ? session.peekJob(name) : session.readJob(name)),
+    copy: await optionalRequest(isReadOnly ? session.peekJob(name) : session.readJob(name)),
     receivedAt: system.now(),
   });
 
@@ -151,9 +151,7 @@ export function readJob(core: LockerCore, name: string, options: ReadOptions): P
 /** Rejects with the backend's fault, or with `CLOSED`. */
 export async function jobNamesOn(core: LockerCore, endpoint: Endpoint): Promise<readonly string[]> {
   const names: string[] = [];
-  for await (const page of pagesOn(core, endpoint, (session, request) =>
-    jobRequest(session.listJobs(request)),
-  )) {
+  for await (const page of pagesOn(core, endpoint, (session, request) => session.listJobs(request))) {
     names.push(...page);
   }
   return names.filter((name) => name !== INBOX);
@@ -171,7 +169,7 @@ export function writeJob(core: LockerCore, name: string, update: JobUpdate): Pro
   const { quorum } = core.membership;
   return gather(
     core,
-    (session) => jobRequest(session.mergeJob(name, update)),
+    (session) => optionalRequest(session.mergeJob(name, update)),
     (replies) => {
       const records = replies.filter((reply) => typeof reply === "object");
       const outstanding = replies.filter((reply) => reply === undefined).length;

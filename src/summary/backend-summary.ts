@@ -1,5 +1,6 @@
 /** The status and order of backends, for the terminal and the dashboard. */
 import { formatMs } from "../config/duration.js";
+import { groupedByText } from "../errors/messages.js";
 import {
   findingsOf,
   type BackendReport,
@@ -10,6 +11,14 @@ import {
 import { printable } from "./text.js";
 import type { Status } from "./tone.js";
 
+/** The topics of the findings that can keep a backend from voting. */
+const VOTING_TOPICS: ReadonlySet<CheckFinding["topic"]> = new Set([
+  "connection",
+  "state",
+  "role",
+  "access",
+  "test-lock",
+]);
 const STATUSES: Readonly<Record<CheckedState, Status>> = {
   voting: { text: "healthy", tone: "good" },
   quarantined: { text: "quarantined", tone: "doubtful" },
@@ -18,6 +27,20 @@ const STATUSES: Readonly<Record<CheckedState, Status>> = {
   unreachable: { text: "unreachable", tone: "bad" },
   duplicate: { text: "duplicate", tone: "bad" },
 };
+
+/** Why there is no quorum, in one line. Undefined if there is one. */
+export function outageText({ availability, backends }: CheckReport): string | undefined {
+  if (availability.level !== "problem") return undefined;
+  const causes = backends.flatMap(({ backend, state, findings }) => {
+    // A backend that answers may still be unable to grant a lock.
+    const cause = findings.find(
+      ({ level, topic }) =>
+        VOTING_TOPICS.has(topic) && (level === "problem" || (topic === "state" && state !== "voting")),
+    );
+    return cause === undefined ? [] : [{ backend, text: cause.text }];
+  });
+  return printable(`No quorum: ${groupedByText(causes).join("; ") || availability.text}`);
+}
 
 /** A stable sort. */
 export function problemsFirst<T>(

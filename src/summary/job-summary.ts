@@ -5,6 +5,7 @@
 import { formatMs } from "../config/duration.js";
 import { INTERRUPTED_REASON } from "../jobs/run-tracker.js";
 import type { JobProblem, JobReport, RunReport } from "../locker/report/job.js";
+import { MAX_RUNS } from "../protocol/job-record.js";
 import { ageText, keyText, printable, roughMs, timeText } from "./text.js";
 import type { Status } from "./tone.js";
 
@@ -168,6 +169,8 @@ function reasonText({ outcome, reason }: Pick<RunReport, "outcome" | "reason">):
 
 function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
   const activity = job.state === "running" || job.state === "retrying" ? OUTCOMES[job.state] : undefined;
+  if (problem === "skipped" && job.state === "running" && blockedRuns(job) > 0)
+    return { text: `running for ${runningFor(job)}`, tone: "bad" };
   if (problem !== undefined) {
     const word = problem === "failed" ? OUTCOMES[job.lastFailure?.outcome ?? "failed"].text : problem;
     return { text: activity === undefined ? word : `${word}, ${activity.text}`, tone: "bad" };
@@ -182,7 +185,7 @@ function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
 function problemText(job: JobReport, problem: JobProblem): string {
   switch (problem) {
     case "hung":
-      return `timed out, but is still running on ${keyText(job.lastRun?.label ?? "")}; stop that process`;
+      return `timed out, but is ${overrunText(job)}; stop that process`;
     case "blocked":
       return `blocked until ${timeText(job.scheduledAt)} by an incorrect clock; fix the clock, then run jobs --forget NAME`;
     case "overdue":
@@ -190,12 +193,34 @@ function problemText(job: JobReport, problem: JobProblem): string {
     case "failed":
       return resultText(job.lastFailure ?? { outcome: "failed", reason: job.lastRun?.reason });
     case "skipped": {
+      if (blockedRuns(job) > 0 && job.state === "running") return overrunText(job);
       const reason = job.runs.find(({ outcome }) => outcome === "skipped")?.reason ?? "";
       return `skipped the run of ${timeText(job.skippedAt)}: ${printable(reason)}`;
     }
     case "corrupt":
       return `${printable(job.corruption ?? "")}; the next run replaces it`;
   }
+}
+
+/** Such as "still running on web-3 after 3h5m, and has blocked 3 runs". */
+function overrunText(job: JobReport): string {
+  const text = `still running on ${keyText(job.lastRun?.label ?? "")} after ${runningFor(job)}`;
+  const count = blockedRuns(job);
+  if (count === 0) return text;
+  // Once the skips fill the history, the older ones drop out of it.
+  return `${text}, and has blocked ${count >= MAX_RUNS - 1 ? "at least " : ""}${count} ${count === 1 ? "run" : "runs"}`;
+}
+
+function runningFor({ lastRun }: JobReport): string {
+  return lastRun?.startedAt === undefined ? "?" : ageText(lastRun.startedAt);
+}
+
+/** The recorded skips of times that fell due after the last run had started. */
+function blockedRuns({ runs, lastRun }: JobReport): number {
+  const startedMs = lastRun?.startedAt?.getTime() ?? Infinity;
+  return runs.filter(
+    ({ outcome, scheduledAt }) => outcome === "skipped" && (scheduledAt?.getTime() ?? 0) > startedMs,
+  ).length;
 }
 
 function pauseText({ pausedAt, pausedBy = "", pausedUntil, pauseReason }: JobReport): string | undefined {

@@ -73,6 +73,8 @@ export function summarizeLock(report: KeyReport): LockSummary {
 
 /** Such as "12 locks, 3 waiting". */
 export function locksStatus({ reports, truncated, complete }: FoundLocks): Status {
+  if (reports.length === 0 && !complete) return { text: "locks unknown", tone: "doubtful" };
+
   const waiting = reports.reduce((sum, { waiters }) => sum + waiters, 0);
   const isPartial = truncated || !complete;
   const count = `${isPartial ? "at least " : ""}${reports.length} ${reports.length === 1 ? "lock" : "locks"}`;

@@ -77,7 +77,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "TLS on a port without it",
     make: ({ url }) => ({ url: url.replace("redis:", "rediss:") }),
-    says: /that port does not use TLS: correct the port, or disable TLS\)\)$/,
+    says: /that port does not use TLS: correct the port, or disable TLS\)$/,
   },
   {
     name: "an expired certificate",
@@ -90,7 +90,7 @@ const ON_REDIS: readonly Mistake[] = [
       const renewed = { key: readFileSync(pem("server.key")), cert: readFileSync(pem("server.pem")) };
       return { url, fix: () => secure.setSecureContext(renewed) };
     },
-    says: /renew the server's certificate\)\)$/,
+    says: /renew the server's certificate\)$/,
   },
   {
     name: "a wrong password",
@@ -127,12 +127,12 @@ const ON_REDIS: readonly Mistake[] = [
     make: ({ port }) => ({
       fix: () => respCall({ port, timeoutMs: 5_000 }, ["CONFIG", "SET", "min-replicas-to-write", "0"]),
     }),
-    says: /start its replicas, or lower min-replicas-to-write\)\)$/,
+    says: /start its replicas, or lower min-replicas-to-write\)$/,
   },
   {
     name: "a database that the server does not have",
     make: ({ url }) => ({ url: `${url}/99` }),
-    says: /it has no such database .*create it, or correct the address\)\)$/,
+    says: /it has no such database .*create it, or correct the address\)$/,
   },
   {
     name: "a server of a Redis Cluster",
@@ -144,7 +144,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a Sentinel or a proxy, which know no scripts",
     args: ["--rename-command", "EVAL", "x", "--rename-command", "EVALSHA", "y"],
     make: async (_, started) => ({ correct: (await started("redis-7")).url }),
-    says: /\(it does not support scripts \(ERR unknown command 'eval(sha)?'\) \(connect to the server directly, .*\)\)$/,
+    says: /: it does not support scripts \(ERR unknown command 'eval(sha)?'\) \(connect to the server directly, .*\)$/,
   },
   {
     name: "a user who may not run scripts",
@@ -154,7 +154,7 @@ const ON_REDIS: readonly Mistake[] = [
       await allow("-@scripting")();
       return { url: server.url.replace("//", "//app:pw@"), fix: allow("+@scripting") };
     },
-    says: /no permissions to run the 'eval(sha)?' command\)\); grant the user the required permissions: \S+$/,
+    says: /no permissions to run the 'eval(sha)?' command\); grant the user the required permissions: \S+$/,
   },
   {
     name: "a full disk",
@@ -226,7 +226,7 @@ function onSql(
     {
       name: "a database that does not exist",
       make: ({ url }) => ({ url: url.replace(/\/\w+$/, "/nope") }),
-      says: /it has no such database .*create it, or correct the address\)\)$/,
+      says: /it has no such database .*create it, or correct the address\)$/,
     },
     {
       name: "a wrong user name or password",
@@ -294,7 +294,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
         );
         return { url: as(url, "app"), fix: () => askPostgres(url, `DROP POLICY tenants ON ${table}`) };
       },
-      says: /policy "tenants".*\(drop that policy, or exempt the lock's user from it\)\)$/,
+      says: /policy "tenants".*\(drop that policy, or exempt the lock's user from it\)$/,
     },
   ],
   mariadb: onSql("mariadb", askMysql),
@@ -302,21 +302,21 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
     {
       name: "a table that was not created",
       make: ({ url }) => ({ url: `${url}?table=other` }),
-      says: /it has no such table .*\(create it: \S+\/adapters\/dynamodb\)\)$/,
+      says: /it has no such table .*\(create it: \S+\/adapters\/dynamodb\)$/,
     },
   ],
   zookeeper: [
     {
       name: "a chroot that is not there",
       make: ({ url }) => ({ url: `${url}/app/locks` }),
-      says: /it has no such chroot .*\(create it, or correct the address\)\)$/,
+      says: /it has no such chroot .*\(create it, or correct the address\)$/,
     },
   ],
   "mongodb-8": [
     {
       name: "the name of another replica set",
       make: ({ url }) => ({ url: `${url}/?replicaSet=other` }),
-      says: /it is not in the replica set other \(correct replicaSet in its address\)\)$/,
+      says: /it is not in the replica set other \(correct replicaSet in its address\)$/,
     },
     {
       name: "a wrong password",
@@ -336,12 +336,12 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
       make: async ({ port }) => ({
         url: `etcd://127.0.0.1:${await listening(tlsBefore(port, readFileSync(pem("expired.pem"))))}`,
       }),
-      says: /it may require TLS, or another service may be using that port\)\)$/,
+      says: /it may require TLS, or another service may be using that port\)$/,
     },
     {
       name: "TLS on a port without it",
       make: ({ url }) => ({ url: url.replace("etcd:", "etcds:") }),
-      says: /perhaps that port does not use TLS: correct the port, or disable TLS\)\)$/,
+      says: /perhaps that port does not use TLS: correct the port, or disable TLS\)$/,
     },
     {
       name: "a password, though it has none",

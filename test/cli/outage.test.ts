@@ -38,7 +38,7 @@ await describeWithServer("redis-7", "with backends down", (server) => {
 
     expect(skipped).toMatchObject({ code: 0, stderr: "" });
     const warning =
-      /^quorum-lock: warning: c is unavailable \(2 of 3 voting, 2 needed\): backend c: .*ECONNREFUSED.*\n$/;
+      /^quorum-lock: warning: c is unavailable \(2 of 3 voting, 2 needed\): c: .*ECONNREFUSED.*\n$/;
     expect(others).toEqual(
       OPERATOR_COMMANDS.map((command) => ({ command, code: 0, stderr: expect.stringMatching(warning) })),
     );
@@ -56,11 +56,8 @@ await describeWithServer("redis-7", "with backends down", (server) => {
     for (const { command, code, stderr } of results) {
       const lastLine = stderr.trimEnd().split("\n").at(-1);
       expect(code, `${command}: ${stderr}`).toBe(69);
-      expect(lastLine, command).toMatch(
-        /no quorum \([01] of 3 voting, 2 needed\)|too few backends responded/,
-      );
-      for (const name of ["b", "c"])
-        expect(lastLine, command).toMatch(new RegExp(`backend ${name}: | ${name} failed`));
+      expect(lastLine, command).toMatch(/no quorum \([01] of 3 voting, 2 needed\)|no quorum for lock/);
+      for (const name of ["b", "c"]) expect(lastLine, command).toMatch(new RegExp(`[:;] ${name}: `));
     }
   });
 });

@@ -71,8 +71,9 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expect(early).toMatch(
       /2 of 5 left, 3 needed: the lock cannot be renewed, and will be lost unless the backends recover$/,
     );
-    expect(line).toMatch(/too few backends responded in time for lock "k"/);
-    for (const each of servers.slice(0, 3)) expect(line).toContain(`127.0.0.1:${each.port} failed`);
+    expect(line).toMatch(/no quorum for lock "k"/);
+    for (const each of servers.slice(0, 3))
+      expect(line).toMatch(new RegExp(`127.0.0.1:${each.port}(:|,| and) `));
     // SIGTERM comes first. On a busy machine the watchdog sends one, too.
     expect(run.stdout()).toMatch(/^(SIGTERM\n)+$/);
   });
@@ -130,8 +131,8 @@ await describeWithServer("redis-6", "quorum-lock run on servers that are too old
     for (const each of servers) await each.cli("EVAL", "redis.setresp = nil", 0);
     const run = cli(runArgs(servers, "--key k --wait 5s", ["true"]));
     expect(await run.exited).toBe(69);
-    const reason = "failed (the server is too old: upgrade to Redis 6 or later, or to Valkey)";
-    const named = servers.filter(({ port }) => run.stderr().includes(`:${port} ${reason}`));
+    const reason = "the server is too old: upgrade to Redis 6 or later, or to Valkey";
+    const named = servers.filter(({ port }) => new RegExp(`:${port}[^;]*: ${reason}`).test(run.stderr()));
     expect(named.length, run.stderr()).toBeGreaterThanOrEqual(2);
   });
 });

@@ -29,7 +29,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const line = await refusal(run, 69);
     expect(performance.now() - startedMs).toBeLessThan(50_000);
     for (const { port } of servers.slice(0, 2))
-      expect(line).toContain(`127.0.0.1:${port} failed (wrong username`);
+      expect(line).toMatch(new RegExp(`127.0.0.1:${port}[^;]*: wrong username`));
     expect(line).toMatch(/check the username and password$/);
   });
 

@@ -1,7 +1,13 @@
 /** Formats the report of `check` for a terminal. */
 import { coloursOfStdout, wrapped } from "../output/terminal.js";
 import { printable } from "../../summary/text.js";
-import { backendStatus, latencyText, plural, problemsFirst } from "../../summary/backend-summary.js";
+import {
+  backendStatus,
+  latencyText,
+  outageText,
+  plural,
+  problemsFirst,
+} from "../../summary/backend-summary.js";
 import {
   findingsOf,
   type BackendReport,
@@ -18,7 +24,9 @@ export function checkReportText(report: CheckReport): string {
     ...report.backends.map((each) => ({ title: titleOf(each), findings: each.findings })),
     { title: "Summary", findings: report.overall },
   ];
+  const outage = outageText(report);
   return [
+    ...(outage === undefined ? [] : [bad(outage), ""]),
     ...problemsFirst(sections, ({ findings }) => findings).flatMap(({ title, findings }) => [
       bold(title),
       ...findingLines(findings),

@@ -2,16 +2,11 @@
  * Reports on stderr when backends fail or recover during a run, so that the first failure is noticed before a
  * second one loses the lock. Also aborts a wait that cannot succeed.
  */
-import {
-  LASTING_FAULTS,
-  NoQuorumError,
-  messageWithoutBackend,
-  type BackendError,
-  type VoteReport,
-} from "../../errors/errors.js";
+import { LASTING_FAULTS, NoQuorumError, messageWithoutBackend } from "../../errors/errors.js";
 import type { Locker } from "../../api/locker.js";
 import type { ResolvedOptions } from "../../options/locker.js";
 import { printError } from "../output/terminal.js";
+import { conditionsOf } from "../../summary/outage.js";
 
 /** A change counts once two polls agree, because one outage causes several faults in quick succession. */
 const POLL_INTERVAL_MS = 300;
@@ -22,8 +17,6 @@ export class Redundancy {
   readonly #locker: Locker;
   readonly #needed: number;
   readonly #key: string;
-  /** The last fault of each backend. */
-  readonly #faults = new Map<string, BackendError>();
   /** The backends that the last report listed as down. */
   #reported: readonly string[] = [];
   #reportedAtMs = Number.NEGATIVE_INFINITY;
@@ -34,7 +27,6 @@ export class Redundancy {
     this.#locker = locker;
     this.#needed = deployment.quorum;
     this.#key = key;
-    locker.on("backendError", ({ backend, error }) => this.#faults.set(backend, error));
   }
 
   /** Returns a signal that aborts when persistent faults, such as a wrong password, rule out a quorum. */
@@ -43,12 +35,7 @@ export class Redundancy {
     const startedMs = performance.now();
     this.#watch(() => {
       const elapsedMs = performance.now() - startedMs;
-      const votes = this.#locker.status().backends.map(({ backend, state }): VoteReport => {
-        // A quarantined backend is responding again, so its last fault is out of date.
-        const error = state === "faulty" ? this.#faults.get(backend) : undefined;
-        if (error === undefined) return { backend, vote: "no-answer", elapsedMs };
-        return { backend, vote: "fault", elapsedMs, code: error.code, error };
-      });
+      const votes = conditionsOf(this.#locker);
       // The locker itself rejects with DEPLOYMENT_MISMATCH for mismatched settings.
       const mayAnswer = votes.filter(
         ({ code }) => code === undefined || !LASTING_FAULTS.has(code) || code === "BACKEND_METADATA_MISMATCH",
@@ -114,10 +101,13 @@ export class Redundancy {
   }
 
   #failureText(name: string): string {
-    const { state, cause } = this.#locker.status().backends.find(({ backend }) => backend === name) ?? {};
+    const {
+      vote,
+      cause,
+      error: fault,
+    } = conditionsOf(this.#locker).find(({ backend }) => backend === name) ?? {};
     if (cause === "eviction") return `backend ${name} evicts keys and is quarantined`;
-    if (state === "quarantined") return `backend ${name} may have lost its data and is quarantined`;
-    const fault = this.#faults.get(name);
+    if (vote === "quarantined") return `backend ${name} may have lost its data and is quarantined`;
     // A backend is only faulty without a fault if its address now resolves to another backend's server.
     return `backend ${name} failed (${fault === undefined ? "same server as another" : messageWithoutBackend(fault)})`;
   }

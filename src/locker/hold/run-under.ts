@@ -38,7 +38,11 @@ export async function releaseAfter<T>(
   const loss = lossOf(lease);
   await release();
   if (loss === undefined || loss.reason === "released") return result;
-  throw new LeaseLostError(loss, loss.reason, { blockedMs: loss.blockedMs, job: { result } });
+  throw new LeaseLostError(loss, loss.reason, {
+    blockedMs: loss.blockedMs,
+    outage: loss.outage,
+    job: { result },
+  });
 }
 
 /** The error that `assertHeld(forMs)` would throw, or undefined if the lease is valid for that long. */

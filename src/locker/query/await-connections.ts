@@ -7,6 +7,8 @@ import { elapsedMs } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { anyOf, createInterruption, either, sleep, type Interruption } from "../time/waiting.js";
+import { availabilityOf } from "./condition.js";
+import { causesText } from "../../errors/messages.js";
 
 /** A longer silence looks like a hang. */
 const WARN_AFTER_MS = 1_000;
@@ -43,22 +45,28 @@ export async function awaitConnections(
 
 /** Resolves when one of the endpoints' dials has ended, or after `withinMs`. Warns if that takes long. @internal */
 export async function nextDialEnds(
-  { system, reporter }: LockerCore,
+  core: LockerCore,
   endpoints: readonly Endpoint[],
   interruption: Interruption,
   withinMs: number = Infinity,
 ): Promise<void> {
+  const { system, reporter } = core;
   const dials = endpoints.flatMap((endpoint) => endpoint.pendingDial() ?? []);
   const ended = createInterruption();
   void Promise.race(dials.map((dial) => dial.ended)).then(() => ended.interrupt());
 
   const warnInMs = Math.max(0, WARN_AFTER_MS - Math.max(...dials.map(({ forMs }) => forMs)));
   const warn = (): void => {
+    // If the other backends have failed, the slow one is not the main problem.
+    const { hasQuorum, impaired } = availabilityOf(core);
+    const failed = impaired.filter(({ backend }) => endpoints.every((slow) => slow.backend.name !== backend));
+    const causes = hasQuorum || failed.length === 0 ? "" : `${causesText(failed)}; `;
+
     for (const endpoint of endpoints) {
       const dial = endpoint.pendingDial();
       if (dial === undefined) continue;
       const backend = endpoint.backend.name;
-      const message = `waiting to connect to ${backend}: ${dial.waitingFor} has not finished yet`;
+      const message = `${causes}waiting to connect to ${backend}: ${dial.waitingFor} has not finished yet`;
       reporter.warnOnce({ code: "SLOW_CONNECTION", message, backend });
     }
   };

@@ -2,7 +2,7 @@
 import type { BackendSession, ListPage, PageRequest, PeekReply, StatusReply } from "../../store/backend.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { BackendError, ClosedError } from "../../errors/errors.js";
-import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
+import { answersDeadlineMs, optionalRequest, type Endpoint } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 import { Deadline } from "../time/waiting.js";
 
@@ -127,7 +127,7 @@ export async function* pagesOn(
   for (let pages = 0; pages < MAX_PAGES; pages++) {
     const from = cursor;
     const answer = await query(core, endpoint, (session) =>
-      readPage(session, { cursor: from, pageSize: PAGE_SIZE }),
+      optionalRequest(readPage(session, { cursor: from, pageSize: PAGE_SIZE })),
     );
     if (answer.kind === "fault") throw answer.error;
     yield answer.reply.keys;

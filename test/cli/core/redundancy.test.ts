@@ -9,6 +9,8 @@ import { Redundancy } from "../../../src/cli/run/redundancy.ts";
 
 const reported = vi.hoisted(() => [] as string[]);
 vi.mock("../../../src/cli/output/terminal.ts", () => ({ printError: (line: string) => reported.push(line) }));
+const conditionsOf = vi.hoisted(() => vi.fn<() => readonly object[]>());
+vi.mock("../../../src/summary/outage.ts", () => ({ conditionsOf }));
 
 /** Two polls. */
 const SETTLED_MS = 600;
@@ -29,12 +31,19 @@ interface Stage {
 
 /** Five backends, a to e, with a quorum of three. `absent` never answered. */
 function stage({ absent = "" } = {}): Stage {
-  let onFault: (event: LockerEvents["backendError"]) => void = () => undefined;
+  const faults = new Map<string, BackendError>();
+  const onFault = ({ backend, error }: LockerEvents["backendError"]): void => void faults.set(backend, error);
   const states = new Map<string, BackendStatus["state"]>(
     ["a", "b", "c", "d", "e"].map((name) => [name, "voting"]),
   );
+  conditionsOf.mockImplementation(() =>
+    [...states].map(([backend, state]) => {
+      const error = faults.get(backend);
+      if (state === "faulty") return { backend, vote: "fault", code: error?.code, error };
+      return { backend, vote: state === "quarantined" ? state : "not-awaited" };
+    }),
+  );
   const locker = {
-    on: (_name: string, listener: typeof onFault) => void (onFault = listener),
     status: () => ({
       backends: [...states].map(([backend, state]) => ({
         backend,
@@ -176,6 +185,6 @@ test("gives up a wait when so many refuse the password that no quorum is left, a
     "b fault",
     "c fault",
     "d fault",
-    "e no-answer",
+    "e not-awaited",
   ]);
 });

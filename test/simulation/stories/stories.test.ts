@@ -29,6 +29,7 @@ const VOTES: Readonly<Record<VoteReport["vote"], string>> = {
   quarantined: "may not vote",
   fault: "no answer",
   "no-answer": "no answer yet",
+  "not-awaited": "not awaited",
   "not-asked": "not asked",
 };
 const NEWS: { readonly [Name in LockerEventName]?: (event: LockerEvents[Name]) => string } = {

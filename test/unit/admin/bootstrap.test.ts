@@ -116,8 +116,8 @@ describe("first contact with a new deployment", () => {
 
 describe("bootstrap()", () => {
   it.each([
-    ["hang", /b2 failed \(timed out after/],
-    ["kill", /b2 failed \(connection refused\)/],
+    ["hang", /b2: timed out after/],
+    ["kill", /b2: connection refused/],
   ] as const)("rejects with NO_QUORUM and the cause after the %s of a backend", async (fault, words) => {
     const stage = createStage();
     const { locker, links } = stage.client({ restartGuard: "strict" });
@@ -135,7 +135,7 @@ describe("bootstrap()", () => {
     starting.catch(() => undefined);
     await stage.time.advance(7);
     links[1]?.hang();
-    expect((await stage.error(starting)).message).toMatch(/b2 failed \(timed out after/);
+    expect((await stage.error(starting)).message).toMatch(/b2: timed out after/);
   });
 
   it("rejects with CLOSED after close()", async () => {

@@ -79,7 +79,7 @@ describe("forceRelease", () => {
     const error = (await stage.error(forced)) as NoQuorumError;
     expect(error).toBeInstanceOf(NoQuorumError);
     expect(error.votes.map(({ vote }) => vote)).toEqual(["fault", "fault", "confirmed"]);
-    expect(error.message).toMatch(/retry once they respond.*b3 confirmed/);
+    expect(error.message).toMatch(/b3 confirmed.*retry once they respond/);
   });
 
   it("is not confirmed by non-members", async () => {

@@ -190,3 +190,18 @@ test.each([
   [17.4 * HOUR_MS, "17h"],
   [400 * 24 * HOUR_MS, "400d"],
 ])("%i ms is roughly %s", (ms, text) => expect(roughMs(ms)).toBe(text));
+
+test.each([
+  [1, "1 run"],
+  [3, "3 runs"],
+  [9, "at least 9 runs"],
+])("a run that has caused %i skips shows its age and what it has blocked", (count, blocked) => {
+  const lastRun = run({ outcome: "running", endedAt: undefined });
+  const skips = Array.from({ length: count }, (_, i) =>
+    run({ outcome: "skipped", scheduledAt: at(-i * 60_000) }),
+  );
+  const row = jobRow(job("sync", [...skips, lastRun], { lastRun, state: "running", problems: ["skipped"] }));
+
+  expect(row.status).toEqual({ text: "running for 7h", tone: "bad" });
+  expect(row.problems).toEqual([`still running on web-1:4121 after 7h, and has blocked ${blocked}`]);
+});

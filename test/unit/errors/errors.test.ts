@@ -65,9 +65,7 @@ it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
     const error = (await stage.error(program())) as NoQuorumError;
     const lines = uncaught(error);
     expect(lines[0]).toBe(`NoQuorumError: ${error.message}`);
-    expect(error.message).toMatch(
-      /b1 failed \(connection refused.*b3 failed .*; check that the server is running/,
-    );
+    expect(error.message).toMatch(/b1, b2 and b3: connection refused.*; check that the server is running/);
     expect(lines.length).toBeLessThan(20);
     expect(Object.getPrototypeOf(error)).toBe(NoQuorumError.prototype);
     expect({ ...(error as object) }).toMatchObject({ code: "NO_QUORUM", key: "invoice:42" });
@@ -106,7 +104,7 @@ it("a message that only resembles our advice is not mistaken for it", () => {
   const data = { key: "k", votes, attempts: 1, waitedMs: 0, retryAfterMs: undefined };
 
   expect(error).toMatchObject({ detail, remedy: undefined, statement: undefined });
-  expect(new NoQuorumError(data).message.endsWith(`a failed (${detail})`)).toBe(true);
+  expect(new NoQuorumError(data).message).toBe(`no quorum for lock "k" (one attempt): a: ${detail}`);
 });
 
 it("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
@@ -122,5 +120,5 @@ it("an attempt whose grants came too late doesn't claim that the backends were s
   process.stall(2_000);
 
   const error = await stage.error(acquiring);
-  expect(error.message).toMatch(/^too few backends responded in time for lock "invoice:42".* b1 granted/);
+  expect(error.message).toMatch(/^no quorum for lock "invoice:42".* b1 granted/);
 });

@@ -119,7 +119,7 @@ describe("one backend with another client's settings", () => {
     links[1]?.kill();
     const error = await stage.error(locker.acquire("key"));
     expect(error).toMatchObject({ code: "DEPLOYMENT_MISMATCH", backend: "b1" });
-    expect(error.message).toMatch(/; b2 failed \(/);
+    expect(error.message).toMatch(/; b2( and b3)?: /);
     expect((await stage.error(locker.tryAcquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
     const waiting = locker.acquire("key", { waitMs: 2_000 });
     await stage.time.advance(300);

@@ -505,7 +505,9 @@ describe("a scheduled job", () => {
     const only = host();
     await only.schedule({ cron: "0 3 * * *" });
     await time.advance(HOUR / 4);
-    expect(only.warnings).toEqual([expect.stringContaining("too few backends are responding")]);
+    expect(only.warnings).toEqual([
+      expect.stringMatching(/scheduled jobs are on hold: no quorum: .*not to be reached/),
+    ]);
   });
 
   it("ends its run before a locker that drains is closed", async () => {

@@ -1,0 +1,218 @@
+/** Crosses the common causes of an outage with the places that report them. The first line names the cause. */
+import { once } from "node:events";
+import { expect } from "vitest";
+import { openLocker } from "../../../src/config/index.ts";
+import type { Locker } from "../../../src/index.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.ts";
+import { waitUntil } from "../../tools/servers/wait-until.ts";
+import type { RunningCli } from "../running-cli.ts";
+import { NEVER, startDashboard } from "../running-dashboard.ts";
+import { askPostgres, test } from "../with-servers.ts";
+
+const PASSWORD = "hunter2-secret";
+
+interface Scene {
+  readonly says: RegExp;
+  readonly cli: (args: readonly string[]) => RunningCli;
+  /** Opens a new locker, whose warnings are collected. */
+  readonly open: () => Promise<{ locker: Locker; firstWarning: () => Promise<string> }>;
+}
+
+interface Place {
+  /** It succeeds on a server that only rejects writes. */
+  readonly onlyReads?: true;
+  readonly report: (scene: Scene) => Promise<string>;
+}
+
+const failure = (call: (locker: Locker) => Promise<unknown>): Place => ({
+  report: async ({ open }) => call((await open()).locker).then(() => "no error", String),
+});
+
+const warning = (call: (locker: Locker) => Promise<unknown>): Place => ({
+  async report({ open }) {
+    const { locker, firstWarning } = await open();
+    // A call that is still waiting rejects when the locker closes.
+    call(locker).catch(() => undefined);
+    return firstWarning();
+  },
+});
+
+const command = (...args: string[]): Place => ({
+  async report({ cli }) {
+    const running = cli(args);
+    await running.exited;
+    return running.stderr() || running.stdout();
+  },
+});
+
+const PLACES: Readonly<Record<string, Place>> = {
+  acquire: failure((locker) => locker.acquire("a", { waitMs: 1_500 })),
+  withLock: failure((locker) => locker.withLock("b", { waitMs: 1_500 }, () => undefined)),
+  runOnce: warning((locker) => locker.runOnce("once", { everyMs: 60_000, waitMs: 1_500 }, () => undefined)),
+  schedule: warning((locker) => locker.schedule("new", NEVER, () => undefined)),
+  runAsLeader: warning((locker) => locker.runAsLeader("leader", {}, () => undefined)),
+  pauseJob: failure((locker) => locker.admin.pauseJob("report")),
+  run: command("run", "--key", "c", "--wait", "1500ms", "--", "true"),
+  "run --once-per": command("run", "--key", "d", "--once-per", "1h", "--wait", "1500ms", "--", "true"),
+  list: { ...command("list"), onlyReads: true },
+  jobs: { ...command("jobs"), onlyReads: true },
+  inspect: { ...command("inspect", "a"), onlyReads: true },
+  check: command("check"),
+  sidecar: {
+    async report({ cli }) {
+      const { stderr } = cli(["serve", "--listen", "0"]);
+      const address = await eventually(() => /listening on (\S+)/.exec(stderr())?.[1]);
+      return (await fetch(`http://${address}/lock?key=e&waitMs=1500`, { method: "POST" })).text();
+    },
+  },
+  dashboard: {
+    async report({ cli, says }) {
+      const { url } = await startDashboard(cli, []);
+      return eventually(async () => {
+        const page = await (await fetch(url)).text();
+        // The dashboard writes nothing, so a server that only rejects writes shows up as a finding.
+        return (/No quorum: [^<]*/.exec(page) ?? says.exec(page))?.[0];
+      });
+    },
+  },
+};
+
+interface Cause<Server> {
+  readonly name: string;
+  readonly says: RegExp;
+  readonly allowsReads?: true;
+  /** The server still extends the locks that it has. */
+  readonly allowsRenewals?: true;
+  readonly make: (server: Server) => Promise<unknown>;
+}
+
+const ON_REDIS: readonly Cause<RunningRedis>[] = [
+  {
+    name: "a wrong password",
+    says: /wrong username or password/,
+    async make(redis) {
+      await redis.cli("ACL", "SETUSER", "default", "resetpass", ">rotated");
+      await redis.cli("CLIENT", "KILL", "USER", "default");
+    },
+  },
+  {
+    name: "no permission",
+    says: /permission|ACL/,
+    make: (redis) => redis.cli("ACL", "SETUSER", "default", "resetkeys"),
+  },
+  {
+    name: "a full server",
+    says: /out of memory/,
+    allowsReads: true,
+    allowsRenewals: true,
+    make: (redis) => redis.cli("CONFIG", "SET", "maxmemory", "1"),
+  },
+  {
+    name: "a read-only server",
+    says: /replica/,
+    allowsReads: true,
+    make: (redis) => redis.cli("REPLICAOF", "127.0.0.1", "1"),
+  },
+  { name: "a refused connection", says: /ECONNREFUSED/, make: (redis) => redis.kill() },
+  {
+    name: "a silent server",
+    says: /timed out|no response|not responded|waiting for the login|the login has not finished/,
+    make: (redis) => redis.freeze(),
+  },
+];
+
+const DISCONNECT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'app'";
+
+const ON_POSTGRES: readonly Cause<string>[] = [
+  {
+    name: "a missing database",
+    says: /database \S+app\S+ does not exist/,
+    make: (url) => askPostgres(url, "DROP DATABASE app WITH (FORCE)"),
+  },
+  {
+    name: "a read-only database",
+    says: /read-only/,
+    allowsReads: true,
+    async make(url) {
+      await askPostgres(url, "ALTER DATABASE app SET default_transaction_read_only = on");
+      await askPostgres(url, DISCONNECT);
+    },
+  },
+];
+
+await describeWithServer("redis-7", "two of three Redis servers", () => {
+  test.for(ON_REDIS)(
+    "every place names $name",
+    { timeout: 240_000 },
+    async (cause, { cli, onTestFinished }) => {
+      const servers = await startRedises(3, {
+        password: PASSWORD,
+        aclLines: [`user default on >${PASSWORD} ~* &* +@all`],
+      });
+      onTestFinished(async () => void (await Promise.all(servers.map((server) => server.stop()))));
+      await expectEverywhere(cause, {
+        cli,
+        backends: servers.map(({ url }) => url),
+        victims: servers.slice(1),
+      });
+    },
+  );
+});
+
+await describeWithServer("postgres", "a single PostgreSQL server", () => {
+  test.for(ON_POSTGRES)("every place names $name", { timeout: 240_000 }, async (cause, { cli, started }) => {
+    const { url } = await started("postgres");
+    await askPostgres(url, "CREATE DATABASE app");
+    await expectEverywhere(cause, { cli, backends: [new URL("/app", url).href], victims: [url] });
+  });
+});
+
+async function expectEverywhere<Server>(
+  cause: Cause<Server>,
+  { cli, backends, victims }: { cli: Scene["cli"]; backends: readonly string[]; victims: readonly Server[] },
+): Promise<void> {
+  const lockers: Locker[] = [];
+  const scene: Scene = {
+    says: cause.says,
+    cli: ([name = "", ...args]) => cli([name, ...backends.flatMap((url) => ["--backend", url]), ...args]),
+    async open() {
+      const locker = await openLocker({ backends, maxBlockMs: 0 });
+      const warnings: string[] = [];
+      lockers.push(locker);
+      locker.on("warning", ({ message }) => warnings.push(message));
+      return { locker, firstWarning: () => eventually(() => warnings[0]) };
+    },
+  };
+  const expectCause = (place: string, text: string): void => {
+    expect.soft(text.split("\n")[0], place).toMatch(cause.says);
+    expect.soft(text, place).not.toMatch(/too few backends (responded|are responding)|memory\(\)/);
+    expect.soft(text, place).not.toContain(PASSWORD);
+  };
+
+  try {
+    const { locker } = await scene.open();
+    await locker.withLock("bootstrap", () => undefined);
+    await (await locker.schedule("report", NEVER, () => undefined)).trigger();
+    const lease = await locker.acquire("held", { ttlMs: 4_000 });
+    const lost = once(lease.signal, "abort");
+    await Promise.all(victims.map(cause.make));
+
+    if (!cause.allowsRenewals) {
+      expectCause("extend", await lease.extend().then(() => "no error", String));
+      await lost;
+      expectCause("a lost lease", String(lease.signal.reason));
+    }
+    const places = Object.entries(PLACES).filter(([, { onlyReads }]) => !(onlyReads && cause.allowsReads));
+    // One at a time. A dozen processes that start together delay the servers' replies beyond the first warning.
+    for (const [name, { report }] of places) expectCause(name, await report(scene).catch(String));
+  } finally {
+    await Promise.all(lockers.map((locker) => locker.close()));
+  }
+}
+
+async function eventually(read: () => Promise<string | undefined> | string | undefined): Promise<string> {
+  let text: string | undefined;
+  await waitUntil({ what: "a report", timeoutMs: 30_000 }, async () => (text = await read()) !== undefined);
+  return text ?? "";
+}
