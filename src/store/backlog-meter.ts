@@ -11,10 +11,13 @@ const NOISE_MS = 50;
 export class BacklogMeter {
   /** The last reply took longer than the distance to the server explains. */
   hasBacklog = false;
+  /** That backlog leaves an extension, which can take three round trips, little time to spare. */
+  hasLongBacklog = false;
   #quickestMs = Infinity;
 
   replied(tookMs: number): void {
     this.#quickestMs = Math.min(this.#quickestMs, tookMs);
     this.hasBacklog = tookMs > 2 * this.#quickestMs + NOISE_MS;
+    this.hasLongBacklog = tookMs > 2 * this.#quickestMs + MAX_HOLD_MS;
   }
 }

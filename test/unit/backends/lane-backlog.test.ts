@@ -55,6 +55,12 @@ test("a full batch doesn't wait", async () => {
   expect(sent()).toEqual(["a", "bcd"]);
 });
 
+test("even a full batch waits if the backlog is long", async () => {
+  const { addInTurns, sent } = await laneAfter(1, 800);
+  await addInTurns("a", "b", "c", "d");
+  expect(sent()).toEqual(["a"]);
+});
+
 test("a request that hangs doesn't block the lane", async () => {
   const { clock, addInTurns, sent } = await laneAfter(1, 200);
   await addInTurns("a", "b");
