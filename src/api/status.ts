@@ -1,0 +1,20 @@
+import type { JobReport } from "../locker/report/job.js";
+import type { BackendStatus, ServersStatus } from "../locker/report/status.js";
+
+/** The state of one locker. */
+export interface LockerStatus {
+  /** Undefined until a backend has reported the membership. */
+  readonly servers: ServersStatus | undefined;
+  /** The number of calls that are acquiring or waiting for a lock, not counting `tryAcquire`. */
+  readonly waiters: number;
+  /** The number of leases held. */
+  readonly leases: number;
+  /**
+   * The jobs that this locker schedules, including their runs on other hosts. A job's status is
+   * refreshed at each of its scheduled times, and between them by the poll (`jobPollIntervalMs`): at least hourly, and
+   * at every poll while metrics are exported.
+   */
+  readonly jobs: readonly JobReport[];
+  /** In the order of the locker's backends. */
+  readonly backends: readonly BackendStatus[];
+}
