@@ -4,7 +4,6 @@ import { optionNames, checkInteger, rejectUnknownOptions } from "../errors/valid
 import { INBOX, inboxSlotOf, observeJob, readJob, writeJob, type JobSnapshot } from "../jobs/job-store.js";
 import { checkRunTime } from "../jobs/schedule-options.js";
 import { formatTime } from "../jobs/warn.js";
-import type { LockerCore } from "../locker/core.js";
 import { mayBeHeld } from "../locker/query/holders.js";
 import { runReport, type RunReport } from "../locker/report/job.js";
 import { either, sleep } from "../locker/time/waiting.js";
@@ -38,6 +37,7 @@ import {
 } from "../protocol/run-request.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
 import { noQuorumText } from "../locker/query/condition.js";
+import type { JobCore } from "../jobs/records/job-core.js";
 import { checkPerson, learnMembership, noQuorumError, readFromAll } from "./jobs.js";
 
 /** Options for `Admin.requestRun`. */
@@ -94,7 +94,7 @@ const SEE_HISTORY = "Check its history and its hosts' logs before you ask again"
 
 /** @internal */
 export async function planRun(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   options: Pick<RequestRunOptions, "scheduledAt">,
 ): Promise<RunPlan> {
@@ -114,7 +114,7 @@ export async function planRun(
 
 /** `onStored` is called once the backends have the request. @internal */
 export async function requestRun(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   options: RequestRunOptions,
   onStored: () => void,
@@ -180,7 +180,7 @@ function wantedTime({ scheduledAt }: RequestRunOptions): number | "now" | undefi
 
 /** Rejects if the job can't take a request now. */
 async function chooseRun(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   wanted: number | "now" | undefined,
 ): Promise<{ readonly record: JobRecord; readonly repeat: RunInputs | undefined }> {
@@ -225,7 +225,7 @@ async function chooseRun(
  * sender and of a host may differ. Waits the few seconds until they can, and resolves to true if that was necessary.
  */
 async function waitForNewBackends(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<boolean> {
@@ -251,7 +251,7 @@ async function waitForNewBackends(
 
 /** One request, from its sender's point of view. */
 class PendingRequest {
-  readonly #core: LockerCore;
+  readonly #core: JobCore;
   readonly #name: string;
   readonly #request: RunRequest;
   readonly #signal: AbortSignal | undefined;
@@ -261,7 +261,7 @@ class PendingRequest {
   #delayMs = MIN_READ_INTERVAL_MS;
 
   constructor(
-    core: LockerCore,
+    core: JobCore,
     name: string,
     of: {
       readonly request: RunRequest;

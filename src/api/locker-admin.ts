@@ -24,11 +24,11 @@ import {
 } from "../admin/repair.js";
 import { checkJobName } from "../jobs/job-store.js";
 import { checkKey } from "../keys.js";
-import type { LockerCore } from "../locker/core.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import type { Lease } from "../locker/report/lease.js";
 import { resolveList, type AcquireOptions, type ListOptions } from "../options/calls.js";
 import { checkToken } from "../options/checks.js";
+import type { JobCore } from "../jobs/records/job-core.js";
 
 /** Long enough for the lock of a killed `change-servers` command to expire. */
 const CHANGE_WAIT_MS = 60_000;
@@ -41,11 +41,11 @@ interface OwnLocker {
 }
 
 export class LockerAdmin implements Admin {
-  readonly #core: LockerCore;
+  readonly #core: JobCore;
   readonly #locker: OwnLocker;
   #serverChanges = 0;
 
-  constructor(core: LockerCore, locker: OwnLocker) {
+  constructor(core: JobCore, locker: OwnLocker) {
     this.#core = core;
     this.#locker = locker;
   }
@@ -108,7 +108,7 @@ export class LockerAdmin implements Admin {
 
   async #changeJob(
     name: string,
-    change: (core: LockerCore, name: string) => Promise<JobReport | undefined>,
+    change: (core: JobCore, name: string) => Promise<JobReport | undefined>,
   ): Promise<JobReport | undefined> {
     const job = await change(this.#core, checkJobName(name));
     this.#locker.refreshJob(name);

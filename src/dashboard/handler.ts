@@ -45,7 +45,7 @@ export function createHandler<Request extends DashboardRequest>(
   locker: Locker,
   { identify, token, caveat = "", signal }: HandlerOptions<Request>,
 ): DashboardHandler<Request> {
-  const { closing } = QuorumLocker.jobContextOf(locker).core;
+  const { closing } = QuorumLocker.coreOf(locker);
   const pages = createPageReader(locker);
 
   async function answer(request: Request): Promise<Reply> {

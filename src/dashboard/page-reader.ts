@@ -24,7 +24,7 @@ const MAX_OFFERS = 10;
 const MAX_JOB_FEEDS = 50;
 
 export function createPageReader(locker: Locker): PageReader {
-  const { deployment, ttlMs } = QuorumLocker.jobContextOf(locker).core.resolved;
+  const { deployment, ttlMs } = QuorumLocker.coreOf(locker).resolved;
   const feedOf = <T>(read: () => Promise<T>): Feed<T> =>
     new Feed(read, (error) => failureText(locker, error));
 

@@ -9,7 +9,6 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { BackendError, type BackendErrorCode } from "../errors/errors.js";
-import type { LockerCore } from "../locker/core.js";
 import { optionalRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
 import { query } from "../locker/query/query.js";
 import { NO_JOB } from "../protocol/job-record.js";
@@ -17,6 +16,7 @@ import { hasLapsed } from "../protocol/job-retention.js";
 import { agreedClaimAgeMs, copiesIn, mergeCopies } from "../protocol/last-run.js";
 import { withPauseConfirmed } from "../protocol/pause-doubt.js";
 import { jobNamesOn } from "./job-store.js";
+import type { JobCore } from "./records/job-core.js";
 
 /** Limited, so that lock requests don't queue behind them. */
 const JOBS_AT_ONCE = 8;
@@ -43,7 +43,7 @@ export interface CopyResult {
 
 /** Copies from the members to each other, and to the servers that are `joining`. Rejects only with `CLOSED`. */
 export async function copyJobs(
-  core: LockerCore,
+  core: JobCore,
   { members, joining = [], onListed }: CopyRequest,
 ): Promise<CopyResult> {
   const faults: BackendError[] = [];
@@ -87,7 +87,7 @@ function missingFirst(listings: readonly (readonly string[])[]): readonly string
 
 /** Resolves to the faults that occurred. */
 async function copyJob(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   { members, joining }: { readonly members: readonly Endpoint[]; readonly joining: readonly Endpoint[] },
 ): Promise<readonly BackendError[]> {
@@ -95,7 +95,9 @@ async function copyJob(
   // A resume could be written while the reads are under way, so they only confirm the pause as of their start.
   const nowMs = clockWatch.timeOfDayMs();
   const answers = await Promise.all(
-    members.map((endpoint) => query(core, endpoint, (session) => optionalRequest(session.readJob(name)))),
+    members.map((endpoint) =>
+      query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).read(name))),
+    ),
   );
 
   const replies = answers.map((answer) => (answer.kind === "reply" ? answer.reply : "fault"));
@@ -125,7 +127,7 @@ async function copyJob(
   const update = { record, claimAgeMs, mustWrite: joining.length > 0 };
   const written = await Promise.all(
     targets.map((endpoint) =>
-      query(core, endpoint, (session) => optionalRequest(session.mergeJob(name, update))),
+      query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).merge(name, update))),
     ),
   );
   return [...answers, ...written].flatMap((answer) => (answer.kind === "fault" ? [answer.error] : []));

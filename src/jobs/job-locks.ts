@@ -20,7 +20,7 @@ import {
 import type { ResolvedAcquire } from "../options/calls.js";
 import { elapsedMs } from "../protocol/time.js";
 
-type Acquire = (key: string, options: ResolvedAcquire) => Promise<HeldLease>;
+export type Acquire = (key: string, options: ResolvedAcquire) => Promise<HeldLease>;
 
 /** Lasts from `acquire` to `release`, whatever happens to the lease. */
 interface LocalRun {

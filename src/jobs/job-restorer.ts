@@ -1,8 +1,8 @@
 /** Restores the job records on a member that has lost data. It works in the background, so no lock waits for it. */
-import type { LockerCore } from "../locker/core.js";
 import type { Endpoint } from "../locker/endpoint/endpoint.js";
 import { orTimeout } from "../locker/time/waiting.js";
 import { copyJobs } from "./copy-jobs.js";
+import type { JobCore } from "./records/job-core.js";
 
 /** How long closing waits for the copy. A process that only runs one short command may be the only client there is. */
 const MAX_CLOSE_DELAY_MS = 1_000;
@@ -12,12 +12,12 @@ const UNFINISHED =
   "check with quorum-lock jobs that paused jobs stay paused";
 
 export class JobRestorer {
-  readonly #core: LockerCore;
+  readonly #core: JobCore;
   #running: Promise<void> | undefined;
   #isDue = false;
   #jobCount = 0;
 
-  constructor(core: LockerCore) {
+  constructor(core: JobCore) {
     this.#core = core;
     core.membership.onRejoin = () => this.#start();
   }

@@ -7,7 +7,6 @@ import { checkKey } from "../keys.js";
 import { mayBeHeld } from "../locker/query/holders.js";
 import { gather, pagesOn } from "../locker/query/query.js";
 import { optionalRequest, type Endpoint } from "../locker/endpoint/endpoint.js";
-import type { LockerCore } from "../locker/core.js";
 import type { JobObservation } from "../locker/report/job.js";
 import type { JobCopy, JobUpdate } from "../protocol/job-copy.js";
 import {
@@ -31,6 +30,7 @@ import {
 import { isPauseInDoubt } from "../protocol/pause-doubt.js";
 import { INBOX_SLOTS } from "../protocol/run-request.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
+import type { JobCore } from "./records/job-core.js";
 
 export interface ReadOptions {
   /** What the caller knows already. It is merged into the result. */
@@ -87,13 +87,15 @@ export function checkJobName(name: string): string {
   throw new InvalidKeyError(rule, name);
 }
 
-export function readJob(core: LockerCore, name: string, options: ReadOptions): Promise<JobSnapshot> {
+export function readJob(core: JobCore, name: string, options: ReadOptions): Promise<JobSnapshot> {
   const { system, clockWatch, membership, resolved } = core;
   const { known = NO_JOB, query, waitFor, isReadOnly = false } = options;
   const voters = membership.listedMembers();
 
   const read = async (session: BackendSession): Promise<{ copy: JobCopy; receivedAt: Instant }> => ({
-    copy: await optionalRequest(isReadOnly ? session.peekJob(name) : session.readJob(name)),
+    copy: await optionalRequest(
+      isReadOnly ? core.replicaOf(session).peek(name) : core.replicaOf(session).read(name),
+    ),
     receivedAt: system.now(),
   });
 
@@ -149,9 +151,9 @@ export function readJob(core: LockerCore, name: string, options: ReadOptions): P
 }
 
 /** Rejects with the backend's fault, or with `CLOSED`. */
-export async function jobNamesOn(core: LockerCore, endpoint: Endpoint): Promise<readonly string[]> {
+export async function jobNamesOn(core: JobCore, endpoint: Endpoint): Promise<readonly string[]> {
   const names: string[] = [];
-  for await (const page of pagesOn(core, endpoint, (session, request) => session.listJobs(request))) {
+  for await (const page of pagesOn(core, endpoint, (session, request) => session.jobTexts.list(request))) {
     names.push(...page);
   }
   return names.filter((name) => name !== INBOX);
@@ -165,11 +167,11 @@ export interface WriteResult {
 }
 
 /** Merges an update into every server's copy. Resolves once a quorum has it, or cannot get it. */
-export function writeJob(core: LockerCore, name: string, update: JobUpdate): Promise<WriteResult> {
+export function writeJob(core: JobCore, name: string, update: JobUpdate): Promise<WriteResult> {
   const { quorum } = core.membership;
   return gather(
     core,
-    (session) => optionalRequest(session.mergeJob(name, update)),
+    (session) => optionalRequest(core.replicaOf(session).merge(name, update)),
     (replies) => {
       const records = replies.filter((reply) => typeof reply === "object");
       const outstanding = replies.filter((reply) => reply === undefined).length;
@@ -186,7 +188,7 @@ interface WriteBack extends Pick<JobUpdate, "record" | "mustWrite"> {
 
 /** Without `mustWrite`, nothing is sent if every copy in the snapshot already equals the record. */
 export async function writeBack(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   { snapshot, record, mustWrite }: WriteBack,
 ): Promise<WriteResult> {
@@ -202,7 +204,7 @@ export async function writeBack(
 }
 
 /** Call this before a write, which replaces the corrupt copy. */
-export function reportCorruption(core: LockerCore, name: string, { corruption }: JobSnapshot): void {
+export function reportCorruption(core: JobCore, name: string, { corruption }: JobSnapshot): void {
   if (corruption === undefined) return;
   const message = `job ${formatValue(name)}: ${corruption}. It is being replaced, so the job's paused state or some history may be lost`;
   core.reporter.warn({ code: "JOB_RECORD_AT_RISK", message, job: name });
@@ -210,7 +212,7 @@ export function reportCorruption(core: LockerCore, name: string, { corruption }:
 
 /** Adds whether the run that started last still holds the lock. */
 export async function observeJob(
-  core: LockerCore,
+  core: JobCore,
   name: string,
   snapshot: JobSnapshot,
 ): Promise<JobObservation> {

@@ -2,7 +2,6 @@
  * What one host knows about the record of a job that it schedules. It feeds the metrics, and it restores the record
  * after the servers have lost it.
  */
-import type { LockerCore } from "../locker/core.js";
 import { jobReport, type JobObservation, type JobReport } from "../locker/report/job.js";
 import {
   isPaused,
@@ -25,6 +24,7 @@ import { observeJob, readJob, writeBack, type JobSnapshot } from "./job-store.js
 import type { ResolvedSchedule } from "./schedule-options.js";
 import { hasSchedule, otherScheduleText, withNextRun, withSchedule } from "./stored-schedule.js";
 import { warnAboutJob, warnIfPauseInDoubt } from "./warn.js";
+import type { JobCore } from "./records/job-core.js";
 
 /** For this long after a rollout has stored a new schedule, the hosts with the old one leave it in place. */
 const ROLLOUT_GRACE_MS = 1_800_000;
@@ -32,7 +32,7 @@ const ROLLOUT_GRACE_MS = 1_800_000;
 export class JobView {
   /** When the servers last had everything that this host knows. Undefined if they may not. */
   syncedAt: Instant | undefined;
-  readonly #core: LockerCore;
+  readonly #core: JobCore;
   readonly #name: string;
   readonly #times: CronSchedule;
   readonly #label: string;
@@ -42,7 +42,7 @@ export class JobView {
   /** The revision of the last conflicting schedule that was reported. */
   #reportedRevision: number | undefined;
 
-  constructor(core: LockerCore, name: string, { times, lock }: ResolvedSchedule) {
+  constructor(core: JobCore, name: string, { times, lock }: ResolvedSchedule) {
     this.#core = core;
     this.#name = name;
     this.#times = times;

@@ -4,7 +4,7 @@ import { sleep } from "../locker/time/waiting.js";
 import type { RunRequest } from "../protocol/job-record.js";
 import { isSameRequest, openRequest, queryFor } from "../protocol/run-request.js";
 import { attemptManually, type Attempts } from "./attempts.js";
-import { jobQueueOf, type Slot } from "./job-queue.js";
+import type { Slot } from "./job-queue.js";
 import type { JobView } from "./job-view.js";
 import type { LocalRuns } from "./local-runs.js";
 import type { NotRun } from "./run-outcome.js";
@@ -46,7 +46,7 @@ export class RequestedRuns {
     this.#pursued.add(request.revision);
     try {
       while (isSameRequest(open(), request)) {
-        const slot = await jobQueueOf(core).enter("start", stoppingOf(run));
+        const slot = await core.jobQueue.enter("start", stoppingOf(run));
         if (slot === undefined) return;
         if ((await this.#localRuns.track(() => this.#tryOnce(run, request, slot))) === "settled") return;
         await sleep(core.system, RETRY_DELAY_MS, stoppingOf(run));

@@ -28,7 +28,6 @@ import {
   NoQuorumError,
   QuarantinedError,
 } from "../errors/errors.js";
-import type { LockerCore } from "../locker/core.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { lossOf } from "../locker/hold/run-under.js";
 import { onCalendar } from "../locker/time/system.js";
@@ -52,9 +51,10 @@ import { readJob, writeBack, type JobSnapshot } from "./job-store.js";
 import type { ResolvedRun } from "./run-once-options.js";
 import type { NotRun } from "./run-outcome.js";
 import { RunTracker, type RunHooks } from "./run-tracker.js";
+import type { JobCore } from "./records/job-core.js";
 
 export interface JobContext {
-  readonly core: LockerCore;
+  readonly core: JobCore;
   readonly locks: JobLocks;
 }
 
@@ -248,8 +248,8 @@ function clocksOf({ core, token }: HeldLease): StartClocks {
 // Steps 3 and 4
 
 function trackerFor(run: Run, lease: HeldLease, snapshot: JobSnapshot): RunTracker {
-  const { cause, hooks } = run;
-  const common = { lease, snapshot, hooks };
+  const { core, cause, hooks } = run;
+  const common = { core, lease, snapshot, hooks };
   switch (cause.kind) {
     case "due":
       return new RunTracker({ ...common, scheduledMs: timeToClaim(run, lease, snapshot) });

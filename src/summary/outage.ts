@@ -18,17 +18,17 @@ export function isDown(locker: Locker, backend: string): boolean {
 }
 
 export function conditionsOf(locker: Locker): readonly Condition[] {
-  const { core } = QuorumLocker.jobContextOf(locker);
+  const core = QuorumLocker.coreOf(locker);
   return core.endpoints.map((endpoint) => conditionOf(core, endpoint));
 }
 
 /** Why a request of this locker has just missed its quorum. */
 export function whyNoQuorum(locker: Locker): string {
-  return noQuorumText(QuorumLocker.jobContextOf(locker).core);
+  return noQuorumText(QuorumLocker.coreOf(locker));
 }
 
 export function outageOf(locker: Locker): Outage | undefined {
-  const { core } = QuorumLocker.jobContextOf(locker);
+  const core = QuorumLocker.coreOf(locker);
   const { impaired, hasQuorum, counts } = availabilityOf(core);
   const down = impaired.filter(({ vote }) => vote === "fault").map(({ backend }) => backend);
   // A quarantine ends by itself, so it is only worth a warning while it stops locking.

@@ -3,12 +3,13 @@ import { expect } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { acquire, ALICE, checkFault, eventually, grant, timed } from "../../tools/kit.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { Replica } from "../../../src/jobs/records/replica.js";
 
 /** `session` has default options, and is the only client of `proxy`. */
 export async function expectOneConnection(session: BackendSession, proxy: TcpProxy): Promise<void> {
   const before = proxy.dials;
   for (let round = 0; round < 10; round++) {
-    await Promise.all([grant(session, `k${round}`), session.inspect("k0"), session.readJob("job")]);
+    await Promise.all([grant(session, `k${round}`), session.inspect("k0"), new Replica(session).read("job")]);
   }
   expect(proxy.dials).toBe(before);
   await eventually("one connection is open", async () => proxy.connections === 1);

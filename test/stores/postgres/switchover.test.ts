@@ -5,6 +5,7 @@ import { openLocker } from "../../../src/config/index.js";
 import { acquire, BOB, DEPLOYMENT, eventualFault, eventually, grant } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
+import { Replica } from "../../../src/jobs/records/replica.js";
 import { as } from "./kit.ts";
 import { test } from "./replication.ts";
 
@@ -28,11 +29,11 @@ await describeWithServer("pgbouncer", "a synchronous standby that takes over", (
       await eventually("both are connected", () => Promise.all([promised.status(), cautious.status()]));
       expect((await acquire(promised, "held", { owner: BOB })).kind).toBe("held");
       expect((await acquire(promised, "free")).kind).toBe("granted");
-      expect((await promised.readJob("job")).intactForMs).toBeGreaterThan(intactForMs);
+      expect((await new Replica(promised).read("job")).intactForMs).toBeGreaterThan(intactForMs);
       expect((await acquire(cautious, "free")).kind).toBe("quarantined");
 
       servers.pointTo(servers.primary);
-      await eventualFault(() => promised.readJob("job"), "BACKEND_READONLY", /former primary/);
+      await eventualFault(() => new Replica(promised).read("job"), "BACKEND_READONLY", /former primary/);
     },
   );
 });

@@ -6,6 +6,7 @@ import { NO_JOB } from "../../../src/protocol/job-record.js";
 import { acquire, ALICE, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
+import { Replica } from "../../../src/jobs/records/replica.js";
 import { test } from "./replication.ts";
 
 const LONG = ALICE.replace(/^\w+/, "$&~120000");
@@ -40,7 +41,7 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
         () => session.release("long", LONG),
         () => session.forceRelease("forced"),
         () => session.raiseCounter("raised", 7n),
-        () => session.mergeJob("job", { record, claimAgeMs: 0, mustWrite: true }),
+        () => new Replica(session).merge("job", { record, claimAgeMs: 0, mustWrite: true }),
         () => session.updateMembership({ ballot: 7n }),
         () => session.endQuarantine(incarnation, { mustWrite: true }),
         () => session.quarantine(),

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { BackendError, type RunOnceOptions, type RunOutcome } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.ts";
+import { Replica } from "../../../src/jobs/records/replica.js";
 
 const DAY = 86_400_000;
 const HOUR = 3_600_000;
@@ -34,7 +35,7 @@ function now(stage: Stage): Date {
 function claims(stage: Stage): Promise<readonly (number | undefined)[]> {
   return Promise.all(
     stage.memoryBackends.map(
-      async (_, i) => (await stage.session(i).peekJob("nightly")).record.claim?.scheduledMs,
+      async (_, i) => (await new Replica(stage.session(i)).peek("nightly")).record.claim?.scheduledMs,
     ),
   );
 }

@@ -7,6 +7,7 @@ import type { Store } from "../../../src/store/store.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { ALICE, BOB, putInService } from "../../tools/kit.ts";
 import { drain } from "../locker/stage.js";
+import { Replica } from "../../../src/jobs/records/replica.js";
 
 const LOCK = { key: "k", owner: ALICE, ttlMs: 10_000, proposal: 1n };
 const TICKET = { id: "1", since: 1n, waitsMs: 10_000 };
@@ -131,9 +132,9 @@ it("neither reads nor overwrites the job record of a newer version", async () =>
   const text = '{"format":2}';
   await store.swapJob("job", text, await store.readJob("job", INSPECT));
 
-  await expect(session.readJob("job")).rejects.toThrow("newer version");
-  await expect(session.mergeJob("job", { record: NO_JOB, claimAgeMs: 0, mustWrite: true })).rejects.toThrow(
-    "newer version",
-  );
+  await expect(new Replica(session).read("job")).rejects.toThrow("newer version");
+  await expect(
+    new Replica(session).merge("job", { record: NO_JOB, claimAgeMs: 0, mustWrite: true }),
+  ).rejects.toThrow("newer version");
   expect((await store.readJob("job", INSPECT)).job?.value).toBe(text);
 });

@@ -1,0 +1,24 @@
+/** A locker's core, plus what every request for a job record goes through. */
+import type { LockerCore } from "../../locker/core.js";
+import type { BackendSession } from "../../store/backend.js";
+import { JobQueue } from "../job-queue.js";
+import { Replica } from "./replica.js";
+
+export interface JobCore extends LockerCore {
+  readonly jobQueue: JobQueue;
+  /** Always the same replica for a session, because it remembers the records that it has just seen. */
+  replicaOf(session: BackendSession): Replica;
+}
+
+export function createJobCore(core: LockerCore): JobCore {
+  const replicas = new Map<BackendSession, Replica>();
+  return {
+    ...core,
+    jobQueue: new JobQueue(core),
+    replicaOf(session) {
+      const replica = replicas.get(session) ?? new Replica(session);
+      replicas.set(session, replica);
+      return replica;
+    },
+  };
+}

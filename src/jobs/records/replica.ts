@@ -1,0 +1,67 @@
+/** One backend's copies of the job records. It parses, merges and expires them; the store only sees their text. */
+import { copyOf, storedAfter, type JobCopy, type JobUpdate } from "../../protocol/job-copy.js";
+import type { JobRecord } from "../../protocol/job-record.js";
+import { JOB_RETENTION_MS, mayExpire } from "../../protocol/job-retention.js";
+import { newerJobFormat } from "../../store/backend-errors.js";
+import type { BackendSession, JobTexts } from "../../store/backend.js";
+import { MAY_CREATE, READ_ONLY, retryOnConflict } from "../../store/session-metadata.js";
+import type { Intent } from "../../store/store.js";
+import { formatStoredJob, parseStoredJob } from "../../store/job-record-text.js";
+import { RecentJobs, type RecentJob } from "../../store/recent-jobs.js";
+
+export class Replica {
+  readonly #texts: JobTexts;
+  readonly #recentJobs: RecentJobs<unknown>;
+
+  constructor({ jobTexts }: BackendSession) {
+    this.#texts = jobTexts;
+    this.#recentJobs = new RecentJobs(jobTexts.monotonicMs);
+  }
+
+  /** Also writes the metadata record if it is missing, which records when the data loss was detected. */
+  read(name: string): Promise<JobCopy> {
+    return retryOnConflict(this.#texts.backend, async () => {
+      const job = await this.#readJob(name, MAY_CREATE);
+      const { seen, stored } = job;
+      const intactForMs = await this.#texts.intactForMs(seen);
+      if (intactForMs === undefined) return undefined;
+      this.#recentJobs.remember(name, job);
+
+      return copyOf(stored, { intactForMs, wall: seen.wall, wallMs: this.#texts.wallOf(seen).atLeastMs });
+    });
+  }
+
+  /** Like `read`, but writes nothing. The copy can't prove that a run hasn't started. */
+  async peek(name: string): Promise<JobCopy> {
+    const { seen, stored } = await this.#readJob(name, READ_ONLY);
+    return copyOf(stored, { intactForMs: 0, wall: seen.wall, wallMs: this.#texts.wallOf(seen).atLeastMs });
+  }
+
+  /** Merges an update into this backend's copy, and resolves to the result. */
+  merge(name: string, update: JobUpdate): Promise<JobRecord> {
+    return retryOnConflict(this.#texts.backend, async () => {
+      // Only a write proves that a remembered record is current, and without `mustWrite` there may be none.
+      const recent = this.#recentJobs.take(name);
+      const job = update.mustWrite && recent !== undefined ? recent : await this.#readJob(name, MAY_CREATE);
+      const { seen, stored, wallMs } = job;
+      const next = storedAfter(stored, update, wallMs);
+      const text = formatStoredJob(next);
+      if (text === seen.job?.value && !update.mustWrite) return next.record;
+
+      const retainUntil = mayExpire(next.record) ? seen.now.atMostMs + JOB_RETENTION_MS : undefined;
+      const swapped = await this.#texts.swap(name, text, seen, retainUntil);
+      if (typeof swapped === "object") {
+        const written = { ...seen, job: { value: text, version: swapped.version } };
+        this.#recentJobs.remember(name, { ...job, seen: written, stored: { kind: "valid", job: next } });
+      }
+      return swapped === "conflict" ? undefined : next.record;
+    });
+  }
+
+  async #readJob(name: string, intent: Intent): Promise<RecentJob<unknown>> {
+    const seen = await this.#texts.read(name, intent);
+    const stored = parseStoredJob(seen.job?.value);
+    if (stored.kind === "newer-format") throw newerJobFormat(this.#texts.backend, name);
+    return { seen, stored, readAtMs: this.#texts.monotonicMs(), wallMs: this.#texts.wallOf(seen).atMostMs };
+  }
+}
