@@ -18,9 +18,9 @@ import {
   type InterruptionSource,
 } from "../locker/time/waiting.js";
 import type { ResolvedAcquire } from "../options/calls.js";
-import { elapsedMs } from "../protocol/time.js";
+import type { Wait } from "../locker/time/wait.js";
 
-export type Acquire = (key: string, options: ResolvedAcquire) => Promise<HeldLease>;
+export type Acquire = (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
 
 /** Lasts from `acquire` to `release`, whatever happens to the lease. */
 interface LocalRun {
@@ -44,17 +44,12 @@ export class JobLocks {
   }
 
   /** Rejects as `Locker.acquire` does. The caller must pass the lease to `release` or `releaseAfter`. */
-  async acquire(name: string, options: ResolvedAcquire): Promise<HeldLease> {
-    const { system } = this.#core;
-    const startedAt = system.now();
-    const waitedMs = (): number => Math.floor(elapsedMs(startedAt, system.now()));
-
+  async acquire(name: string, options: ResolvedAcquire, wait: Wait): Promise<HeldLease> {
     // A run that still has its lock is waited for like any other holder.
     let earlier = this.isRunningWithoutLock(name) ? this.#runs.get(name) : undefined;
     for (;;) {
-      if (earlier !== undefined) await this.#waitFor(earlier, options, waitedMs);
-      const waitMs = earlier === undefined ? options.waitMs : Math.max(0, options.waitMs - waitedMs());
-      const lease = await this.#acquire(name, { ...options, waitMs, startsWork: true });
+      if (earlier !== undefined) await this.#waitFor(earlier, options, wait);
+      const lease = await this.#acquire(name, { ...options, startsWork: true }, wait);
 
       earlier = this.#runs.get(name);
       if (earlier === undefined) {
@@ -87,20 +82,16 @@ export class JobLocks {
 
   async #waitFor(
     { lease: { key }, ended }: LocalRun,
-    { waitMs, signal, until = NEVER }: ResolvedAcquire,
-    waitedMs: () => number,
+    { signal, until = NEVER }: ResolvedAcquire,
+    wait: Wait,
   ): Promise<void> {
     const { system, draining } = this.#core;
-    await sleep(
-      system,
-      Math.max(0, waitMs - waitedMs()),
-      anyOf(anyOf(ended, until), either(draining, signal)),
-    );
+    await sleep(system, wait.leftMs(), anyOf(anyOf(ended, until), either(draining, signal)));
 
     throwIfInterrupted(draining, key, signal);
     if (until.interrupted()) throw new AbortedError(key, undefined);
     if (ended.interrupted()) return;
-    const data = { key, votes: [], attempts: 0, waitedMs: waitedMs(), retryAfterMs: undefined };
+    const data = { key, votes: [], attempts: 0, waitedMs: wait.waitedMs(), retryAfterMs: undefined };
     throw new LockHeldError(data, { kind: "earlier-run" });
   }
 }

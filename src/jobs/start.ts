@@ -45,6 +45,7 @@ import {
 } from "../protocol/start-rules.js";
 import { after, elapsedMs, type Instant } from "../protocol/time.js";
 import { trustedTtlMs } from "../protocol/validity.js";
+import type { Wait } from "../locker/time/wait.js";
 import type { JobLocks } from "./job-locks.js";
 import type { Slot } from "./job-queue.js";
 import { readJob, writeBack, type JobSnapshot } from "./job-store.js";
@@ -72,7 +73,7 @@ export interface Run extends JobContext, ResolvedRun {
 /** One try to start a run. */
 interface Turn {
   readonly slot: Slot;
-  readonly triedAt: Instant;
+  readonly wait: Wait;
 }
 
 /** While another host has the lock, the record is polled at growing intervals. */
@@ -94,15 +95,18 @@ const WITHDRAWN: Readonly<Record<Veto | "stopping" | "lock-lost", string>> = {
 };
 
 /** Takes the first four steps. On success, the caller must release the tracker's lease. Always frees `slot`. */
-export async function tryStart(run: Run, slot: Slot): Promise<RunTracker | NotRun> {
-  const triedAt = run.core.system.now();
+export async function tryStart(
+  run: Run,
+  slot: Slot,
+  wait: Wait = run.core.waits.start(run.lock),
+): Promise<RunTracker | NotRun> {
   try {
-    const lease = await lockUnlessDone(run, slot);
+    const lease = await lockUnlessDone(run, { slot, wait });
     if ("ran" in lease) return lease;
 
     let started: RunTracker | NotRun | undefined;
     try {
-      started = await claimRun(run, lease, { slot, triedAt });
+      started = await claimRun(run, lease, { slot, wait });
       return started;
     } finally {
       if (!(started instanceof RunTracker)) await run.locks.release(lease);
@@ -162,13 +166,13 @@ export async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<
 // Step 1
 
 /** Waits for the lock, but gives up as soon as the record shows that the holder has started this very run. */
-async function lockUnlessDone(run: Run, slot: Slot): Promise<HeldLease | NotRun> {
+async function lockUnlessDone(run: Run, { slot, wait }: Turn): Promise<HeldLease | NotRun> {
   const { name, lock } = run;
   const isFound = createInterruption();
   const isWaitOver = createInterruption();
   let found: NotRun | undefined;
 
-  if (lock.waitMs > 0) {
+  if (wait.limitMs > 0) {
     const onFound = (outcome: NotRun | undefined): void => {
       found = outcome;
       if (outcome !== undefined) isFound.interrupt();
@@ -178,7 +182,7 @@ async function lockUnlessDone(run: Run, slot: Slot): Promise<HeldLease | NotRun>
   }
 
   try {
-    return await run.locks.acquire(name, { ...lock, until: isFound });
+    return await run.locks.acquire(name, { ...lock, until: isFound }, wait);
   } catch (error) {
     if (error instanceof AbortedError && found !== undefined) return found;
     if (error instanceof LockHeldError) {
@@ -294,11 +298,11 @@ function timeToClaim(
 async function withdraw(
   run: Run,
   tracker: RunTracker,
-  { slot, triedAt, reason }: Turn & { readonly reason: string },
+  { slot, wait, reason }: Turn & { readonly reason: string },
 ): Promise<void> {
   if (await tracker.withdraw(reason)) return;
   slot.leave();
-  const waitEndsAt = after(triedAt, run.core.defaultWait.extended(run.lock, triedAt).waitMs);
+  const waitEndsAt = after(run.core.system.now(), wait.leftMs());
   await tracker.repeatWithdrawal(waitEndsAt, stoppingOf(run));
 }
 

@@ -18,9 +18,8 @@ import {
   type Interruption,
 } from "../locker/time/waiting.js";
 import type { ResolvedAcquire } from "../options/calls.js";
-import { elapsedMs } from "../protocol/time.js";
 import { retryDelayMs } from "../protocol/timing.js";
-import { timeLeft, type RecipeContext } from "./recipe.js";
+import type { Wait } from "../locker/time/wait.js";
 
 interface FailedExtension {
   readonly key: string;
@@ -46,23 +45,21 @@ export function hasLongTtl({ resolved }: LockerCore, { ttlMs }: ResolvedAcquire)
  * or rejects with `NO_QUORUM`. Resolving anyway would turn "once an hour" into "every 30 seconds" if the process then exited.
  */
 export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
-  context: RecipeContext,
+  core: LockerCore,
   options: ResolvedAcquire,
-  acquire: (options: ResolvedAcquire) => Promise<T>,
+  wait: Wait,
+  acquire: () => Promise<T>,
 ): Promise<T> {
-  const { core } = context;
-  if (!hasLongTtl(core, options)) return acquire(options);
+  if (!hasLongTtl(core, options)) return acquire();
 
   const { ttlMs, signal } = options;
   const refusal = core.drain.refusalOf(options);
-  const startedAt = core.system.preciseNow();
-  const left = timeLeft(context, options);
 
   for (let attempts = 1; ; attempts++) {
-    const held = await acquire(left());
+    const held = await acquire();
     const leases = leasesIn(held);
 
-    const withinMs = Math.max(left().waitMs, MIN_PATIENCE_IN_ATTEMPTS * core.maxAttemptMs);
+    const withinMs = Math.max(wait.leftMs(), MIN_PATIENCE_IN_ATTEMPTS * core.maxAttemptMs);
     const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(refusal, signal) });
     if (failure === undefined) {
       for (const lease of leases) lease.adoptTtl(ttlMs);
@@ -71,8 +68,8 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
 
     for (const lease of leases) lease.discard();
     throwIfInterrupted(refusal, failure.key, signal);
-    if (left().waitMs <= 1) {
-      const waitedMs = elapsedMs(startedAt, core.system.now());
+    if (wait.leftMs() <= 1) {
+      const waitedMs = wait.waitedMs();
       throw new NoQuorumError({ ...failure, attempts, waitedMs, retryAfterMs: undefined }, NOT_EXTENDED);
     }
   }
