@@ -36,7 +36,7 @@ await describeWithServer("redis-7", "the migration guide", () => {
   let server: RunningRedis;
   beforeAll(async () => {
     server = await startRedis();
-    project = await install(["ioredis", "croner", "node-cron", ...Object.keys(TODAY).map(packageOf)]);
+    project = await install(["ioredis", "croner", ...Object.keys(TODAY).map(packageOf)]);
   });
   afterAll(async () => {
     await server?.stop();
@@ -79,21 +79,16 @@ await describeWithServer("redis-7", "the migration guide", () => {
     expect(await project.run(process.execPath, ["waiting.mjs"])).toBe("held\n");
   });
 
-  test.each(["From node-cron", "Keep node-cron"])(
-    "%s: two instances never run the same scheduled time",
-    async (heading) => {
-      const name = heading.replace(" ", "-");
-      await project.write(`${name}.mjs`, schedulerProgram(heading, name));
-      const env = { QUORUM_LOCK_BACKENDS: server.url };
-      const printed = await Promise.all(
-        [1, 2].map(() => project.run(process.execPath, [`${name}.mjs`], env)),
-      );
+  test("from node-cron, two instances never run the same scheduled time", async () => {
+    const name = "from-node-cron";
+    await project.write(`${name}.mjs`, schedulerProgram("From node-cron", name));
+    const env = { QUORUM_LOCK_BACKENDS: server.url };
+    const printed = await Promise.all([1, 2].map(() => project.run(process.execPath, [`${name}.mjs`], env)));
 
-      const reports = printed.join("").trim().split("\n");
-      expect(reports.length).toBeGreaterThanOrEqual(REPORTS);
-      expect(reports).toEqual([...new Set(reports)]);
-    },
-  );
+    const reports = printed.join("").trim().split("\n");
+    expect(reports.length).toBeGreaterThanOrEqual(REPORTS);
+    expect(reports).toEqual([...new Set(reports)]);
+  });
 });
 
 /** The code under a heading, with a job that is due every second. Exits once the instances have printed enough reports. */

@@ -22,8 +22,7 @@ beforeAll(async () => {
     esbuild: "0.28.2",
     ioredis: "6.0.0",
     jest: "30.5.2",
-    // Too old for the adapters, but no reason to refuse the installation.
-    "node-cron": "3.0.3",
+    // Too old for the adapter, but no reason to refuse the installation.
     redis: "4.7.1",
     rollup: "4.71.1",
     "ts-jest": "29.4.15",

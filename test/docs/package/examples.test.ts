@@ -68,7 +68,6 @@ describe("examples", () => {
       "bullmq",
       "knex",
       "croner",
-      "node-cron",
       "@nestjs/common",
       "@opentelemetry/api",
     ]);

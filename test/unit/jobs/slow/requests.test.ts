@@ -2,7 +2,6 @@
 import { describe, expect, it } from "vitest";
 import type { ScheduledRun } from "../../../../src/index.js";
 import type { RequestRunOptions } from "../../../../src/admin/index.js";
-import { createRunCoordinator } from "../../../../src/node-cron.js";
 import { HOUR, LIMIT, text, world, type Host } from "../world.ts";
 
 const HOURLY = { cron: "0 * * * *" };
@@ -422,9 +421,9 @@ describe("a pause with an end", () => {
 });
 
 it.for([
-  [3_000, true],
-  [8_000, expect.stringContaining("synchronize")],
-] as const)("node-cron on a host that knows that its clock is %i ms ahead", async ([aheadMs, expected]) => {
+  [3_000, { ran: true }],
+  [8_000, { ran: false, reason: "clock-ahead" }],
+] as const)("runOnce on a host that knows that its clock is %i ms ahead", async ([aheadMs, expected]) => {
   const { time, host } = world("2027-01-20T00:50Z");
   const { locker } = host(aheadMs);
   await time.until(
@@ -432,6 +431,7 @@ it.for([
     LIMIT,
   );
   await time.advance(600_000 - aheadMs - time.trueMs());
-  const asking = createRunCoordinator(locker).shouldRun("report:2027-01-20T01:00:00.000Z");
-  expect(await time.until(asking.catch(String), LIMIT)).toEqual(expected);
+  const scheduledAt = new Date("2027-01-20T01:00Z");
+  const running = locker.runOnce("report", { scheduledAt, waitMs: 4_000 }, () => undefined);
+  expect(await time.until(running, LIMIT)).toMatchObject(expected);
 });
