@@ -11,7 +11,7 @@ import { peekAt } from "../query/query.js";
 import { shortHash } from "../report/events.js";
 import type { ReleaseOutcome } from "../report/lease.js";
 import { anyOf, createInterruption, sleep } from "../time/waiting.js";
-import { createClaim } from "../vote/claim.js";
+import { createFootprint } from "../vote/claim.js";
 import type { ExtensionOutcome } from "../vote/extend.js";
 import { releaseEverywhere } from "../vote/release.js";
 
@@ -86,8 +86,8 @@ export async function releaseDetached(core: LockerCore, lock: DetachedLock): Pro
   if (core.closing.interrupted()) throw new ClosedError();
 
   const ttlMs = longestExtensionMs(lock.owner, core.clockBounds.maxValidityMs);
-  const claim = createClaim({ ...lock, ttlMs }, core.endpoints.length);
-  return releaseEverywhere(core, claim, answersDeadlineMs(core, ttlMs, true));
+  const footprint = createFootprint({ ...lock, ttlMs }, core.endpoints.length);
+  return releaseEverywhere(core, footprint, answersDeadlineMs(core, ttlMs, true));
 }
 
 /** Otherwise the endpoints that aren't members would count, and could turn "released" into "not-owner". */
