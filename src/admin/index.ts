@@ -1,4 +1,10 @@
-/** The types of `locker.admin`, the methods for inspecting and repairing locks and jobs. */
+/**
+ * The types of `locker.admin`, the methods for inspecting and repairing locks and jobs.
+ *
+ * **Unstable:** before 1.0, any release may change these methods and their reports.
+ *
+ * @module
+ */
 export type { Admin } from "./admin.js";
 export type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 export type { BackendView, KeyReport } from "./inspect.js";

@@ -53,7 +53,7 @@ describe("an attempt that is lost", () => {
     });
     const stores = [memory(), memory()];
     const holder = createLocker({ backends: stores });
-    const waiter = createLocker({ backends: stores.map(seen), minRetryDelayMs: 1, maxRetryDelayMs: 2 });
+    const waiter = createLocker({ backends: stores.map(seen), maxRetryDelayMs: 10 });
     await (await waiter.acquire("start")).release();
     const lease = await holder.acquire("k");
     // The lock is gone on one of two backends, so the waiter gets one grant and one "held".
