@@ -1,7 +1,7 @@
 /** A rule of src/protocol that changes without the specification makes `npm run spec` fail. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
+import { join, relative } from "node:path";
 import { expect, test } from "vitest";
 import { applyEdit } from "../../../planted/edit.ts";
 import { SPECIFICATION_BUGS } from "../../../planted/specification-bugs.ts";
@@ -12,10 +12,10 @@ await describeWithTlc("the specification differs from the code", () => {
   test.each(SPECIFICATION_BUGS)("after a change in $file", async ({ seenIn, ...edit }) => {
     const dist = mkdtempSync(join(tmpdir(), "quorum-lock-changed-"));
     try {
-      cpSync(`${ROOT}dist/protocol`, join(dist, "protocol"), { recursive: true });
+      cpSync(`${ROOT}dist`, dist, { recursive: true });
       writeFileSync(join(dist, "package.json"), '{ "type": "module" }');
       const source = readFileSync(`${ROOT}${edit.file}.ts`, "utf8");
-      writeFileSync(join(dist, "protocol", `${basename(edit.file)}.js`), transpile(applyEdit(source, edit)));
+      writeFileSync(join(dist, `${relative("src", edit.file)}.js`), transpile(applyEdit(source, edit)));
       const { passed, said } = await spec(["same answers"], `${dist}/`);
       expect(passed, said).toBe(false);
       expect(said).toContain(`different: ${seenIn}, `);
