@@ -36,21 +36,21 @@ LockEnds == holder # Nobody /\ holder' = Nobody
             /\ keeps' = (keeps /\ ~Rule("only a host that kept its lock knows what has run"))
             /\ UNCHANGED <<claim, intact, at, step, answers, acks, merges, starts>>
 
-\* src/protocol/last-run.ts lastRunAnswer
+\* src/jobs/rules/last-run.ts lastRunAnswer
 LastRunAnswer(s, time) == IF claim[s] >= time THEN "done"
                           ELSE IF s \in intact \/ ~Rule("a data loss is dated") THEN "due" ELSE "unknown"
 
-\* src/jobs/job-store.ts readJob
+\* src/jobs/records/job-store.ts readJob
 ReadJob(h, s) ==
   /\ step[h] = "reads" \/ (step[h] = "waits" /\ ~Rule("the last run is read under the lock"))
   /\ answers[h][s] = "none" /\ answers' = [answers EXCEPT ![h][s] = LastRunAnswer(s, at[h])]
   /\ UNCHANGED <<claim, intact, holder, at, step, acks, merges, starts>>
 
-\* src/jobs/job-store.ts writeJob
+\* src/jobs/records/job-store.ts writeJob
 WriteJob(time) == merges' = merges \cup {<<time, s>> : s \in Server}
 
 (* A server that has not answered may turn out to be a fault. *)
-\* src/jobs/start.ts claimRun
+\* src/jobs/run/start.ts claimRun
 ClaimRun(h) ==
   /\ step[h] = "reads" /\ answers' = [answers EXCEPT ![h] = Nothing]
   /\ \E given \in {answers[h], [s \in Server |-> IF answers[h][s] = "none" THEN "fault" ELSE answers[h][s]]} :
@@ -63,18 +63,18 @@ ClaimRun(h) ==
   /\ UNCHANGED <<claim, intact, holder, at, acks, starts>>
 
 (* The host that waits for the write may or may not get the reply. *)
-\* src/protocol/job-record.ts mergeJobs
+\* src/jobs/rules/job-record.ts mergeJobs
 MergeJobs(time, s) ==
   /\ <<time, s>> \in merges /\ claim' = [claim EXCEPT ![s] = Higher(@, time)]
   /\ acks' = [h \in Host |-> IF step[h] = "claims" /\ at[h] = time THEN acks[h] \cup {s} ELSE acks[h]]
   /\ <<claim', acks'>> # <<claim, acks>> /\ UNCHANGED <<intact, holder, at, step, answers, merges, starts>>
 
 (* Any host may copy a claim to the other servers at any time, without the lock. *)
-\* src/jobs/job-store.ts writeBack
+\* src/jobs/records/job-store.ts writeBack
 WriteBack(from, to) == /\ LosesData /\ claim[from] > claim[to] /\ claim' = [claim EXCEPT ![to] = claim[from]]
                        /\ UNCHANGED <<intact, holder, at, step, answers, acks, merges, starts>>
 
-\* src/jobs/start.ts claimRun
+\* src/jobs/run/start.ts claimRun
 StartJob(h) == /\ step[h] = "claims" /\ Cardinality(acks[h]) >= Majority(Server)
                /\ step' = [step EXCEPT ![h] = IF holder = h THEN "runs" ELSE "done"]
                /\ acks' = [acks EXCEPT ![h] = {}]
@@ -84,7 +84,7 @@ StartJob(h) == /\ step[h] = "claims" /\ Cardinality(acks[h]) >= Majority(Server)
 
 (* The attempt has failed.  A host that has kept the lock knows that nobody else has run the job since, so it goes on
    even if the servers can't tell.  Otherwise it competes for the retry like any other host. *)
-\* src/jobs/attempts.ts retryOf
+\* src/jobs/run/attempts.ts retryOf
 Retry(h) == /\ step[h] = "runs" /\ at[h] + 1 \in Scheduled /\ at' = [at EXCEPT ![h] = @ + 1]
             /\ step' = [step EXCEPT ![h] = IF holder = h THEN "reads" ELSE "waits"]
             /\ keeps' = (keeps \/ holder = h) /\ UNCHANGED <<claim, intact, holder, answers, acks, merges, starts>>

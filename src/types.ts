@@ -7,8 +7,8 @@ export type {
   LossReason,
   VoteReport,
 } from "./errors/errors.js";
-export type { RunOptions } from "./jobs/run-options.js";
-export type { ScheduledFunction } from "./jobs/schedule-options.js";
+export type { RunOptions } from "./jobs/run/run-options.js";
+export type { ScheduledFunction } from "./jobs/schedule/schedule-options.js";
 export type { LeaseEvent, LockerEventName, SkipReason } from "./locker/report/events.js";
 export type { LeaseJson, ReleaseOutcome } from "./locker/report/lease.js";
 export type { BackendState, BackendStatus, ServersStatus } from "./locker/report/status.js";

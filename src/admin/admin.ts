@@ -4,9 +4,9 @@ import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./serve
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 import type { BackendHealth } from "./check-health.js";
 import type { KeyReport } from "./inspect.js";
-import type { JobReport, RunReport } from "../locker/report/job.js";
-import type { PauseOptions } from "./jobs.js";
-import type { RequestRunOptions, RunPlan } from "./request-run.js";
+import type { JobReport, RunReport } from "../jobs/records/job-report.js";
+import type { PauseOptions } from "../jobs/admin/jobs.js";
+import type { RequestRunOptions, RunPlan } from "../jobs/admin/request-run.js";
 import type { KeyListing } from "./list.js";
 import type { ForceReleaseReport, RaiseTokenReport, QuarantineReport } from "./repair.js";
 

@@ -8,7 +8,7 @@
 export type { Admin } from "./admin.js";
 export type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 export type { BackendView, KeyReport } from "./inspect.js";
-export type { PauseOptions } from "./jobs.js";
+export type { PauseOptions } from "../jobs/admin/jobs.js";
 export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";
 export type {
   ForcedRelease,
@@ -17,14 +17,14 @@ export type {
   RaisedCounter,
   RaiseTokenReport,
 } from "./repair.js";
-export type { RequestRunOptions, RunPlan } from "./request-run.js";
+export type { RequestRunOptions, RunPlan } from "../jobs/admin/request-run.js";
 export type {
   ChangeProgress,
   ChangeServersOptions,
   ServerChangePlan,
   ServerList,
 } from "./server-change-plan.js";
-export type { JobProblem, JobReport, RunReport } from "../locker/report/job.js";
+export type { JobProblem, JobReport, RunReport } from "../jobs/records/job-report.js";
 export type { ListOptions } from "../options/calls.js";
-export type { Outcome as RunState } from "../protocol/job-record.js";
+export type { Outcome as RunState } from "../jobs/rules/job-record.js";
 export type { KeyState, LockRole } from "../protocol/key-status.js";

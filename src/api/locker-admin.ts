@@ -10,9 +10,9 @@ import {
 } from "../admin/server-change-plan.js";
 import { checkAllBackends, type BackendHealth } from "../admin/check-health.js";
 import { inspectKey, type KeyReport } from "../admin/inspect.js";
-import { forgetJob, getJob, listJobs, pauseJob, resumeJob, type PauseOptions } from "../admin/jobs.js";
-import { planRun, requestRun, type RequestRunOptions, type RunPlan } from "../admin/request-run.js";
-import type { JobReport, RunReport } from "../locker/report/job.js";
+import { forgetJob, getJob, listJobs, pauseJob, resumeJob, type PauseOptions } from "../jobs/admin/jobs.js";
+import { planRun, requestRun, type RequestRunOptions, type RunPlan } from "../jobs/admin/request-run.js";
+import type { JobReport, RunReport } from "../jobs/records/job-report.js";
 import { listKeys, type KeyListing } from "../admin/list.js";
 import {
   forceReleaseEverywhere,
@@ -22,7 +22,7 @@ import {
   type RaiseTokenReport,
   type QuarantineReport,
 } from "../admin/repair.js";
-import { checkJobName } from "../jobs/job-store.js";
+import { checkJobName } from "../jobs/records/job-store.js";
 import { checkKey } from "../keys.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import type { Lease } from "../locker/report/lease.js";

@@ -1,4 +1,4 @@
-import type { JobReport } from "../locker/report/job.js";
+import type { JobReport } from "../jobs/records/job-report.js";
 import type { BackendStatus, ServersStatus } from "../locker/report/status.js";
 
 /** The state of one locker. */

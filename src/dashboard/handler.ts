@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
 import { QuorumLockError } from "../errors/errors.js";
-import { checkJobName } from "../jobs/job-store.js";
+import { checkJobName } from "../jobs/records/job-store.js";
 import { checkSender, SECURITY_HEADERS, type DashboardUser } from "./access.js";
 import { failureText } from "./failure-text.js";
 import {

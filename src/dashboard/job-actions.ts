@@ -2,7 +2,7 @@
  * The dashboard's buttons: what they offer, and what they do. Nothing is kept in this process, because a load balancer
  * may send the page, its form and the next page to three different instances.
  */
-import { readFromAll } from "../admin/jobs.js";
+import { readFromAll } from "../jobs/admin/jobs.js";
 import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
 import { LockHeldError, QuorumLockError, RunRequestError } from "../errors/errors.js";

@@ -1,6 +1,6 @@
 /** Renders the dashboard. It only lays out what `summary/` has derived for the terminal too. */
 import { createHash } from "node:crypto";
-import type { JobReport } from "../locker/report/job.js";
+import type { JobReport } from "../jobs/records/job-report.js";
 import type { BackendReport, CheckFinding, CheckReport } from "../summary/diagnose.js";
 import {
   backendStatus,

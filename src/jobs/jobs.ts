@@ -1,10 +1,10 @@
 /** Everything that one locker keeps for its jobs. All it needs from the lock is the core, and a way to acquire. */
 import type { LockerCore } from "../locker/core.js";
 import { createJobCore, type JobCore } from "./records/job-core.js";
-import { JobRestorer } from "./job-restorer.js";
-import { JobLocks, type Acquire } from "./job-locks.js";
-import type { JobContext } from "./start.js";
-import { Scheduler } from "./scheduler.js";
+import { JobRestorer } from "./records/job-restorer.js";
+import { JobLocks, type Acquire } from "./run/job-locks.js";
+import type { JobContext } from "./run/start.js";
+import { Scheduler } from "./schedule/scheduler.js";
 
 export class Jobs implements JobContext {
   readonly core: JobCore;

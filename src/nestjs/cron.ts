@@ -1,7 +1,7 @@
 /** The `@Cron` decorator. It only records what to schedule; `LockModule` starts the jobs. */
 import { InvalidOptionError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule-options.js";
+import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule/schedule-options.js";
 
 /** Options for {@link Cron}. */
 export interface CronOptions extends Omit<ScheduleOptions, "cron" | "timeZone"> {

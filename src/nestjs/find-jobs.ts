@@ -1,7 +1,7 @@
 /** Finds the methods of an application that are decorated with `@Cron`. */
 import type { ModulesContainer } from "@nestjs/core";
 import { InvalidOptionError } from "../errors/errors.js";
-import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule-options.js";
+import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule/schedule-options.js";
 import { declarationsOf, type CronDeclaration } from "./cron.js";
 
 /** The arguments for `locker.schedule`. */

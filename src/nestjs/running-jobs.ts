@@ -1,6 +1,6 @@
 /** The jobs of one locker, so that a shutdown can wait for them while the locker still serves requests. */
 import type { Locker } from "../api/locker.js";
-import type { ScheduledJob } from "../jobs/schedule-options.js";
+import type { ScheduledJob } from "../jobs/schedule/schedule-options.js";
 
 export class RunningJobs {
   readonly #schedules = new Set<ScheduledJob>();

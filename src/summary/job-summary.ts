@@ -3,9 +3,9 @@
  * dashboard all use this, so they agree. All strings are printable.
  */
 import { formatMs } from "../config/duration.js";
-import { INTERRUPTED_REASON } from "../jobs/run-tracker.js";
-import type { JobProblem, JobReport, RunReport } from "../locker/report/job.js";
-import { MAX_RUNS } from "../protocol/job-record.js";
+import { INTERRUPTED_REASON } from "../jobs/run/run-tracker.js";
+import type { JobProblem, JobReport, RunReport } from "../jobs/records/job-report.js";
+import { MAX_RUNS } from "../jobs/rules/job-record.js";
 import { ageText, keyText, printable, roughMs, timeText } from "./text.js";
 import type { Status } from "./tone.js";
 

@@ -46,18 +46,18 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
   {
     without: "a withdrawn claim doesn't hide a later run",
     edits: [
-      { file: "src/protocol/last-run", find: "isRecent && hidesLaterRun(merged, claim)", put: "false" },
+      { file: "src/jobs/rules/last-run", find: "isRecent && hidesLaterRun(merged, claim)", put: "false" },
     ],
     history: "doesn't repeat a period that a host with a slow clock has run in the meantime",
   },
   {
     without: "a late claim doesn't make the record older",
-    edits: [{ file: "src/protocol/job-copy", find: "before.claimedMs ?? -Infinity", put: "-Infinity" }],
+    edits: [{ file: "src/jobs/rules/job-copy", find: "before.claimedMs ?? -Infinity", put: "-Infinity" }],
     history: "doesn't shorten a period that a host with a slow clock has started in the meantime",
   },
   {
     without: "only intact servers prove that a run request has started nothing",
-    edits: [{ file: "src/admin/request-run", find: '!isCancelled || verdict !== "due"', put: "false" }],
+    edits: [{ file: "src/jobs/admin/request-run", find: '!isCancelled || verdict !== "due"', put: "false" }],
     history: "doesn't deny a run whose record was lost while its sender was frozen",
   },
 ];

@@ -24,6 +24,6 @@ export const MAINTENANCE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: "src/store/durably", find: "next ?? stored", put: "next" },
   ],
   "a retry takes its own visible pause for a confirmed one": [
-    { file: "src/admin/jobs", find: "mustWrite: true", put: "mustWrite: false" },
+    { file: "src/jobs/admin/jobs", find: "mustWrite: true", put: "mustWrite: false" },
   ],
 };

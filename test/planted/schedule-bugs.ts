@@ -1,13 +1,13 @@
 /** One bug for each rule of scheduled jobs. `simulation/nightly/schedule-rules.test.ts` must find them all. */
 import type { Edit } from "./edit.ts";
 
-const CATCH_UP = "src/protocol/catch-up";
-const SCHEDULE = "src/jobs/schedule";
-const START = "src/jobs/start";
-const RUN_OPTIONS = "src/jobs/run-options";
-const JOB_VIEW = "src/jobs/job-view";
-const JOB_RECORD = "src/protocol/job-record";
-const LAST_RUN = "src/protocol/last-run";
+const CATCH_UP = "src/jobs/rules/catch-up";
+const SCHEDULE = "src/jobs/schedule/schedule";
+const START = "src/jobs/run/start";
+const RUN_OPTIONS = "src/jobs/run/run-options";
+const JOB_VIEW = "src/jobs/schedule/job-view";
+const JOB_RECORD = "src/jobs/rules/job-record";
+const LAST_RUN = "src/jobs/rules/last-run";
 
 export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a server that has lost data cannot declare a run due": [
@@ -18,10 +18,10 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: "src/protocol/metadata", find: "Math.max(before.since, changedMs)", put: "before.since" },
   ],
   "a corrupt record counts as a data loss": [
-    { file: "src/protocol/job-copy", find: "rebuiltMs: Math.ceil(wallMs)", put: "rebuiltMs: undefined" },
+    { file: "src/jobs/rules/job-copy", find: "rebuiltMs: Math.ceil(wallMs)", put: "rebuiltMs: undefined" },
   ],
   "the servers are probed just before a scheduled time": [
-    { file: "src/jobs/server-probe", find: "leadMs !== undefined", put: "false" },
+    { file: "src/jobs/schedule/server-probe", find: "leadMs !== undefined", put: "false" },
   ],
   "an unreachable server may still prove a run due": [
     { file: LAST_RUN, find: "unknown > dispensable ?", put: "true ?" },
@@ -66,7 +66,11 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   "hosts restore a pause that the servers have lost": [
     { file: JOB_VIEW, find: "withPauseAt(mergeJobs(this.record, update),", put: "withPauseAt(update," },
-    { file: "src/jobs/job-store", find: "mergeCopies(replies, known)", put: "mergeCopies(replies, NO_JOB)" },
+    {
+      file: "src/jobs/records/job-store",
+      find: "mergeCopies(replies, known)",
+      put: "mergeCopies(replies, NO_JOB)",
+    },
   ],
   "paused times are not caught up": [
     { file: CATCH_UP, find: "scheduledMs <= resumedMs &&", put: "false &&" },
@@ -76,12 +80,12 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
 };
 
-const REQUEST = "src/protocol/run-request";
+const REQUEST = "src/jobs/rules/run-request";
 
 /** One bug for each rule of run requests, for the worlds of `simulation/slow/requests.test.ts`. */
 export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a request is marked as taken": [
-    { file: "src/jobs/run-tracker", find: "{ ...request, isTaken: true }", put: "request" },
+    { file: "src/jobs/run/run-tracker", find: "{ ...request, isTaken: true }", put: "request" },
   ],
   "a stale copy can't make a request untaken": [
     { file: JOB_RECORD, find: "a.isTaken || b.isTaken", put: "b.isTaken" },
@@ -112,7 +116,7 @@ export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   "the operator cancels a request that a host has withdrawn": [
     {
-      file: "src/admin/request-run",
+      file: "src/jobs/admin/request-run",
       find: "await this.#write({ ...request, isCancelled: true })",
       put: "this.#run() !== undefined || (await this.#write({ ...request, isCancelled: true }))",
     },

@@ -13,7 +13,7 @@ export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
     put: '"behind"',
     seenIn: "tally",
   },
-  { file: "src/protocol/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
+  { file: "src/jobs/rules/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   {
     file: "src/protocol/reconfiguration",
     find: "if (minVotes + goal.quorum > union.length)",

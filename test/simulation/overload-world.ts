@@ -5,7 +5,7 @@
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import { memory } from "../../src/backends/memory.js";
-import { unresponsiveFault } from "../../src/backends/shared/kept-connection.js";
+import { unresponsiveFault } from "../../src/backends/connection/kept-connection.js";
 import { MAX_REQUEST_DEADLINE_MS } from "../../src/protocol/timing.js";
 import type { Backend } from "../../src/store/backend.js";
 import type { Store } from "../../src/store/store.js";

@@ -11,7 +11,8 @@ import { SIMULATOR_EDITS } from "./edits.ts";
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
 /** Methods of the locker refer to these modules, so the bundler can't tell that they are unused. */
-const UNUSED = /\/src\/(admin\/[\w-]+|recipes\/(leader|read-write|semaphore)|jobs\/(run-once|schedule))\.ts$/;
+const UNUSED =
+  /\/src\/(admin\/[\w-]+|recipes\/(leader|read-write|semaphore)|jobs\/(admin\/[\w-]+|run\/run-once|schedule\/schedule))\.ts$/;
 
 export function simulatorBundle(): Plugin {
   return {

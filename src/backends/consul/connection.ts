@@ -3,10 +3,10 @@ import { Agent, request, type IncomingMessage } from "node:http";
 import { Agent as SecureAgent, request as secureRequest } from "node:https";
 import { text } from "node:stream/consumers";
 import type { ConnectionOptions } from "node:tls";
-import type { DialOptions } from "../shared/dialer.js";
-import { abortedWith, agentOn, connectFaultOf } from "../shared/http-agent.js";
-import type { Link } from "../shared/link.js";
-import { STEP } from "../shared/sockets.js";
+import type { DialOptions } from "../connection/dialer.js";
+import { abortedWith, agentOn, connectFaultOf } from "../connection/http-agent.js";
+import type { Link } from "../connection/link.js";
+import { STEP } from "../connection/sockets.js";
 import type { FetchLike } from "./options.js";
 
 export interface ConnectionSettings {

@@ -1,11 +1,11 @@
 /** Opens one connection to DynamoDB, with the settings and credentials of the user's client. */
 import { Agent } from "node:http";
 import { Agent as SecureAgent } from "node:https";
-import type { DialOptions } from "../shared/dialer.js";
+import type { DialOptions } from "../connection/dialer.js";
 import { fieldOf } from "../shared/field-of.js";
-import { abortedWith, agentOn, connectFaultOf } from "../shared/http-agent.js";
-import type { Link } from "../shared/link.js";
-import { STEP } from "../shared/sockets.js";
+import { abortedWith, agentOn, connectFaultOf } from "../connection/http-agent.js";
+import type { Link } from "../connection/link.js";
+import { STEP } from "../connection/sockets.js";
 import { faultOf, ownView, type DynamoLike } from "./client.js";
 
 export type Operation = "batchGetItem" | "putItem" | "scan" | "describeTimeToLive";

@@ -24,11 +24,11 @@ import type {
 } from "../../store/store.js";
 import { good, warning } from "../shared/findings.js";
 import { fieldOf } from "../shared/field-of.js";
-import { requestFaultOf } from "../shared/http-agent.js";
+import { requestFaultOf } from "../connection/http-agent.js";
 import { clockIn } from "../shared/http.js";
 import { formatRecord, LOCK_MARKER, parseRecord, recordIn } from "../shared/record-text.js";
 import { notALockRecord, orDenied } from "../../store/backend-errors.js";
-import { shareConnection, type SharedConnection } from "../shared/kept-connection.js";
+import { shareConnection, type SharedConnection } from "../connection/kept-connection.js";
 import { faultOf, isConflict, otherRegion, unconfirmed, type DynamoLike } from "./client.js";
 import { dialOptions, type Operation, type Send } from "./connection.js";
 

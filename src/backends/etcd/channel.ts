@@ -7,8 +7,8 @@
  */
 import type { Socket, TcpNetConnectOpts } from "node:net";
 import { fieldOf } from "../shared/field-of.js";
-import type { Link } from "../shared/link.js";
-import { reaches } from "../shared/sockets.js";
+import type { Link } from "../connection/link.js";
+import { reaches } from "../connection/sockets.js";
 import type { EtcdLike } from "./client.js";
 
 /** etcd3's handle for one member. */

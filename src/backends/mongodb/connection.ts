@@ -4,10 +4,10 @@
  */
 import type { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import type { DialOptions } from "../shared/dialer.js";
+import type { DialOptions } from "../connection/dialer.js";
 import { fieldOf } from "../shared/field-of.js";
-import type { Link } from "../shared/link.js";
-import { STEP, type Sockets } from "../shared/sockets.js";
+import type { Link } from "../connection/link.js";
+import { STEP, type Sockets } from "../connection/sockets.js";
 import { connectTimeoutOf, type Database, type MongoLike } from "./client.js";
 import { notConnected } from "./faults.js";
 import { AdvisedError, CHECK_DNS } from "../../errors/remedies.js";
@@ -43,7 +43,7 @@ const NEVER_MS = 2 ** 31 - 1;
 /** A read sends two commands at once. */
 const SOCKETS_PER_READ = 2;
 
-/** These override the user's settings. `shared/link.ts` and the dialer decide when to give up. */
+/** These override the user's settings. `connection/link.ts` and the dialer decide when to give up. */
 const SAFE = {
   connectTimeoutMS: 0,
   serverSelectionTimeoutMS: NEVER_MS,

@@ -3,7 +3,7 @@
  * forgets to commit a change to a few rows. If each write to those kept the connection for its whole wait, there would
  * be no time left for renewals, and this host would lose all its other leases.
  */
-import type { Pool } from "../shared/pool.js";
+import type { Pool } from "../connection/pool.js";
 import { refusalOf } from "../shared/sql-faults.js";
 import { MAX_LOCK_MS, type PostgresPooledConnection } from "./connection.js";
 

@@ -6,8 +6,8 @@ import { lookup } from "node:dns";
 import type { Socket, TcpNetConnectOpts } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { fieldOf } from "../shared/field-of.js";
-import type { Link } from "../shared/link.js";
-import { closedByServer, KEEP_ALIVE_MS, reaches, reset, type Sockets } from "../shared/sockets.js";
+import type { Link } from "../connection/link.js";
+import { closedByServer, KEEP_ALIVE_MS, reaches, reset, type Sockets } from "../connection/sockets.js";
 import type { RedisLike } from "./client.js";
 import { ConnectDiagnosis } from "./connect-diagnosis.js";
 import { isReplyError } from "./faults.js";
@@ -19,7 +19,7 @@ import type { NodeRedisDial } from "./node-redis.js";
  * - `enableOfflineQueue`: nothing is queued while disconnected.
  * - `autoResendUnfulfilledCommands`, `maxRetriesPerRequest`: nothing is sent twice. An acquire that is executed a
  *   second late would leave an orphaned lock.
- * - The timeouts are off, because `shared/link.ts` decides when to give up. A request that the driver timed out would
+ * - The timeouts are off, because `connection/link.ts` decides when to give up. A request that the driver timed out would
  *   look like a reply, and a dead connection would never get a rival.
  * - `enableReadyCheck`: not needed, because the metadata record is read after every connect. The check would sleep
  *   for up to ten seconds while the server loads its data.

@@ -1,5 +1,5 @@
 /** Keeps a connection of the adapter's own open: to a server, a Cluster, or the primary of a Sentinel group. */
-import { KeptConnection, type OpenConnection } from "../shared/kept-connection.js";
+import { KeptConnection, type OpenConnection } from "../connection/kept-connection.js";
 import { connectTimeoutOf, nameOf, type RedisLike } from "./client.js";
 import { dial } from "./dial.js";
 import { notConnected } from "./faults.js";

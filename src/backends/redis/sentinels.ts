@@ -7,9 +7,9 @@
  */
 import { BackendError } from "../../errors/errors.js";
 import { fieldOf } from "../shared/field-of.js";
-import { KeptConnection, type OpenConnection } from "../shared/kept-connection.js";
-import type { Link } from "../shared/link.js";
-import { STEP } from "../shared/sockets.js";
+import { KeptConnection, type OpenConnection } from "../connection/kept-connection.js";
+import type { Link } from "../connection/link.js";
+import { STEP } from "../connection/sockets.js";
 import { connectTimeoutOf, nameOf, type RedisLike } from "./client.js";
 import { dial } from "./dial.js";
 import { faultOf, notConnected } from "./faults.js";

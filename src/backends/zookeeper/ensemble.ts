@@ -1,6 +1,6 @@
 /** Connects to the servers of the user's client. All lockers in the process share one connection at a time. */
 import type { Connectivity } from "../../store/connectivity.js";
-import { shareConnection, type SharedConnection } from "../shared/kept-connection.js";
+import { shareConnection, type SharedConnection } from "../connection/kept-connection.js";
 import { Calls } from "./calls.js";
 import type { OwnClient, ZooKeeperAcl, ZooKeeperLike } from "./client.js";
 import { dialOptions } from "./connection.js";

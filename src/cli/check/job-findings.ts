@@ -1,7 +1,7 @@
 /** What `check` says about jobs. A failing job is the application's problem, so it is only a warning. */
 import type { Locker } from "../../api/locker.js";
 import { BackendError, LASTING_FAULTS } from "../../errors/errors.js";
-import type { JobReport } from "../../locker/report/job.js";
+import type { JobReport } from "../../jobs/records/job-report.js";
 import { jobRow, statusOfCounts } from "../../summary/job-summary.js";
 import type { CheckFinding, CheckReport } from "../../summary/diagnose.js";
 

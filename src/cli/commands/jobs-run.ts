@@ -1,10 +1,10 @@
 /** `quorum-lock jobs --run`: asks a live host to run a job, and waits for the result. */
-import type { RunPlan } from "../../admin/request-run.js";
+import type { RunPlan } from "../../jobs/admin/request-run.js";
 import type { Locker } from "../../api/locker.js";
 import { formatMs } from "../../config/duration.js";
 import { formatValue, RunRequestError } from "../../errors/errors.js";
-import { formatTime } from "../../jobs/warn.js";
-import type { RunReport } from "../../locker/report/job.js";
+import { formatTime } from "../../jobs/run/warn.js";
+import type { RunReport } from "../../jobs/records/job-report.js";
 import type { Arguments } from "../command-spec.js";
 import { confirm } from "../confirm.js";
 import { CommandLineError, EXIT, signalExitCode, type ExitCode } from "../exit-codes.js";

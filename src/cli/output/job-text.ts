@@ -1,5 +1,5 @@
 /** Jobs and their runs in a terminal. */
-import type { JobReport } from "../../locker/report/job.js";
+import type { JobReport } from "../../jobs/records/job-report.js";
 import {
   byUrgency,
   jobFacts,

@@ -2,7 +2,7 @@
 import type { Locker } from "../../api/locker.js";
 import { ClosedError, messageOf } from "../../errors/errors.js";
 import { OBSERVE, observeLocker, type LockObserver } from "../../locker/report/events.js";
-import type { JobReport } from "../../locker/report/job.js";
+import type { JobReport } from "../../jobs/records/job-report.js";
 import { processSystem } from "../../locker/time/system.js";
 import { orTimeout } from "../../locker/time/waiting.js";
 import { createMetricsExporter } from "../../prometheus.js";

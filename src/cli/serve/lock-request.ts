@@ -3,7 +3,7 @@ import { readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import { nearest } from "../../config/nearest.js";
 import { formatValue, InvalidKeyError, InvalidOptionError } from "../../errors/errors.js";
-import type { RunOnceOptions } from "../../jobs/run-once-options.js";
+import type { RunOnceOptions } from "../../jobs/run/run-once-options.js";
 import type { AcquireOptions } from "../../options/calls.js";
 import { SCHEDULED_RULE, timeOf } from "../run/settings.js";
 

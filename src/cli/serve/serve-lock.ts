@@ -10,8 +10,8 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Locker } from "../../api/locker.js";
 import { LeaseLostError, LockHeldError } from "../../errors/errors.js";
-import type { NotRun } from "../../jobs/run-outcome.js";
-import { JobInterruptedError } from "../../jobs/run-tracker.js";
+import type { NotRun } from "../../jobs/run/run-outcome.js";
+import { JobInterruptedError } from "../../jobs/run/run-tracker.js";
 import type { Lease } from "../../locker/report/lease.js";
 import type { LockRequest } from "./lock-request.js";
 

@@ -1,7 +1,7 @@
 /** A locker's core, plus what every request for a job record goes through. */
 import type { LockerCore } from "../../locker/core.js";
 import type { BackendSession } from "../../store/backend.js";
-import { JobQueue } from "../job-queue.js";
+import { JobQueue } from "./job-queue.js";
 import { Replica } from "./replica.js";
 
 export interface JobCore extends LockerCore {

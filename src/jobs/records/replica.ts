@@ -1,13 +1,13 @@
 /** One backend's copies of the job records. It parses, merges and expires them; the store only sees their text. */
-import { copyOf, storedAfter, type JobCopy, type JobUpdate } from "../../protocol/job-copy.js";
-import type { JobRecord } from "../../protocol/job-record.js";
-import { JOB_RETENTION_MS, mayExpire } from "../../protocol/job-retention.js";
+import { copyOf, storedAfter, type JobCopy, type JobUpdate } from "../rules/job-copy.js";
+import type { JobRecord } from "../rules/job-record.js";
+import { JOB_RETENTION_MS, mayExpire } from "../rules/job-retention.js";
 import { newerJobFormat } from "../../store/backend-errors.js";
 import type { BackendSession, JobTexts } from "../../store/backend.js";
 import { MAY_CREATE, READ_ONLY, retryOnConflict } from "../../store/session-metadata.js";
 import type { Intent } from "../../store/store.js";
-import { formatStoredJob, parseStoredJob } from "../../store/job-record-text.js";
-import { RecentJobs, type RecentJob } from "../../store/recent-jobs.js";
+import { formatStoredJob, parseStoredJob } from "./job-record-text.js";
+import { RecentJobs, type RecentJob } from "./recent-jobs.js";
 
 export class Replica {
   readonly #texts: JobTexts;

@@ -11,7 +11,7 @@ import { peekAt } from "../query/query.js";
 import { shortHash } from "../report/events.js";
 import type { ReleaseOutcome } from "../report/lease.js";
 import { anyOf, createInterruption, sleep } from "../time/waiting.js";
-import { createFootprint } from "../vote/claim.js";
+import { createFootprint } from "../vote/footprint.js";
 import type { ExtensionOutcome } from "../vote/extend.js";
 import { releaseEverywhere } from "../vote/release.js";
 

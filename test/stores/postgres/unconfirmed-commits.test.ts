@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
-import { NO_JOB } from "../../../src/protocol/job-record.js";
+import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { acquire, ALICE, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";

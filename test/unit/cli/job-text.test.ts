@@ -4,7 +4,7 @@ import { jobDetailText, jobListText, jobText } from "../../../src/cli/output/job
 import { jobRow } from "../../../src/summary/job-summary.ts";
 import { widthOf } from "../../../src/cli/output/terminal.ts";
 import { roughMs } from "../../../src/summary/text.ts";
-import type { JobReport, RunReport } from "../../../src/locker/report/job.ts";
+import type { JobReport, RunReport } from "../../../src/jobs/records/job-report.ts";
 
 const terminal = vi.hoisted(() => ({ isOpen: false }));
 vi.mock("node:tty", () => ({ isatty: () => terminal.isOpen }));

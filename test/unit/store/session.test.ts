@@ -1,7 +1,7 @@
 /** What a session asks of its store. The conformance suite only sees the replies. */
 import { expect, it, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { NO_JOB } from "../../../src/protocol/job-record.js";
+import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { openSession } from "../../../src/store/session.js";
 import type { Store } from "../../../src/store/store.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";

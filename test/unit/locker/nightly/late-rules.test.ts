@@ -3,7 +3,11 @@ import { expect, test } from "vitest";
 import { LATE_BUGS } from "../../../planted/late-bugs.ts";
 import { failedWith } from "../../../tools/vitest/run-planted.ts";
 
-const FILES = ["locker/late-grants.test.ts", "unit/jobs/run-once.test.ts", "jobs/slow/requests.test.ts"];
+const FILES = [
+  "locker/late-grants.test.ts",
+  "unit/jobs/run/run-once.test.ts",
+  "jobs/admin/slow/requests.test.ts",
+];
 
 test.each(LATE_BUGS)("without the rule that $without, a history fails", async ({ edits, history }) => {
   expect(await failedWith(edits, [...FILES, "-t", history])).toContain(history);

@@ -1,0 +1,75 @@
+/** For an HTTP store, a connection is an agent with all of its sockets. Its requests may be answered in any order. */
+import type { Agent, AgentOptions } from "node:http";
+import type { Socket, TcpNetConnectOpts } from "node:net";
+import { BackendError } from "../../errors/errors.js";
+import { notConnectedFault } from "../../store/backend-errors.js";
+import { reasonOf, unanswered } from "../shared/http.js";
+import { STALL_MS, type Link } from "./link.js";
+import { closedByServer, KEEP_ALIVE_MS } from "./sockets.js";
+
+type CreateConnection = (target: TcpNetConnectOpts, ...rest: readonly unknown[]) => Socket;
+
+/** `Class` is the `Agent` of `node:http` or `node:https`. */
+export function agentOn(
+  link: Link,
+  Class: new (options: AgentOptions) => Agent,
+  options: AgentOptions,
+): Agent {
+  const { sockets } = link;
+  const agent = new Class({
+    lookup: sockets.lookup,
+    ...options,
+    keepAlive: true,
+    keepAliveMsecs: KEEP_ALIVE_MS,
+  });
+  const create = (Reflect.get(agent, "createConnection") as CreateConnection).bind(agent);
+
+  // Once the server has closed all sockets, the next request needs a dial like the first. The delay is for a proxy
+  // that closes the socket after every response.
+  let timer: NodeJS.Timeout | undefined;
+  const closeIfUnused = (): void => {
+    if (sockets.size > 0 || !link.isOpen) return;
+    timer = setTimeout(() => link.close(closedByServer()), STALL_MS).unref();
+  };
+
+  const createConnection: CreateConnection = (target, ...rest) => {
+    clearTimeout(timer);
+    const socket = sockets.add(create(target, ...rest), target).once("close", closeIfUnused);
+    return socket.once("close", () => {
+      // A load balancer without a server accepts each socket and drops it. Only dials pause between their tries.
+      if (socket.bytesRead === 0 && !sockets.hasResponsive) void link.end(closedByServer());
+    });
+  };
+  Reflect.set(agent, "createConnection", createConnection);
+  link.onClose(() => agent.destroy());
+  // The agent reuses the last socket of a list first, and skips destroyed ones at its start.
+  link.whenQuiet(() => {
+    for (const free of Object.values(agent.freeSockets))
+      for (const spare of free?.slice(0, -1) ?? []) spare.destroy();
+  });
+  return agent;
+}
+
+/** For requests on sockets that aren't ours. Returns a function that runs one, and aborts it if the link is closed. */
+export function abortedWith(link: Link): <T>(send: (signal: AbortSignal) => Promise<T>) => Promise<T> {
+  // A signal for the whole link would collect the listeners that `fetch` leaves behind.
+  const inFlight = new Set<AbortController>();
+  link.onClose(() => inFlight.forEach((request) => request.abort()));
+  return (send) => {
+    const request = new AbortController();
+    inFlight.add(request);
+    return send(request.signal).finally(() => inFlight.delete(request));
+  };
+}
+
+/** Converts the network error of a request. If the server can't be reached any more, the next request dials again. */
+export function requestFaultOf(name: string, link: Link, error: unknown): BackendError {
+  const fault = error instanceof BackendError ? error : unanswered(name, error);
+  if (fault.code === "BACKEND_NOT_CONNECTED") void link.end(error);
+  return fault;
+}
+
+/** Converts the network error of a dial. */
+export function connectFaultOf(name: string, error: unknown): BackendError {
+  return notConnectedFault(name, error, reasonOf(error));
+}

@@ -1,0 +1,173 @@
+/** The sockets of one connection. Adapters open their sockets here, so that they can be observed and reset. */
+import type { LookupAddress } from "node:dns";
+import { Socket, type LookupFunction, type NetConnectOpts, type TcpNetConnectOpts } from "node:net";
+import { connect as connectTls, TLSSocket, type ConnectionOptions } from "node:tls";
+import { fieldOf } from "../shared/field-of.js";
+import { asLookupOption, sharedLookup, type Resolve } from "./lookup.js";
+import { CHECK_DNS } from "../../errors/remedies.js";
+
+/** The steps of a dial that follow the lookup and the TCP connection. They complete "waiting for …". */
+export const STEP = { tls: "the TLS handshake", login: "the login", query: "the first query" } as const;
+
+/**
+ * The idle time before a TCP keepalive is sent. Load balancers and firewalls silently drop a connection that has
+ * been idle for a few minutes, and the next request on it would never get a response.
+ */
+export const KEEP_ALIVE_MS = 15_000;
+
+export class Sockets {
+  /** What the dial is waiting for once its sockets are connected. The adapter updates it. */
+  step: () => string = () => STEP.login;
+  /** What to do if that step takes too long, if the adapter knows. */
+  stepRemedy: () => string | undefined = () => undefined;
+  /** Each socket's destination, for messages. */
+  readonly #open = new Map<Socket, string>();
+  readonly #secure = new Set<TLSSocket>();
+  readonly #addresses = new Map<string, readonly LookupAddress[]>();
+  readonly #lookingUp = new Set<string>();
+  #bytesOfClosed = 0;
+  #isClosed = false;
+
+  /**
+   * The result is kept until a socket fails to connect. Otherwise a client that adds sockets on demand would stall a
+   * request for five seconds with each of them while the first name server is down.
+   */
+  readonly resolve: Resolve = async (host, options) => {
+    const known = this.#addresses.get(host);
+    if (known !== undefined) return known;
+
+    this.#lookingUp.add(host);
+    try {
+      const addresses = await sharedLookup(host, options, () => !this.#isClosed);
+      this.#addresses.set(host, addresses);
+      return addresses;
+    } finally {
+      this.#lookingUp.delete(host);
+    }
+  };
+
+  /** For a driver that opens its own sockets. */
+  readonly lookup: LookupFunction = asLookupOption(this.resolve);
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** True if the server has sent something on a socket that is still open. */
+  get hasResponsive(): boolean {
+    return [...this.#open.keys()].some(({ bytesRead }) => bytesRead > 0);
+  }
+
+  /** All bytes that the server has sent, including those of a TLS handshake. */
+  get bytesRead(): number {
+    return [...this.#open.keys()].reduce((sum, socket) => sum + socket.bytesRead, this.#bytesOfClosed);
+  }
+
+  /** The earliest step that some socket has not finished, such as "the DNS lookup of db.example". */
+  get waitingFor(): string {
+    const [name] = this.#lookingUp;
+    if (name !== undefined) return `the DNS lookup of ${name}`;
+
+    const [, destination] = [...this.#open].find(([socket]) => socket.connecting) ?? [];
+    if (destination !== undefined) return destination;
+    return [...this.#secure, ...this.#open.keys()].some(isInHandshake) ? STEP.tls : this.step();
+  }
+
+  /** What to do if the dial is stuck at `waitingFor`. Undefined if the usual advice applies. */
+  get remedy(): string | undefined {
+    return this.#lookingUp.size > 0 ? CHECK_DNS : this.stepRemedy();
+  }
+
+  /** Starts to connect `socket`, or a new one. Errors are emitted on it. */
+  open(target: NetConnectOpts, socket: Socket = new Socket()): Socket {
+    const options = { ...target, lookup: (target as TcpNetConnectOpts).lookup ?? this.lookup };
+    // A driver may have replaced the method of this very socket with one that calls us.
+    if (!this.#isClosed) Socket.prototype.connect.call(socket, options as never);
+    return this.add(socket, target);
+  }
+
+  /** Starts a TLS handshake on a socket from {@link Sockets.open} that has connected. */
+  secure(socket: Socket, options: ConnectionOptions): TLSSocket {
+    const secure = connectTls({ ...options, socket });
+    this.#secure.add(secure);
+    secure.on("error", ignore).once("close", () => this.#secure.delete(secure));
+    return secure;
+  }
+
+  /** Takes over a socket that a driver has opened. */
+  add(socket: Socket, target?: NetConnectOpts): Socket {
+    if (this.#open.has(socket)) return socket;
+    socket.on("error", ignore);
+    if (this.#isClosed) return socket.destroy();
+
+    this.#open.set(socket, destinationOf(target));
+    socket.once("close", () => {
+      this.#open.delete(socket);
+      this.#bytesOfClosed += socket.bytesRead;
+    });
+    // The server may have moved, as a node of a Redis Cluster does while the others keep the link open.
+    const forgetAddresses = (): void => this.#addresses.clear();
+    const onConnect = (): unknown =>
+      socket.off("close", forgetAddresses).setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
+    if (socket.connecting) socket.once("close", forgetAddresses).once("connect", onConnect);
+    else onConnect();
+    return socket;
+  }
+
+  /** Closes all sockets, including any that are added later. */
+  close(how: "reset" | "destroy"): void {
+    this.#isClosed = true;
+    for (const socket of this.#open.keys()) {
+      if (how === "reset") reset(socket);
+      else socket.destroy();
+    }
+    for (const socket of this.#secure) socket.destroy();
+  }
+}
+
+/**
+ * Closes a socket and discards what it hasn't delivered. After an ordinary close the kernel keeps retransmitting, so an
+ * acquire could reach the server long after its release, and block the key for a whole TTL.
+ */
+export function reset(socket: Socket): void {
+  // A Unix socket has no remote port, and retransmits nothing.
+  const mayRetransmit = !socket.destroyed && !socket.writableEnded && socket.remotePort !== undefined;
+  try {
+    if (mayRetransmit && socket instanceof TLSSocket) resetOnClose(socket);
+    else if (mayRetransmit) socket.resetAndDestroy();
+  } catch {
+    // This runtime can't reset a connection, so closing it is all we can do.
+  }
+  socket.destroy();
+}
+
+/** Node only resets plain sockets, and a TLS socket that a driver has opened has none. It does have a TCP handle. */
+function resetOnClose(socket: TLSSocket): void {
+  const tcp = Object(fieldOf(socket, "_handle", "_parent")) as { close?: unknown; reset?: unknown };
+  if (typeof tcp.reset === "function") tcp.close = tcp.reset;
+}
+
+export function isInHandshake(stream: unknown): boolean {
+  return stream instanceof TLSSocket && fieldOf(stream, "secureConnecting") === true;
+}
+
+/** Rejects if the socket fails or closes before `event`. */
+export function reaches<S extends Socket>(socket: S, event: "connect" | "secureConnect"): Promise<S> {
+  return new Promise((resolve, reject) => {
+    socket.once(event, () => resolve(socket));
+    socket.once("error", reject);
+    socket.once("close", () => reject(closedByServer()));
+  });
+}
+
+export function closedByServer(): Error {
+  return new Error("the server closed the connection");
+}
+
+function destinationOf(target: NetConnectOpts | undefined): string {
+  const { host = "localhost", port } = (target ?? {}) as Partial<TcpNetConnectOpts>;
+  return port === undefined ? "the connection" : `the TCP connection to ${host}:${port}`;
+}
+
+/** An error without a listener would crash the process. The driver that uses the socket reports it. */
+function ignore(): void {}

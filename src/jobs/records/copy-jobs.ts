@@ -1,0 +1,134 @@
+/**
+ * Merges the records of all jobs into servers that may lack them: new members, and members that have lost data.
+ *
+ * Suppose a job is paused for maintenance, and A, B and C are then restarted or replaced one by one. Without this, the
+ * pause would be gone with the last of them, and the job would start in the middle of the maintenance.
+ *
+ * Copying never makes a run due. Only a server that has lost no data since the scheduled time can declare that
+ * (`jobs/rules/last-run.ts`), and a copy doesn't change when a server last lost data. A claim keeps its age.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { BackendError, type BackendErrorCode } from "../../errors/errors.js";
+import { optionalRequest, type Endpoint } from "../../locker/endpoint/endpoint.js";
+import { query } from "../../locker/query/query.js";
+import { NO_JOB } from "../rules/job-record.js";
+import { hasLapsed } from "../rules/job-retention.js";
+import { agreedClaimAgeMs, copiesIn, mergeCopies } from "../rules/last-run.js";
+import { withPauseConfirmed } from "../rules/pause-doubt.js";
+import { jobNamesOn } from "./job-store.js";
+import type { JobCore } from "./job-core.js";
+
+/** Limited, so that lock requests don't queue behind them. */
+const JOBS_AT_ONCE = 8;
+
+const ABSENT: ReadonlySet<BackendErrorCode> = new Set([
+  "BACKEND_TIMEOUT",
+  "BACKEND_NOT_CONNECTED",
+  "BACKEND_UNRESPONSIVE",
+]);
+
+export interface CopyRequest {
+  readonly members: readonly Endpoint[];
+  readonly joining?: readonly Endpoint[];
+  /** Called once the number of jobs is known. */
+  readonly onListed?: (jobCount: number) => void;
+}
+
+export interface CopyResult {
+  /** The members whose jobs can't be listed, if the other members may not know every job. */
+  readonly unlisted: readonly Endpoint[];
+  readonly faults: readonly BackendError[];
+  readonly jobCount: number;
+}
+
+/** Copies from the members to each other, and to the servers that are `joining`. Rejects only with `CLOSED`. */
+export async function copyJobs(
+  core: JobCore,
+  { members, joining = [], onListed }: CopyRequest,
+): Promise<CopyResult> {
+  const faults: BackendError[] = [];
+  const noteFault = (error: unknown): readonly string[] => {
+    if (!(error instanceof BackendError)) throw error;
+    faults.push(error);
+    return [];
+  };
+
+  const listing = members.filter(({ backend }) => backend.capabilities.lists);
+  const listings = await Promise.all(listing.map((endpoint) => jobNamesOn(core, endpoint).catch(noteFault)));
+  const names = missingFirst(listings);
+  onListed?.(names.length);
+
+  // A server that has failed is not asked again, or each job would wait for its timeout.
+  const isUp = ({ backend }: Endpoint): boolean =>
+    !faults.some((fault) => fault.backend === backend.name && ABSENT.has(fault.code));
+  for (let i = 0; i < names.length; i += JOBS_AT_ONCE) {
+    const servers = { members: members.filter(isUp), joining: joining.filter(isUp) };
+    const copied = await Promise.all(
+      names.slice(i, i + JOBS_AT_ONCE).map((name) => copyJob(core, name, servers)),
+    );
+    faults.push(...copied.flat());
+  }
+
+  // Each job is on a quorum, so it is only missed if a whole quorum can't list it.
+  const unlisted = members.filter((endpoint) => !listing.includes(endpoint));
+  return {
+    unlisted: unlisted.length < core.membership.quorum && listing.length > 0 ? [] : unlisted,
+    faults,
+    jobCount: names.length,
+  };
+}
+
+/** Starts with the jobs that some member lacks. Otherwise, short-lived processes would all copy the same few jobs. */
+function missingFirst(listings: readonly (readonly string[])[]): readonly string[] {
+  const copies = new Map<string, number>();
+  for (const name of listings.flat()) copies.set(name, (copies.get(name) ?? 0) + 1);
+  return [...copies].sort(([, a], [, b]) => a - b).map(([name]) => name);
+}
+
+/** Resolves to the faults that occurred. */
+async function copyJob(
+  core: JobCore,
+  name: string,
+  { members, joining }: { readonly members: readonly Endpoint[]; readonly joining: readonly Endpoint[] },
+): Promise<readonly BackendError[]> {
+  const { system, membership, clockWatch, resolved } = core;
+  // A resume could be written while the reads are under way, so they only confirm the pause as of their start.
+  const nowMs = clockWatch.timeOfDayMs();
+  const answers = await Promise.all(
+    members.map((endpoint) =>
+      query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).read(name))),
+    ),
+  );
+
+  const replies = answers.map((answer) => (answer.kind === "reply" ? answer.reply : "fault"));
+  const merged = mergeCopies(replies, NO_JOB);
+  const claimAgeMs = agreedClaimAgeMs(replies, merged, system.wallMs());
+  const { size, quorum } = membership;
+  const { clockSkewMs } = resolved.deployment;
+  const record = withPauseConfirmed({
+    record: merged,
+    copies: copiesIn(replies),
+    size,
+    quorum,
+    nowMs,
+    clockSkewMs,
+  });
+
+  // A corrupt copy is left to the job's hosts, which report it when they replace it.
+  const behind = members.filter((_, i) => {
+    const reply = replies[i];
+    return (
+      typeof reply === "object" && reply.corruption === undefined && !isDeepStrictEqual(reply.record, record)
+    );
+  });
+  const targets =
+    isDeepStrictEqual(record, NO_JOB) || hasLapsed(record, nowMs) ? [] : [...behind, ...joining];
+  // A server that is joining may soon have the only copy.
+  const update = { record, claimAgeMs, mustWrite: joining.length > 0 };
+  const written = await Promise.all(
+    targets.map((endpoint) =>
+      query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).merge(name, update))),
+    ),
+  );
+  return [...answers, ...written].flatMap((answer) => (answer.kind === "fault" ? [answer.error] : []));
+}

@@ -1,0 +1,298 @@
+/** A job record as JSON that an operator can read. It is pure ASCII, so no database encoding can change it. */
+import {
+  mergeJobs,
+  NO_JOB,
+  OUTCOMES,
+  type JobRecord,
+  type Outcome,
+  type RunEntry,
+  type RunRequest,
+  type StoredSchedule,
+} from "../rules/job-record.js";
+import type { ParsedJob, StoredJob } from "../rules/job-copy.js";
+import {
+  asciiJson,
+  MAX_CRON_LENGTH,
+  encodedLength,
+  MAX_LABEL_LENGTH,
+  storedLabel,
+  storedReason,
+} from "../rules/job-limits.js";
+import { INBOX_SLOTS } from "../rules/run-request.js";
+
+const FORMAT = 1;
+
+export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): string {
+  const { claim, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone, inbox } = record;
+  // JSON omits the fields that are undefined.
+  return asciiJson({
+    format: FORMAT,
+    schedule: schedule && {
+      cron: schedule.cron,
+      timeZone: schedule.timeZone,
+      since: isoOf(schedule.sinceMs),
+      next: isoOf(schedule.nextMs),
+      pollMs: schedule.pollMs === Infinity ? 0 : schedule.pollMs,
+      label: schedule.label,
+      revision: schedule.revision,
+    },
+    pause: pause && {
+      pausedAt: isoOf(pause.pausedMs),
+      resumedAt: isoOf(pause.resumedMs),
+      confirmedAt: isoOf(pause.confirmedMs),
+      until: isoOf(pause.untilMs),
+      reason: pause.reason,
+      label: pause.label,
+      revision: pause.revision,
+    },
+    claim: claim && { scheduledAt: isoOf(claim.scheduledMs), revision: claim.revision },
+    runs: runs.map(runJson),
+    lastSuccess: lastSuccess && runJson(lastSuccess),
+    lastFailure: lastFailure && runJson(lastFailure),
+    request: request && {
+      requestedAt: isoOf(request.requestedMs),
+      deadline: isoOf(request.deadlineMs),
+      repeat: request.repeat && {
+        scheduledAt: isoOf(request.repeat.scheduledMs),
+        previous: isoOf(request.repeat.previousMs),
+      },
+      forced: request.isForced,
+      taken: request.isTaken,
+      cancelled: request.isCancelled,
+      label: request.label,
+      revision: request.revision,
+    },
+    inbox: inbox.length > 0 ? inbox : undefined,
+    tombstone: tombstone && {
+      revision: tombstone.revision,
+      voided: tombstone.voided && {
+        after: isoOf(tombstone.voided.afterMs),
+        revision: tombstone.voided.revision,
+      },
+    },
+    server: { claimedMs, rebuiltMs },
+  });
+}
+
+/** Never throws. `text` is undefined if the server has no record. */
+export function parseStoredJob(text: string | undefined): ParsedJob {
+  if (text === undefined) {
+    return { kind: "valid", job: { record: NO_JOB, claimedMs: undefined, rebuiltMs: undefined } };
+  }
+  try {
+    const fields = new Fields(JSON.parse(text), "");
+    const format = fields.number("format");
+    if (format > FORMAT) return { kind: "newer-format" };
+
+    const server = fields.object("server");
+    const claimedMs = server.optionalNumber("claimedMs");
+    const rebuiltMs = server.optionalNumber("rebuiltMs");
+    return { kind: "valid", job: { record: recordIn(fields), claimedMs, rebuiltMs } };
+  } catch (error) {
+    // The message of a syntax error would quote the text, which may be another application's data.
+    return { kind: "corrupt", problem: error instanceof FieldError ? error.message : "it is not JSON" };
+  }
+}
+
+function isoOf(ms: number | undefined): string | undefined {
+  return ms === undefined || ms === Infinity ? undefined : new Date(ms).toISOString();
+}
+
+/** A run writes the same history twice to each server, and formatting its dates is most of the work. */
+const formatted = new WeakMap<RunEntry, object>();
+
+function runJson(run: RunEntry): object {
+  const json = formatted.get(run) ?? fieldsOf(run);
+  formatted.set(run, json);
+  return json;
+}
+
+function fieldsOf(run: RunEntry): object {
+  return {
+    scheduledAt: isoOf(run.scheduledMs),
+    for: isoOf(run.forMs),
+    previous: isoOf(run.previousMs),
+    request: run.request && { label: run.request.label, revision: run.request.revision },
+    outcome: run.outcome,
+    attempt: run.attempt,
+    withdrawn: run.isWithdrawn,
+    startedAt: isoOf(run.startedMs),
+    endedAt: isoOf(run.endedMs),
+    label: run.label,
+    token: run.token,
+    missed: run.missed,
+    reason: run.reason,
+    revision: run.revision,
+  };
+}
+
+function recordIn(fields: Fields): JobRecord {
+  // Merging restores the order and the limit of the runs, in case the text was edited.
+  return mergeJobs(NO_JOB, {
+    schedule: fields.optional("schedule", scheduleIn),
+    pause: fields.optional("pause", (pause) => ({
+      pausedMs: pause.time("pausedAt"),
+      resumedMs: pause.optionalTime("resumedAt"),
+      ...(pause.has("confirmedAt") && { confirmedMs: pause.time("confirmedAt") }),
+      ...(pause.has("until") && { untilMs: pause.time("until") }),
+      ...(pause.has("reason") && { reason: storedReason(pause.text("reason")) }),
+      label: storedLabel(pause.text("label")),
+      revision: pause.number("revision"),
+    })),
+    claim: fields.optional("claim", (claim) => ({
+      scheduledMs: claim.time("scheduledAt"),
+      revision: claim.number("revision"),
+    })),
+    runs: fields.list("runs").map(runIn),
+    lastSuccess: fields.optional("lastSuccess", runIn),
+    lastFailure: fields.optional("lastFailure", runIn),
+    request: fields.optional("request", requestIn),
+    inbox: fields.has("inbox") ? fields.numbers("inbox", INBOX_SLOTS) : [],
+    tombstone: fields.optional("tombstone", (tombstone) => ({
+      revision: tombstone.number("revision"),
+      voided: tombstone.optional("voided", (voided) => ({
+        afterMs: voided.time("after"),
+        revision: voided.number("revision"),
+      })),
+    })),
+  });
+}
+
+function scheduleIn(schedule: Fields): StoredSchedule {
+  const pollMs = schedule.optionalNumber("pollMs");
+  return {
+    cron: schedule.text("cron", MAX_CRON_LENGTH),
+    timeZone: schedule.text("timeZone", MAX_LABEL_LENGTH),
+    sinceMs: schedule.time("since"),
+    nextMs: schedule.optionalTime("next") ?? Infinity,
+    pollMs: pollMs === 0 ? Infinity : pollMs,
+    label: storedLabel(schedule.text("label")),
+    revision: schedule.number("revision"),
+  };
+}
+
+function requestIn(request: Fields): RunRequest {
+  return {
+    requestedMs: request.time("requestedAt"),
+    deadlineMs: request.time("deadline"),
+    repeat: request.optional("repeat", (repeat) => ({
+      scheduledMs: repeat.time("scheduledAt"),
+      previousMs: repeat.optionalTime("previous"),
+    })),
+    isForced: request.boolean("forced"),
+    isTaken: request.boolean("taken"),
+    isCancelled: request.boolean("cancelled"),
+    ...requesterIn(request),
+  };
+}
+
+function requesterIn(request: Fields): Pick<RunRequest, "label" | "revision"> {
+  return { label: storedLabel(request.text("label")), revision: request.number("revision") };
+}
+
+function runIn(run: Fields): RunEntry {
+  return {
+    scheduledMs: run.optionalTime("scheduledAt"),
+    ...(run.has("for") && { forMs: run.time("for") }),
+    ...(run.has("previous") && { previousMs: run.time("previous") }),
+    ...(run.has("request") && { request: requesterIn(run.object("request")) }),
+    attempt: run.number("attempt"),
+    ...(run.has("withdrawn") && run.boolean("withdrawn") && { isWithdrawn: true }),
+    outcome: run.oneOf<Outcome>("outcome", OUTCOMES),
+    startedMs: run.time("startedAt"),
+    endedMs: run.optionalTime("endedAt"),
+    label: storedLabel(run.text("label")),
+    token: run.number("token"),
+    missed: run.number("missed"),
+    reason: run.has("reason") ? storedReason(run.text("reason")) : undefined,
+    revision: run.number("revision"),
+  };
+}
+
+class FieldError extends Error {}
+
+/** The year 10000. Later dates have a longer text, and overflow in some date arithmetic. */
+const MAX_TIME_MS = 253_402_300_800_000;
+
+/** Typed access to a JSON object. Every method throws a `FieldError` that names the invalid field. */
+class Fields {
+  readonly #values: Readonly<Record<string, unknown>>;
+  readonly #path: string;
+
+  constructor(value: unknown, path: string) {
+    if (typeof value !== "object" || value === null || Array.isArray(value)) {
+      throw new FieldError(`${path === "" ? "it" : `its field ${path.slice(0, -1)}`} is not an object`);
+    }
+    this.#values = value as Readonly<Record<string, unknown>>;
+    this.#path = path;
+  }
+
+  has(name: string): boolean {
+    return this.#values[name] !== undefined;
+  }
+
+  object(name: string): Fields {
+    return new Fields(this.#values[name], `${this.#path}${name}.`);
+  }
+
+  optional<T>(name: string, read: (fields: Fields) => T): T | undefined {
+    return this.has(name) ? read(this.object(name)) : undefined;
+  }
+
+  list(name: string): readonly Fields[] {
+    const value = this.#values[name];
+    if (!Array.isArray(value)) throw this.#invalid(name, "a list");
+    return value.map((element, i) => new Fields(element, `${this.#path}${name}[${i}].`));
+  }
+
+  text(name: string, maxLength = Infinity): string {
+    const value = this.#values[name];
+    if (typeof value !== "string" || encodedLength(value) > maxLength)
+      throw this.#invalid(name, "a valid string");
+    return value;
+  }
+
+  oneOf<T extends string>(name: string, allowed: readonly T[]): T {
+    const value = allowed.find((each) => each === this.#values[name]);
+    if (value === undefined) throw this.#invalid(name, `one of ${allowed.join(", ")}`);
+    return value;
+  }
+
+  number(name: string): number {
+    const value = this.#values[name];
+    const isValid = typeof value === "number" && Number.isInteger(value) && Math.abs(value) <= 2 ** 53;
+    if (!isValid) throw this.#invalid(name, "an integer");
+    return value;
+  }
+
+  numbers(name: string, maxLength: number): readonly number[] {
+    const value = this.#values[name];
+    const isValid = Array.isArray(value) && value.length <= maxLength && value.every(Number.isSafeInteger);
+    if (!isValid) throw this.#invalid(name, "a short list of integers");
+    return value as readonly number[];
+  }
+
+  boolean(name: string): boolean {
+    const value = this.#values[name];
+    if (typeof value !== "boolean") throw this.#invalid(name, "true or false");
+    return value;
+  }
+
+  optionalNumber(name: string): number | undefined {
+    return this.has(name) ? this.number(name) : undefined;
+  }
+
+  time(name: string): number {
+    const ms = Date.parse(this.text(name));
+    if (!(Math.abs(ms) < MAX_TIME_MS)) throw this.#invalid(name, "a time");
+    return ms;
+  }
+
+  optionalTime(name: string): number | undefined {
+    return this.has(name) ? this.time(name) : undefined;
+  }
+
+  #invalid(name: string, expected: string): FieldError {
+    return new FieldError(`its field ${this.#path}${name} is not ${expected}`);
+  }
+}

@@ -1,0 +1,144 @@
+/** A job and its runs, as operators and metrics see them. Times are by the clock of the host that recorded them. */
+import {
+  attemptsStarted,
+  isPaused,
+  repeatedMs,
+  type JobRecord,
+  type Outcome,
+  type RunEntry,
+} from "../rules/job-record.js";
+import { jobStatus, nextRunMs, type JobProblem } from "../rules/job-status.js";
+
+export type { JobProblem };
+
+/** One run of a job, described by its latest attempt. */
+export interface RunReport {
+  /** Undefined for a manual run. For a job with `everyMs`, approximately when the run started. */
+  readonly scheduledAt: Date | undefined;
+  /** The scheduled time of the run that a manual run repeats. */
+  readonly repeatOf: Date | undefined;
+  /** Who asked for a manual run with `requestRun` or `quorum-lock jobs --run`. */
+  readonly requestedBy: string | undefined;
+  /**
+   * - "running": it is running now.
+   * - "retrying": an attempt has failed, and the next one is about to start.
+   * - "succeeded", "failed": the job returned, or threw.
+   * - "timed-out": it exceeded `timeoutMs`.
+   * - "interrupted": its host died or lost the lock before recording a result, or a client of `quorum-lock serve`
+   *   disconnected without reporting one.
+   * - "skipped": it was not started.
+   */
+  readonly outcome: Outcome;
+  /** The attempt number, starting at 1. It is 0 for a run that was skipped without an attempt. */
+  readonly attempt: number;
+  /** Undefined for a run that was skipped. */
+  readonly startedAt: Date | undefined;
+  readonly endedAt: Date | undefined;
+  /** The host that ran or skipped it. */
+  readonly label: string;
+  readonly token: number | undefined;
+  /** The number of scheduled runs that were missed between the previous run and this one. */
+  readonly missed: number;
+  /** The error message, truncated and with credentials redacted, or the reason why the run was skipped. For a success, it is only set if the job lost its lock before it returned. */
+  readonly reason: string | undefined;
+}
+
+/** A job, as `quorum-lock jobs` shows it. */
+export interface JobReport {
+  readonly name: string;
+  /** The outcome of the most recently started run, or "scheduled" if no run has started yet. */
+  readonly state: Outcome | "scheduled";
+  /**
+   * What needs attention. Empty for a healthy job.
+   *
+   * - "failed": the last run (not counting one in progress) failed, timed out or was interrupted.
+   * - "hung": the last run has timed out, but is ignoring its abort signal and still holds the lock.
+   * - "skipped": a scheduled run has been skipped since the last run ended.
+   * - "overdue": `nextRunAt` is more than two minutes in the past.
+   * - "blocked": a host with an incorrect clock has recorded a run in the future, so no earlier run can start.
+   * - "corrupt": see `corruption`.
+   */
+  readonly problems: readonly JobProblem[];
+  /** The cron expression. `cron` and `timeZone` are undefined for a job started by an external scheduler. */
+  readonly cron: string | undefined;
+  readonly timeZone: string | undefined;
+  /** Undefined while the job is paused, and for a job started by an external scheduler. */
+  readonly nextRunAt: Date | undefined;
+  /** When the job was paused. The four fields about the pause are undefined unless the job is currently paused. */
+  readonly pausedAt: Date | undefined;
+  readonly pausedBy: string | undefined;
+  /** Undefined for a pause without an end. */
+  readonly pausedUntil: Date | undefined;
+  readonly pauseReason: string | undefined;
+  /** The latest scheduled time that a host has claimed. */
+  readonly scheduledAt: Date | undefined;
+  /** The run that started most recently. */
+  readonly lastRun: RunReport | undefined;
+  /** When the last successful run ended. */
+  readonly succeededAt: Date | undefined;
+  /** The last run that failed, timed out or was interrupted, however long ago. */
+  readonly lastFailure: RunReport | undefined;
+  /** The scheduled time of the skipped run, if `problems` includes "skipped". */
+  readonly skippedAt: Date | undefined;
+  /** The last ten runs, the most recent first. */
+  readonly runs: readonly RunReport[];
+  /** Which backend has an unreadable copy of the job's record, and what is wrong with it. */
+  readonly corruption: string | undefined;
+}
+
+/** @internal */
+export interface JobObservation {
+  readonly record: JobRecord;
+  readonly isLocked: boolean;
+  readonly corruption: string | undefined;
+}
+
+/** @internal */
+export function jobReport(name: string, observed: JobObservation, nowMs: number): JobReport {
+  const { isLocked, corruption } = observed;
+  const { record, lastStarted, skipped, problems } = jobStatus(observed.record, { isLocked, nowMs });
+  const last = lastStarted && runReport(lastStarted);
+  const pause = isPaused(record) ? record.pause : undefined;
+
+  return {
+    name,
+    state: last?.outcome ?? "scheduled",
+    problems: corruption === undefined ? problems : [...problems, "corrupt"],
+    cron: record.schedule?.cron,
+    timeZone: record.schedule?.timeZone,
+    nextRunAt: dateOf(nextRunMs(record)),
+    pausedAt: dateOf(pause?.pausedMs),
+    pausedBy: pause?.label,
+    pausedUntil: dateOf(pause?.untilMs),
+    pauseReason: pause?.reason,
+    scheduledAt: dateOf(record.claim?.scheduledMs),
+    lastRun: last,
+    succeededAt: dateOf(record.lastSuccess?.endedMs),
+    lastFailure: record.lastFailure && runReport(record.lastFailure),
+    skippedAt: dateOf(skipped?.scheduledMs),
+    runs: record.runs.map(runReport),
+    corruption,
+  };
+}
+
+/** @internal */
+export function runReport(run: RunEntry): RunReport {
+  const hasStarted = run.outcome !== "skipped";
+  return {
+    scheduledAt: dateOf(run.scheduledMs),
+    repeatOf: dateOf(repeatedMs(run)),
+    requestedBy: run.request?.label,
+    outcome: run.outcome,
+    attempt: hasStarted ? attemptsStarted(run) : run.attempt,
+    startedAt: hasStarted ? dateOf(run.startedMs) : undefined,
+    endedAt: hasStarted ? dateOf(run.endedMs) : undefined,
+    label: run.label,
+    token: run.token === 0 ? undefined : run.token,
+    missed: run.missed,
+    reason: run.reason,
+  };
+}
+
+function dateOf(ms: number | undefined): Date | undefined {
+  return ms === undefined || ms === Infinity ? undefined : new Date(ms);
+}

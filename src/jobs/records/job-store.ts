@@ -1,0 +1,220 @@
+/** Reads and writes the record of a job on a quorum of servers. Unless noted, functions reject only with `CLOSED`. */
+import { hash } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
+import type { BackendSession } from "../../store/backend.js";
+import { InvalidKeyError, formatValue } from "../../errors/errors.js";
+import { checkKey } from "../../keys.js";
+import { mayBeHeld } from "../../locker/query/holders.js";
+import { gather, pagesOn } from "../../locker/query/query.js";
+import { optionalRequest, type Endpoint } from "../../locker/endpoint/endpoint.js";
+import type { JobObservation } from "./job-report.js";
+import type { JobCopy, JobUpdate } from "../rules/job-copy.js";
+import { isJob, latestStarted, mergeJobs, NO_JOB, withPauseAt, type JobRecord } from "../rules/job-record.js";
+import { mayHoldLock } from "../rules/job-status.js";
+import {
+  agreedClaimAgeMs,
+  copiesIn,
+  judgeRun,
+  mergeCopies,
+  type CopyReply,
+  type RunQuery,
+  type RunVerdict,
+} from "../rules/last-run.js";
+import { isPauseInDoubt } from "../rules/pause-doubt.js";
+import { INBOX_SLOTS } from "../rules/run-request.js";
+import { elapsedMs, type Instant } from "../../protocol/time.js";
+import type { JobCore } from "./job-core.js";
+
+export interface ReadOptions {
+  /** What the caller knows already. It is merged into the result. */
+  readonly known?: JobRecord | undefined;
+  /** The run to get a verdict for. */
+  readonly query?: RunQuery | undefined;
+  /**
+   * - "quorum": enough for a verdict.
+   * - "history": also waits for the other servers if part of the quorum has no record, as after a restart.
+   * - "all": waits for every server.
+   *
+   * No mode waits for a server that is known to be down once a quorum has answered.
+   */
+  readonly waitFor: "quorum" | "history" | "all";
+  /** Writes nothing, not even a missing metadata record. */
+  readonly isReadOnly?: boolean | undefined;
+}
+
+export interface JobSnapshot {
+  /** The merge of all copies that arrived. */
+  readonly record: JobRecord;
+  /** "unanswered" without a query. */
+  readonly verdict: Exclude<RunVerdict, "pending">;
+  readonly hasQuorum: boolean;
+  readonly copies: readonly JobCopy[];
+  /** Describes the first corrupt copy. */
+  readonly corruption: string | undefined;
+  readonly claimAgeMs: number;
+  /** The job is paused, but the servers may have lost a resume. Always false for a read-only read. */
+  readonly isPauseInDoubt: boolean;
+  readonly readAt: Instant;
+}
+
+/** SQL stores put a marker in front of the name, in a column of 512 bytes. */
+const MAX_NAME_BYTES = 500;
+
+/** The name of the record that tells hosts which jobs have run requests. */
+export const INBOX = "quorum-lock:run-requests";
+
+export function inboxSlotOf(name: string): number {
+  return hash("sha256", name, "buffer").readUInt16BE() % INBOX_SLOTS;
+}
+
+/** True if a valid key can name a job. */
+export function isJobName(key: string): boolean {
+  return Buffer.byteLength(key) <= MAX_NAME_BYTES && key !== INBOX;
+}
+
+/** Returns the name, or throws `INVALID_KEY`. */
+export function checkJobName(name: string): string {
+  if (isJobName(checkKey(name))) return name;
+  const rule =
+    name === INBOX ? "a name that is not reserved" : `at most ${MAX_NAME_BYTES} bytes in UTF-8 for a job`;
+  throw new InvalidKeyError(rule, name);
+}
+
+export function readJob(core: JobCore, name: string, options: ReadOptions): Promise<JobSnapshot> {
+  const { system, clockWatch, membership, resolved } = core;
+  const { known = NO_JOB, query, waitFor, isReadOnly = false } = options;
+  const voters = membership.listedMembers();
+
+  const read = async (session: BackendSession): Promise<{ copy: JobCopy; receivedAt: Instant }> => ({
+    copy: await optionalRequest(
+      isReadOnly ? core.replicaOf(session).peek(name) : core.replicaOf(session).read(name),
+    ),
+    receivedAt: system.now(),
+  });
+
+  const isWorthWaiting = (replies: readonly CopyReply[]): boolean => {
+    const copies = copiesIn(replies);
+    if (copies.length < membership.quorum) return replies.includes(undefined);
+    const hasHistory = copies.filter(({ record }) => isJob(record)).length >= membership.quorum;
+    if (waitFor === "quorum" || (waitFor === "history" && hasHistory)) return false;
+    return replies.some((reply, i) => reply === undefined && voters[i]?.state() !== "faulty");
+  };
+
+  return gather(core, read, (received): JobSnapshot | undefined => {
+    // The verdict compares each copy with the current time, so an early copy is aged to the same moment.
+    const readAt = system.now();
+    const replies = received.map((each) =>
+      typeof each === "object"
+        ? { ...each.copy, intactForMs: each.copy.intactForMs + elapsedMs(each.receivedAt, readAt) }
+        : each,
+    );
+    if (isWorthWaiting(replies)) return undefined;
+
+    const { quorum } = membership;
+    const clocks = {
+      wallMs: system.wallMs(),
+      timeOfDayMs: clockWatch.timeOfDayMs(),
+      clockSkewMs: resolved.deployment.clockSkewMs,
+    };
+    const merged = withPauseAt(mergeCopies(replies, known), clocks.timeOfDayMs);
+    const verdict =
+      query === undefined ? "unanswered" : judgeRun(query, { replies, merged }, { quorum, clocks });
+    if (verdict === "pending") return undefined;
+
+    const copies = copiesIn(replies);
+    const [corruption] = replies.flatMap((reply, i) =>
+      typeof reply === "object" && reply.corruption !== undefined
+        ? `the record on ${voters[i]?.backend.name} is corrupt: ${reply.corruption}`
+        : [],
+    );
+    const claimAgeMs = agreedClaimAgeMs(replies, merged, clocks.wallMs);
+    const times = { nowMs: clocks.timeOfDayMs, clockSkewMs: clocks.clockSkewMs };
+    const pauseFacts = { record: merged, copies, size: replies.length, quorum, ...times };
+    return {
+      record: merged,
+      verdict,
+      hasQuorum: copies.length >= quorum,
+      copies,
+      corruption,
+      claimAgeMs,
+      isPauseInDoubt: !isReadOnly && isPauseInDoubt(pauseFacts),
+      readAt,
+    };
+  });
+}
+
+/** Rejects with the backend's fault, or with `CLOSED`. */
+export async function jobNamesOn(core: JobCore, endpoint: Endpoint): Promise<readonly string[]> {
+  const names: string[] = [];
+  for await (const page of pagesOn(core, endpoint, (session, request) => session.jobTexts.list(request))) {
+    names.push(...page);
+  }
+  return names.filter((name) => name !== INBOX);
+}
+
+export interface WriteResult {
+  /** True if a quorum has merged the update. */
+  readonly isWritten: boolean;
+  /** The update, merged with the servers' copies. */
+  readonly record: JobRecord;
+}
+
+/** Merges an update into every server's copy. Resolves once a quorum has it, or cannot get it. */
+export function writeJob(core: JobCore, name: string, update: JobUpdate): Promise<WriteResult> {
+  const { quorum } = core.membership;
+  return gather(
+    core,
+    (session) => optionalRequest(core.replicaOf(session).merge(name, update)),
+    (replies) => {
+      const records = replies.filter((reply) => typeof reply === "object");
+      const outstanding = replies.filter((reply) => reply === undefined).length;
+      if (records.length < quorum && records.length + outstanding >= quorum) return undefined;
+      return { isWritten: records.length >= quorum, record: records.reduce(mergeJobs, update.record) };
+    },
+  );
+}
+
+interface WriteBack extends Pick<JobUpdate, "record" | "mustWrite"> {
+  /** The read that `record` was derived from. */
+  readonly snapshot: JobSnapshot;
+}
+
+/** Without `mustWrite`, nothing is sent if every copy in the snapshot already equals the record. */
+export async function writeBack(
+  core: JobCore,
+  name: string,
+  { snapshot, record, mustWrite }: WriteBack,
+): Promise<WriteResult> {
+  const { copies, corruption } = snapshot;
+  const isCurrent =
+    corruption === undefined && copies.every((copy) => isDeepStrictEqual(copy.record, record));
+  if (isCurrent && !mustWrite) return { isWritten: true, record };
+
+  reportCorruption(core, name, snapshot);
+  const isSameClaim = record.claim?.scheduledMs === snapshot.record.claim?.scheduledMs;
+  const claimAgeMs = isSameClaim ? snapshot.claimAgeMs + elapsedMs(snapshot.readAt, core.system.now()) : 0;
+  return writeJob(core, name, { record, claimAgeMs, mustWrite });
+}
+
+/** Call this before a write, which replaces the corrupt copy. */
+export function reportCorruption(core: JobCore, name: string, { corruption }: JobSnapshot): void {
+  if (corruption === undefined) return;
+  const message = `job ${formatValue(name)}: ${corruption}. It is being replaced, so the job's paused state or some history may be lost`;
+  core.reporter.warn({ code: "JOB_RECORD_AT_RISK", message, job: name });
+}
+
+/** Adds whether the run that started last still holds the lock. */
+export async function observeJob(
+  core: JobCore,
+  name: string,
+  snapshot: JobSnapshot,
+): Promise<JobObservation> {
+  const { record, corruption } = snapshot;
+  if (!mayHoldLock(record)) return { record, corruption, isLocked: false };
+  if (await mayBeHeld(core, name)) return { record, corruption, isLocked: true };
+
+  // The run may have finished between the two reads, and another one may even have started.
+  const later = await readJob(core, name, { known: record, waitFor: "quorum", isReadOnly: true });
+  const isNewRun = latestStarted(later.record.runs)?.revision !== latestStarted(record.runs)?.revision;
+  return { record: mergeJobs(record, later.record), corruption, isLocked: isNewRun || !later.hasQuorum };
+}

@@ -1,0 +1,93 @@
+/** What stops an attempt of a job under its lock. `jobs/run/start.ts` asks once before the claim, and once after it. */
+import { isPaused, runFor, type JobRecord, type RunRequest } from "./job-record.js";
+import { mayHaveExpired } from "./job-retention.js";
+import type { RunIdentity, RunVerdict } from "./last-run.js";
+import { obstacleTo, type RequestObstacle } from "./run-request.js";
+import type { Instant } from "../../protocol/time.js";
+
+/** Why a host wants to start an attempt. */
+export type StartCause =
+  /** Its time has come. If another host has begun this run and left it unfinished, the attempt is a retry too. */
+  | { readonly kind: "due" }
+  /** The previous attempt has failed on this host. */
+  | {
+      readonly kind: "retry";
+      /** When the run was first claimed. A period counts from there. */
+      readonly claimedAt: Instant;
+      /** No other host can have run the job since then, so this host knows what has run even if the servers don't. */
+      readonly hasKeptLock: boolean;
+    }
+  | { readonly kind: "requested"; readonly request: RunRequest };
+
+export interface WantedStart {
+  readonly cause: StartCause;
+  readonly identity: RunIdentity;
+  readonly ifUnknown: "run" | "skip";
+}
+
+export interface StartClocks {
+  /** This host's wall clock, corrected by the servers' clocks if most of them disagree with it. */
+  readonly timeOfDayMs: number;
+  /** The time that the lock's fencing token shows. */
+  readonly tokenMs: number;
+  readonly clockSkewMs: number;
+}
+
+/** What an operator has done that stops an attempt. */
+export type Veto = RequestObstacle | "paused" | "forgotten";
+export type Obstacle = Veto | "done" | "no-quorum" | "unknown" | "clock-ahead";
+
+/** Why the attempt must not be claimed; undefined if it may. */
+export function obstacleOf(
+  { cause, identity, ifUnknown }: WantedStart,
+  { verdict, record }: { readonly verdict: Exclude<RunVerdict, "pending">; readonly record: JobRecord },
+  clocks: StartClocks,
+): Obstacle | undefined {
+  if (verdict === "unanswered") return "no-quorum";
+  if (verdict === "done") return "done";
+  const veto = vetoOf(cause, record, clocks);
+  if (veto !== undefined) return veto;
+  if (cause.kind === "retry" && cause.hasKeptLock) return undefined;
+
+  // A retry claims no new time. The time of a period's run may well be ahead, since it must exceed the previous claim.
+  if (cause.kind === "due" && isAhead(identity, clocks)) return "clock-ahead";
+  if (mayHaveExpired(identity, record, clocks.timeOfDayMs)) return "unknown";
+  if (verdict === "due" || ifUnknown === "run") return undefined;
+  return verdict === "unknown" ? "unknown" : "no-quorum";
+}
+
+/** Why an attempt that has been claimed must be withdrawn. `record` includes the servers' replies to the claim. */
+export function vetoAfterClaim(
+  cause: StartCause,
+  claimed: {
+    readonly record: JobRecord;
+    readonly attempt: number;
+    readonly inputs: { readonly scheduledMs: number };
+  },
+  clocks: StartClocks,
+): Veto | undefined {
+  const { record, attempt, inputs } = claimed;
+  // Only `forgetJob` removes the latest run from the history.
+  if (attempt > 1 && runFor(record, inputs.scheduledMs) === undefined) return "forgotten";
+  return vetoOf(cause, record, clocks);
+}
+
+/** A pause doesn't stop a request. */
+function vetoOf(cause: StartCause, record: JobRecord, { timeOfDayMs }: StartClocks): Veto | undefined {
+  if (cause.kind === "requested") return obstacleTo(cause.request, record, timeOfDayMs);
+  return isPaused(record) ? "paused" : undefined;
+}
+
+/**
+ * True if the scheduled time hasn't come yet. Suppose a host whose clock is a day ahead claimed tomorrow's run.
+ * Every other host would then treat today's run as superseded.
+ */
+function isAhead(identity: RunIdentity, { timeOfDayMs, tokenMs, clockSkewMs }: StartClocks): boolean {
+  if (identity.kind !== "scheduled") return false;
+
+  // The token is a reading of the servers' clocks that may be one skew behind them, so `serversMs` is an upper bound.
+  // An operator may have raised the token far into the future, so the local clock is a second bound. The other skew
+  // allows for a scheduler whose clock is correct but a little ahead of both.
+  const serversMs = tokenMs + clockSkewMs;
+  return identity.atMs > Math.min(serversMs, timeOfDayMs) + clockSkewMs;
+}

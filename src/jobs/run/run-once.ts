@@ -1,0 +1,179 @@
+/** `runOnce`: tries to start a run for as long as the caller waits (`start.ts`), and then runs its attempts. */
+import { describeError } from "../../errors/errors.js";
+import { sleep } from "../../locker/time/waiting.js";
+import { mergeJobs, NO_JOB, withoutActivePause } from "../rules/job-record.js";
+import { attemptRun, retryOf, warnIfNotRetried, type PendingRetry } from "./attempts.js";
+import { cronHooks } from "./cron-hooks.js";
+import type { CronSchedule } from "./cron.js";
+import { checkJobName } from "../records/job-store.js";
+import { outageWaitMs, resolveCron, resolveRun, type RunOnceOptions } from "./run-once-options.js";
+import type { ScheduledRun } from "./run-options.js";
+import type { NotRun, RunOutcome } from "./run-outcome.js";
+import { RunTracker, type RunHooks } from "./run-tracker.js";
+import { interruptionError, stoppingOf, tryStart, type JobContext, type Run } from "./start.js";
+import { notRunText, unknownRunText, warnAboutJob, warnIfHostLocal, warnIfPauseInDoubt } from "./warn.js";
+
+type Job<T> = (run: ScheduledRun) => T | Promise<T>;
+
+const START_RETRY_DELAY_MS = 1_000;
+
+/** See `Locker.runOnce`. `times` is the schedule that `options.scheduledAt` belongs to, if that is known. */
+export async function runOnce<T>(
+  { core, locks, times }: JobContext & { readonly times?: CronSchedule | undefined },
+  name: string,
+  options: RunOnceOptions,
+  job: Job<T>,
+): Promise<RunOutcome<T>> {
+  checkJobName(name);
+  if (options?.cron !== undefined) {
+    const resolved = await resolveCron(core, options);
+    return runOnce({ core, locks, times: resolved.times }, name, resolved.options, job);
+  }
+
+  const resolved = resolveRun(core, options);
+  const { scheduledAt } = options;
+  const run: Run = {
+    core,
+    locks,
+    name,
+    ...resolved,
+    cause: { kind: "due" },
+    hooks: {
+      ...hooksOfOneCall(),
+      ...(times && scheduledAt && cronHooks(core, name, { times, scheduledAt })),
+    },
+    onRead: (snapshot) => warnIfPauseInDoubt(core, name, snapshot),
+  };
+  warnIfHostLocal(core, name);
+
+  const started = await startOrWarn(run);
+  if (started instanceof RunTracker) return { ran: true, result: await runToEnd(run, started, job) };
+
+  core.reporter.emit("jobSkipped", () => ({ job: name, scheduledAt, reason: started.reason }));
+  warnIfDropped(run, started);
+  return started;
+}
+
+/** A call remembers the record, as a schedule does. In an outage, only this host knows that its attempt has failed or was withdrawn. */
+function hooksOfOneCall(): RunHooks {
+  let known = NO_JOB;
+  return {
+    known: () => withoutActivePause(known),
+    onRecord: (record) => (known = mergeJobs(known, record)),
+    amend: (record) => record,
+    countMissed: () => 0,
+  };
+}
+
+/** Settles as the last attempt on this host does. */
+async function runToEnd<T>(run: Run, tracker: RunTracker, job: Job<T>): Promise<T> {
+  let pending: PendingRetry | undefined;
+  try {
+    return await run.locks.releaseAfter(tracker.lease, async () => {
+      const end = await attemptRun({ ...run, job }, tracker, { hasCaller: true });
+      pending = end.pending;
+      if (end.hasFailed) throw end.error;
+      return end.value;
+    });
+  } catch (error) {
+    const next = pending && (await competeForRetry(run, pending));
+    if (next === undefined) throw error;
+    return runToEnd(run, next, job);
+  }
+}
+
+/**
+ * After an outage, this host competes for the retry like any other. A short `waitMs` is meant for a lock that is held, so it
+ * doesn't limit this wait. Never rejects, because the job's own error tells the caller more.
+ */
+async function competeForRetry(run: Run, pending: PendingRetry): Promise<RunTracker | undefined> {
+  const { core, lock } = run;
+  const waitMs = Math.max(core.waits.start(lock).limitMs, outageWaitMs(core.resolved.deployment));
+  const retry = {
+    ...retryOf(run, pending.failed, { hasKeptLock: false }),
+    lock: { ...lock, waitMs },
+  };
+
+  try {
+    const next = pending.refusal ?? (await startWithinWait(retry));
+    if (next instanceof RunTracker) return next;
+    warnIfNotRetried(run, pending, notRunText(core, next.reason));
+  } catch (error) {
+    warnIfNotRetried(run, pending, describeError(error));
+  }
+  return undefined;
+}
+
+/** Warns of a run that may start on no host. Most callers ignore the outcome, or assume that another host has the run. */
+function warnIfDropped({ core, locks, name }: Run, outcome: NotRun): void {
+  switch (outcome.reason) {
+    case "already-ran":
+    case "superseded":
+    case "paused":
+      return;
+    case "still-running": {
+      // `quorum-lock jobs` shows a run that holds the lock, but only this host knows of one that doesn't.
+      if (!locks.isRunningWithoutLock(name)) return;
+      const what = "skipped a run on this host, where an earlier run has lost its lock and has not returned";
+      return warnAboutJob(core, name, { code: "JOB_SKIPPED", what });
+    }
+    case "unknown":
+      return warnAboutJob(core, name, {
+        code: "JOB_SKIPPED",
+        what: `skipped a run: ${unknownRunText(core)}`,
+      });
+    case "clock-ahead": {
+      const what =
+        "skipped a run whose scheduled time has not come yet; check that time and this host's clock";
+      return warnAboutJob(core, name, { code: "JOB_SKIPPED", what });
+    }
+    case "no-quorum":
+    case "lock-lost": {
+      const why = outcome.error === undefined ? `: ${notRunText(core, outcome.reason)}` : "";
+      const what = `skipped a run, which may not start on any host${why}`;
+      return warnAboutJob(core, name, { code: "JOB_NO_QUORUM", what, error: outcome.error });
+    }
+  }
+}
+
+/** A host that sees a claim reports "already-ran" and gives up. So a call that claims a run and doesn't start it must say so. */
+async function startOrWarn(run: Run): Promise<RunTracker | NotRun> {
+  let hasUnusedClaim = false;
+  try {
+    const started = await startWithinWait({ ...run, onClaim: () => (hasUnusedClaim = true) });
+    if (started instanceof RunTracker || started.reason === "already-ran" || started.reason === "paused")
+      hasUnusedClaim = false;
+    return started;
+  } finally {
+    if (hasUnusedClaim) {
+      const what =
+        "did not start a run that it had claimed, so other hosts may skip that run too. See quorum-lock jobs";
+      warnAboutJob(run.core, run.name, { code: "JOB_SKIPPED", what });
+    }
+  }
+}
+
+/** Repeats `tryStart` while that can help and `waitMs` lasts. Time spent in the job queue does not count. */
+async function startWithinWait(run: Run): Promise<RunTracker | NotRun> {
+  const { core } = run;
+  const { system } = core;
+  const interruption = stoppingOf(run);
+  const wait = core.waits.start(run.lock);
+
+  for (;;) {
+    const slot = await wait.excluding(core.jobQueue.enter("start", interruption));
+    if (slot === undefined) throw interruptionError(run);
+
+    const started = await tryStart(run, slot, wait);
+    if (started instanceof RunTracker) return started;
+
+    // With an error, it was the wait for the lock that failed. Without one, the record couldn't be read or written.
+    const lacksRecord = started.reason === "no-quorum" && started.error === undefined;
+    const mustPause =
+      (started.reason === "clock-ahead" || lacksRecord) && wait.leftMs() >= START_RETRY_DELAY_MS;
+    if (mustPause) await sleep(system, START_RETRY_DELAY_MS, interruption);
+
+    const mayLockAgain = started.reason === "lock-lost" && wait.leftMs() > 0;
+    if (!mustPause && !mayLockAgain) return started;
+  }
+}

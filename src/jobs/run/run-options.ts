@@ -1,0 +1,70 @@
+/** What every way to run a job once has in common: its options, and the argument that the job receives. */
+import { checkInteger } from "../../errors/validate.js";
+import type { Lease } from "../../locker/report/lease.js";
+import { oneOf } from "../../options/checks.js";
+import { LIMITS } from "../../options/limits.js";
+
+/** The options that `schedule` and `runOnce` share. */
+export interface RunOptions {
+  /**
+   * How many times a run is retried after it failed, timed out or lost its host; at most 100. Its host waits 2 seconds
+   * before the first retry, and then twice as long each time, up to a minute. If that host dies, another one takes over.
+   *
+   * Default 0, because some jobs, such as payments, are not safe to repeat. With retries, a run that has succeeded may
+   * also start again if its host dies right afterwards.
+   */
+  readonly retries?: number | undefined;
+  /**
+   * How long one attempt may take, in milliseconds. After that, its `signal` aborts and the attempt is recorded as
+   * timed out. The lock is kept until the job returns, so a job that ignores its signal blocks later runs.
+   * Default: no limit.
+   */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * What to do if the backends can't tell whether a run has already started, because they lost data, were reconfigured or
+   * were first used after its scheduled time. "run" risks a duplicate run, and "skip" a missed one.
+   *
+   * `schedule` defaults to "skip", unless the job has retries. `runOnce` defaults to "run": it doesn't watch the backends
+   * between runs, so it would skip the first run after every restart of a backend that isn't durable.
+   */
+  readonly ifUnknown?: "run" | "skip" | undefined;
+}
+
+/** The argument passed to a job by `schedule` and `runOnce`. */
+export interface ScheduledRun {
+  /** The scheduled time, which is the same on every host. With `everyMs`, and for a new manual run, it is the start. */
+  readonly scheduledAt: Date;
+  /**
+   * The `scheduledAt` of the last run that succeeded before this one, and kept its lock. A job that processes the time
+   * from there to `scheduledAt` leaves no gap, even if runs fail or are missed. Undefined if the history shows no success,
+   * as for a new job, or after the backends have lost their data. A retry or a repeat gets the original run's value.
+   */
+  readonly previousRunAt: Date | undefined;
+  /** 1 for the first attempt, and higher for a retry. */
+  readonly attempt: number;
+  readonly lease: Lease;
+  /** Same as `lease.signal`. Aborts when the lock is lost, when this attempt throws, or with a `TimeoutError` after `timeoutMs`. */
+  readonly signal: AbortSignal;
+}
+
+/** @internal */
+export interface RunPolicy {
+  /** 1 for a job that must never start twice. */
+  readonly maxAttempts: number;
+  readonly timeoutMs: number | undefined;
+  readonly ifUnknown: "run" | "skip";
+}
+
+/** @internal */
+export const MAX_RETRIES = 100;
+
+/** Throws `INVALID_OPTION`. @internal */
+export function resolveRunOptions(options: RunOptions, defaultIfUnknown: "run" | "skip"): RunPolicy {
+  const { retries = 0, timeoutMs } = options;
+  checkInteger("retries", retries, { min: 0, max: MAX_RETRIES });
+  if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
+
+  // A job with retries has declared that it can safely start again.
+  const { ifUnknown = retries > 0 ? "run" : defaultIfUnknown } = options;
+  return { maxAttempts: retries + 1, timeoutMs, ifUnknown: oneOf("ifUnknown", ifUnknown, ["run", "skip"]) };
+}

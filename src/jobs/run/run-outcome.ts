@@ -1,0 +1,35 @@
+import type { LeaseLostError, LockHeldError, NoQuorumError, QuarantinedError } from "../../errors/errors.js";
+import type { SkipReason } from "../../locker/report/events.js";
+
+/** The outcome of `runOnce`. */
+export type RunOutcome<T> =
+  | { readonly ran: true; readonly result: T }
+  | {
+      readonly ran: false;
+      /**
+       * - "already-ran": the run has started, here or on another host.
+       * - "superseded": a run with a later scheduled time has started, and the history has no record of this run. If
+       *   the scheduled time is recent, check the hosts' clocks.
+       */
+      readonly reason: "already-ran" | "superseded";
+      /** The scheduled time of the latest run, or its start time if the job uses `everyMs`. */
+      readonly lastRunAt: Date;
+    }
+  | {
+      readonly ran: false;
+      /**
+       * - "paused": an operator has paused the job.
+       * - "still-running": the job's lock was held for the whole wait, or a run that has lost it is still going here.
+       * - "no-quorum": too few backends responded, or too many are quarantined.
+       * - "unknown": the backends cannot determine whether the run has started, and `ifUnknown` is "skip". Also, the
+       *   call has waited until its scheduled time was over 40 days ago, so the record of that run may have expired.
+       * - "clock-ahead": according to the backends' clocks, the scheduled time is still in the future.
+       * - "lock-lost": this process was frozen or lost the quorum just before it would have started the job.
+       */
+      readonly reason: Exclude<SkipReason, "already-ran" | "superseded">;
+      /** The underlying error, if the run was skipped because the lock could not be acquired or was lost. */
+      readonly error?: LockHeldError | NoQuorumError | QuarantinedError | LeaseLostError;
+    };
+
+/** @internal */
+export type NotRun = Extract<RunOutcome<never>, { readonly ran: false }>;

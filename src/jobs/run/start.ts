@@ -1,0 +1,350 @@
+/**
+ * The one way to start an attempt of a job, whether it is due, retried or requested (`spec/RunOnce.tla`). A lock alone
+ * would let hosts run the job one after another, so the servers also keep a claim: the scheduled time and the number of the
+ * latest attempt, or a mark on the request. The order of the steps is what makes an attempt start at most once:
+ *
+ * 1. Acquire the job's lock, or keep it from the previous attempt.
+ * 2. Read the job's record from a quorum, and give up if it shows a claim for this attempt.
+ * 3. Write the claim to a quorum.
+ * 4. Check that the lock is still held, and that no operator has objected. Otherwise withdraw the claim.
+ * 5. Start the job (`attempts.ts`).
+ *
+ * Suppose hosts A and B both passed step 4. Each held the lock from step 1 to step 4, so one of them, say A, had finished
+ * step 3 before B began step 2. Any two quorums overlap, so B read A's claim, and gave up. Only a host that will not call the
+ * job withdraws its claim, and a late withdrawal loses every merge against the claim of a later holder, whose revision is
+ * higher. `forgetJob` leaves claims in place.
+ *
+ * The record numbers the attempts, not the host: step 2 takes the number after the last one that started, and gives up if
+ * that one succeeded or was the last allowed. A job with `everyMs` has no scheduled time. Its claim stands for the period that
+ * follows it, by the servers' clocks.
+ *
+ * A server that has lost data can't vouch that there was no claim, and abstains (`jobs/rules/last-run.ts`). If too many
+ * abstain, `ifUnknown` decides, and "run" gives up this guarantee.
+ */
+import {
+  AbortedError,
+  ClosedError,
+  LockHeldError,
+  NoQuorumError,
+  QuarantinedError,
+} from "../../errors/errors.js";
+import type { HeldLease } from "../../locker/hold/held-lease.js";
+import { lossOf } from "../../locker/hold/run-under.js";
+import { onCalendar } from "../../locker/time/system.js";
+import { createInterruption, either, sleep, type Interruption } from "../../locker/time/waiting.js";
+import { hasStarted } from "../rules/catch-up.js";
+import { attemptsStarted, isPaused, runFor, type JobRecord } from "../rules/job-record.js";
+import { mayStartAgain, periodClaimMs, type RunIdentity } from "../rules/last-run.js";
+import {
+  obstacleOf,
+  vetoAfterClaim,
+  type Obstacle,
+  type StartCause,
+  type StartClocks,
+  type Veto,
+} from "../rules/start-rules.js";
+import { after, elapsedMs, type Instant } from "../../protocol/time.js";
+import { trustedTtlMs } from "../../protocol/validity.js";
+import type { Wait } from "../../locker/time/wait.js";
+import type { JobLocks } from "./job-locks.js";
+import type { Slot } from "../records/job-queue.js";
+import { readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
+import type { ResolvedRun } from "./run-once-options.js";
+import type { NotRun } from "./run-outcome.js";
+import { RunTracker, type RunHooks } from "./run-tracker.js";
+import type { JobCore } from "../records/job-core.js";
+
+export interface JobContext {
+  readonly core: JobCore;
+  readonly locks: JobLocks;
+}
+
+/** An attempt that this host wants to start. */
+export interface Run extends JobContext, ResolvedRun {
+  readonly name: string;
+  readonly cause: StartCause;
+  readonly hooks: RunHooks;
+  /** Called after each read of the record. */
+  readonly onRead?: (snapshot: JobSnapshot) => void;
+  /** Called before a claim is sent. */
+  readonly onClaim?: () => void;
+}
+
+/** One try to start a run. */
+interface Turn {
+  readonly slot: Slot;
+  readonly wait: Wait;
+}
+
+/** While another host has the lock, the record is polled at growing intervals. */
+const MIN_POLL_INTERVAL_MS = 50;
+const MAX_POLL_INTERVAL_MS = 1_000;
+const READ_RETRY_DELAY_MS = 100;
+/** A job that is still waiting for its lock after this time gives its slot in the job queue to the next one. */
+const MAX_SLOT_WAIT_MS = 1_000;
+
+const WITHDRAWN: Readonly<Record<Veto | "stopping" | "lock-lost", string>> = {
+  paused: "it was paused just before the start",
+  forgotten: "it was forgotten just before the start",
+  replaced: "another request replaced it just before the start",
+  cancelled: "the request was cancelled just before the start",
+  expired: "the request expired just before the start",
+  "already-succeeded": "the run that it repeats succeeded just before the start",
+  stopping: "its host began to shut down just before the start",
+  "lock-lost": "its host lost the lock or the quorum just before the start",
+};
+
+/** Takes the first four steps. On success, the caller must release the tracker's lease. Always frees `slot`. */
+export async function tryStart(
+  run: Run,
+  slot: Slot,
+  wait: Wait = run.core.waits.start(run.lock),
+): Promise<RunTracker | NotRun> {
+  try {
+    const lease = await lockUnlessDone(run, { slot, wait });
+    if ("ran" in lease) return lease;
+
+    let started: RunTracker | NotRun | undefined;
+    try {
+      started = await claimRun(run, lease, { slot, wait });
+      return started;
+    } finally {
+      if (!(started instanceof RunTracker)) await run.locks.release(lease);
+    }
+  } finally {
+    slot.leave();
+  }
+}
+
+/** Steps 2 to 4. Rejects with `ABORTED` or `CLOSED`. */
+export async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<RunTracker | NotRun> {
+  const { core, name, lock, hooks, cause } = run;
+  const untilAt = after(core.system.now(), trustedTtlMs(lock.ttlMs, core.clockBounds));
+
+  const snapshot = await readUnderLock(run, lease, untilAt);
+  // Without the lock, the snapshot may already be stale. A claim would mark the run as started, although step 4 is
+  // certain to stop it, and other hosts would then skip it.
+  const lossAfterRead = lossOf(lease);
+  if (lossAfterRead !== undefined) return { ran: false, reason: "lock-lost", error: lossAfterRead };
+  if (interruptionOf(run).interrupted()) throw interruptionError(run);
+
+  const obstacle = obstacleOf(run, snapshot, clocksOf(lease));
+  if (obstacle !== undefined) {
+    if (snapshot.hasQuorum)
+      await writeBack(core, name, { snapshot, record: hooks.amend(snapshot.record), mustWrite: false });
+    return outcomeOf(obstacle, run, snapshot.record);
+  }
+
+  const tracker = trackerFor(run, lease, snapshot);
+  run.onClaim?.();
+  const isClaimed = await tracker.start(untilAt, interruptionOf(run));
+
+  // Suppose host A freezes while its claim is in flight, and its lock expires. Host B then reads before the claim
+  // arrives, and starts the run. When A resumes, it sees its claim confirmed, and only this check stops it.
+  const loss = lossOf(lease);
+  // An operator's command writes to a quorum, and then looks for a claim. This host does the reverse. So if the command
+  // says that nothing will run, this check sees its pause or its cancellation.
+  const veto = vetoAfterClaim(cause, tracker, clocksOf(lease));
+  // A first attempt goes ahead during a drain, because other hosts may have seen its claim and given up.
+  const isStopping = tracker.attempt > 1 && stoppingOf(run).interrupted();
+  if (isClaimed && loss === undefined && veto === undefined && !isStopping) {
+    run.locks.markStarted(lease);
+    return tracker;
+  }
+
+  await withdraw(run, tracker, {
+    ...turn,
+    reason: WITHDRAWN[veto ?? (isStopping ? "stopping" : "lock-lost")],
+  });
+  if (veto !== undefined) return outcomeOf(veto, run, tracker.record);
+  if (isStopping || lock.signal?.aborted === true) throw interruptionError(run);
+  return loss === undefined
+    ? { ran: false, reason: "no-quorum" }
+    : { ran: false, reason: "lock-lost", error: loss };
+}
+
+// Step 1
+
+/** Waits for the lock, but gives up as soon as the record shows that the holder has started this very run. */
+async function lockUnlessDone(run: Run, { slot, wait }: Turn): Promise<HeldLease | NotRun> {
+  const { name, lock } = run;
+  const isFound = createInterruption();
+  const isWaitOver = createInterruption();
+  let found: NotRun | undefined;
+
+  if (wait.limitMs > 0) {
+    const onFound = (outcome: NotRun | undefined): void => {
+      found = outcome;
+      if (outcome !== undefined) isFound.interrupt();
+    };
+    // Polling fails only if the locker is closed, which the acquire reports.
+    pollUntilDone(run, slot, isWaitOver).then(onFound, () => undefined);
+  }
+
+  try {
+    return await run.locks.acquire(name, { ...lock, until: isFound }, wait);
+  } catch (error) {
+    if (error instanceof AbortedError && found !== undefined) return found;
+    if (error instanceof LockHeldError) {
+      // A host that pursues a request reads the record again anyway.
+      const done = run.cause.kind === "requested" ? undefined : await findDone(run);
+      return done ?? { ran: false, reason: "still-running", error };
+    }
+    if (error instanceof NoQuorumError || error instanceof QuarantinedError) {
+      return { ran: false, reason: "no-quorum", error };
+    }
+    throw error;
+  } finally {
+    isWaitOver.interrupt();
+  }
+}
+
+async function pollUntilDone(run: Run, slot: Slot, isWaitOver: Interruption): Promise<NotRun | undefined> {
+  const { system } = run.core;
+  const startedAt = system.now();
+  for (let delayMs = MIN_POLL_INTERVAL_MS; ; delayMs = Math.min(2 * delayMs, MAX_POLL_INTERVAL_MS)) {
+    await sleep(system, delayMs, isWaitOver);
+    if (isWaitOver.interrupted()) return undefined;
+    if (elapsedMs(startedAt, system.now()) >= MAX_SLOT_WAIT_MS) slot.leave();
+
+    const found = await findDone(run);
+    if (found !== undefined) return found;
+  }
+}
+
+/** A read without the lock. It can show that a run is done or paused, but never that it may start. */
+async function findDone(run: Run): Promise<NotRun | undefined> {
+  const { verdict, record, hasQuorum } = await readRecord(run);
+  if (verdict === "done") return doneOutcome(record, run.identity);
+  return hasQuorum && isPaused(record) ? { ran: false, reason: "paused" } : undefined;
+}
+
+// Step 2
+
+/** Reads until a quorum answers, the time is up, the lock is lost or the call is interrupted. */
+async function readUnderLock(run: Run, lease: HeldLease, untilAt: Instant): Promise<JobSnapshot> {
+  const { system } = run.core;
+  const interruption = interruptionOf(run);
+  for (;;) {
+    const snapshot = await readRecord(run);
+    if (snapshot.verdict !== "unanswered" || system.now() >= untilAt) return snapshot;
+    await sleep(system, READ_RETRY_DELAY_MS, interruption);
+    if (interruption.interrupted() || lease.remainingMs === 0) return snapshot;
+  }
+}
+
+async function readRecord(run: Run): Promise<JobSnapshot> {
+  const { core, name, hooks } = run;
+  const snapshot = await readJob(core, name, { query: run, known: hooks.known(), waitFor: "quorum" });
+  hooks.onRecord(snapshot.record);
+  run.onRead?.(snapshot);
+  return snapshot;
+}
+
+function clocksOf({ core, token }: HeldLease): StartClocks {
+  return {
+    timeOfDayMs: core.clockWatch.timeOfDayMs(),
+    tokenMs: onCalendar(core.system, Math.floor(token / 1000)),
+    clockSkewMs: core.resolved.deployment.clockSkewMs,
+  };
+}
+
+// Steps 3 and 4
+
+function trackerFor(run: Run, lease: HeldLease, snapshot: JobSnapshot): RunTracker {
+  const { core, cause, hooks } = run;
+  const common = { core, lease, snapshot, hooks };
+  switch (cause.kind) {
+    case "due":
+      return new RunTracker({ ...common, scheduledMs: timeToClaim(run, lease, snapshot) });
+    case "retry":
+      return new RunTracker({
+        ...common,
+        scheduledMs: timeToClaim(run, lease, snapshot),
+        claimedAt: cause.claimedAt,
+      });
+    case "requested": {
+      const { request } = cause;
+      return new RunTracker({
+        ...common,
+        scheduledMs: undefined,
+        manual: { repeat: request.repeat, request },
+      });
+    }
+  }
+}
+
+function timeToClaim(
+  { core, identity, maxAttempts }: Run,
+  { token }: HeldLease,
+  { record, claimAgeMs }: JobSnapshot,
+): number {
+  if (identity.kind !== "period") return identity.atMs;
+
+  // A retry continues the period's run. With a claim of its own, it would count as a first attempt.
+  const claimedMs = record.claim?.scheduledMs;
+  const isSameRun =
+    claimedMs !== undefined &&
+    claimAgeMs < identity.apartMs &&
+    hasStarted(record, claimedMs) &&
+    mayStartAgain(record, claimedMs, maxAttempts);
+  return isSameRun ? claimedMs : periodClaimMs(record, { wallMs: core.system.wallMs(), token });
+}
+
+/**
+ * The claim may have reached the servers although its replies were lost. Until they also have the withdrawal, other hosts
+ * count the attempt as started. So the rest of the wait goes into recording it.
+ */
+async function withdraw(
+  run: Run,
+  tracker: RunTracker,
+  { slot, wait, reason }: Turn & { readonly reason: string },
+): Promise<void> {
+  if (await tracker.withdraw(reason)) return;
+  slot.leave();
+  const waitEndsAt = after(run.core.system.now(), wait.leftMs());
+  await tracker.repeatWithdrawal(waitEndsAt, stoppingOf(run));
+}
+
+// Not starting
+
+function outcomeOf(obstacle: Obstacle, { identity }: Run, record: JobRecord): NotRun {
+  switch (obstacle) {
+    case "paused":
+    case "no-quorum":
+    case "unknown":
+    case "clock-ahead":
+      return { ran: false, reason: obstacle };
+    case "done":
+    case "forgotten":
+    case "replaced":
+    case "cancelled":
+    case "expired":
+    case "already-succeeded":
+      return doneOutcome(record, identity);
+  }
+}
+
+/** The outcome for an attempt that will never start. */
+export function doneOutcome(record: JobRecord, identity: RunIdentity): NotRun {
+  const claimedMs = record.claim?.scheduledMs ?? 0;
+  const isSuperseded =
+    identity.kind === "scheduled" &&
+    claimedMs > identity.atMs &&
+    attemptsStarted(runFor(record, identity.atMs)) === 0;
+  return { ran: false, reason: isSuperseded ? "superseded" : "already-ran", lastRunAt: new Date(claimedMs) };
+}
+
+/** Interrupts when the locker begins to drain, or the caller or the schedule stops. */
+export function stoppingOf({ core, lock }: Run): Interruption {
+  return either(core.draining, lock.signal);
+}
+
+/** Ends steps 2 and 3. A drain ends a retry, but lets a run that already has its lock begin. */
+function interruptionOf(run: Run): Interruption {
+  return run.cause.kind === "retry" ? stoppingOf(run) : either(run.core.closing, run.lock.signal);
+}
+
+export function interruptionError({ name, lock: { signal } }: Run): Error {
+  return signal?.aborted === true ? new AbortedError(name, signal.reason) : new ClosedError();
+}

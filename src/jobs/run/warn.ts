@@ -1,0 +1,99 @@
+/** Warnings about scheduled jobs. No caller waits for such a job, so these must reach an operator some other way. */
+import { describeError, formatValue } from "../../errors/errors.js";
+import { formatList } from "../../errors/format.js";
+import { STOP_EVICTIONS } from "../../errors/remedies.js";
+import type { LockerCore } from "../../locker/core.js";
+import type { SkipReason } from "../../locker/report/events.js";
+import type { WarningCode } from "../../locker/report/warning.js";
+import { isAfterEviction } from "../../protocol/metadata.js";
+import { availabilityAtFailure, noQuorumText } from "../../locker/query/condition.js";
+import type { JobSnapshot } from "../records/job-store.js";
+
+export interface JobWarning {
+  readonly code: WarningCode;
+  /** Follows the job's name in the message. */
+  readonly what: string;
+  readonly error?: unknown;
+  /** For a standing condition: it is only reported once for each value of this. */
+  readonly oncePer?: string | undefined;
+}
+
+export function warnAboutJob(
+  { reporter }: LockerCore,
+  job: string,
+  { code, what, error, oncePer }: JobWarning,
+): void {
+  const message = `job ${formatValue(job)} ${what}${error === undefined ? "" : `: ${describeError(error)}`}`;
+  const warning = { code, message, job, ...(error !== undefined && { error }) };
+  if (oncePer === undefined) reporter.warn(warning);
+  else reporter.warnOnce(warning, oncePer);
+}
+
+/** Warns once per locker and pause; see `jobs/rules/pause-doubt.ts`. */
+export function warnIfPauseInDoubt(
+  core: LockerCore,
+  name: string,
+  { record, isPauseInDoubt }: JobSnapshot,
+): void {
+  if (!isPauseInDoubt || record.pause === undefined) return;
+  const what =
+    `has been paused since ${formatTime(record.pause.pausedMs)}, but the backends have restarted or changed since then and may have ` +
+    "lost a resume. Run quorum-lock jobs with --resume to resume it, or with --pause to confirm the pause";
+  warnAboutJob(core, name, { code: "JOB_PAUSE_IN_DOUBT", what, oncePer: `${record.pause.revision} ${name}` });
+}
+
+/** Warns once per locker: with host-local locks, each replica of a service runs each job. */
+export function warnIfHostLocal(core: LockerCore, name: string): void {
+  const isHostLocal = core.resolved.backends.some(({ isFallback }) => isFallback === true);
+  if (!isHostLocal) return;
+  const what = "will run on every host, because no backend is configured and its lock is local to this host";
+  warnAboutJob(core, name, {
+    code: "JOB_HOST_LOCAL",
+    what: `${what}. Set QUORUM_LOCK_BACKENDS`,
+    oncePer: "locker",
+  });
+}
+
+/**
+ * Warns once per locker and kind of fault, so that a wrong password shows at startup and not at the first scheduled
+ * time. An outage affects all jobs alike, and a job that loses a run to it says so itself.
+ */
+export function warnOfNoQuorum(core: LockerCore): void {
+  const kinds = new Set(availabilityAtFailure(core).impaired.map(({ code, vote }) => code ?? vote));
+  const message = `scheduled jobs are on hold: ${noQuorumText(core)}`;
+  core.reporter.warnOnce({ code: "JOB_NO_QUORUM", message }, [...kinds].sort().join());
+}
+
+const NOT_RUN_TEXTS: Readonly<Record<Exclude<SkipReason, "unknown" | "no-quorum">, string>> = {
+  "already-ran": "the run was taken over, or the job was forgotten",
+  superseded: "a later run had already started",
+  paused: "the job is paused",
+  "still-running": "the previous run was still in progress, or another client held the job's lock",
+  "lock-lost": "this host was frozen or lost the quorum just before the start",
+  "clock-ahead": "this host's clock is ahead of the backends' clocks",
+};
+
+/** Why an attempt didn't start. */
+export function notRunText(core: LockerCore, reason: SkipReason): string {
+  if (reason === "no-quorum") return noQuorumText(core);
+  return reason === "unknown" ? unknownRunText(core) : NOT_RUN_TEXTS[reason];
+}
+
+/** Why the backends can't tell whether a run has started. */
+export function unknownRunText({ endpoints }: LockerCore): string {
+  const evicting = endpoints.filter(({ identity }) => isAfterEviction(identity?.incarnation));
+  const cause =
+    evicting.length === 0
+      ? "the backends restarted or were replaced around that time"
+      : `${formatList(evicting.map(({ backend }) => backend.name))} evicted keys; ${STOP_EVICTIONS}`;
+  return `can't confirm that it hasn't already run, because ${cause}`;
+}
+
+/** Such as "2027-01-20T03:00:00Z". */
+export function formatTime(ms: number): string {
+  return new Date(ms).toISOString().replace(".000", "");
+}
+
+export function missedText(missed: number, scheduledMs: number): string {
+  return `missed ${missed} scheduled time${missed > 1 ? "s" : ""} before ${formatTime(scheduledMs)}`;
+}

@@ -1,0 +1,50 @@
+/**
+ * The one timer with which a locker contacts its backends between scheduled runs. It ticks at least every 30 seconds.
+ * By default every tick is a poll. With a `jobPollIntervalMs` above that, the ticks in between let the backends sleep.
+ */
+import type { LockerCore } from "../../locker/core.js";
+import type { Timer } from "../../protocol/time.js";
+
+export const FREQUENT_POLL_MS = 30_000;
+
+/** False if this locker may not look at a job's record for a long time, so that what it remembers may be outdated. */
+export function pollsFrequently({ resolved }: LockerCore): boolean {
+  return resolved.jobPollIntervalMs <= FREQUENT_POLL_MS;
+}
+
+export interface PollWork {
+  readonly poll: () => void;
+  /** Looks after the jobs that can't wait for the next poll. Returns whether there are any. */
+  readonly betweenPolls: () => boolean;
+}
+
+export class JobPoll {
+  readonly #core: LockerCore;
+  readonly #work: PollWork;
+  #timer: Timer;
+
+  constructor(core: LockerCore, work: PollWork) {
+    this.#core = core;
+    this.#work = work;
+    this.#timer = this.#tickBefore(core.resolved.jobPollIntervalMs);
+  }
+
+  stop(): void {
+    this.#core.system.cancelTimer(this.#timer);
+  }
+
+  #tickBefore(pollInMs: number): Timer {
+    const delayMs = Math.min(pollInMs, FREQUENT_POLL_MS);
+    return this.#core.system.startTimer("watch", delayMs, () => this.#tick(pollInMs - delayMs));
+  }
+
+  #tick(pollInMs: number): void {
+    const { resolved, endpoints } = this.#core;
+    const isDue = pollInMs === 0;
+    this.#timer = this.#tickBefore(isDue ? resolved.jobPollIntervalMs : pollInMs);
+    if (isDue) return this.#work.poll();
+
+    // Aurora Serverless, for one, doesn't pause while a connection is open.
+    if (!this.#work.betweenPolls()) for (const endpoint of endpoints) endpoint.disconnectIfIdle();
+  }
+}

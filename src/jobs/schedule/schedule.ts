@@ -1,0 +1,577 @@
+/**
+ * One scheduled job on one host. Every host sleeps until the next scheduled time and then tries to start the run, and
+ * `start.ts` lets only one of them succeed.
+ *
+ * One rule covers restarts, overlaps and outages: the latest scheduled time may start until the next one is due or the
+ * catch-up window closes. A run that has started may be retried, by any host, until the next one is due.
+ */
+import { ClosedError, describeError, LeaseLostError } from "../../errors/errors.js";
+import { shortHash } from "../../locker/report/events.js";
+import type { JobReport } from "../records/job-report.js";
+import type { WarningCode } from "../../locker/report/warning.js";
+import { calendarOf } from "../../locker/time/system.js";
+import { anyOf, createInterruption, either, sleep, type Interruption } from "../../locker/time/waiting.js";
+import { decideStart, hasStarted, isPausedAt } from "../rules/catch-up.js";
+import { isPaused, latestStarted, type JobRecord, type RunEntry } from "../rules/job-record.js";
+import { mayHoldLock } from "../rules/job-status.js";
+import { mayStartAgain } from "../rules/last-run.js";
+import { elapsedMs } from "../../protocol/time.js";
+import { availabilityAtFailure } from "../../locker/query/condition.js";
+import {
+  attemptManually,
+  attemptRun,
+  warnIfNotRetried,
+  type PendingRetry,
+  type RunEnd,
+} from "../run/attempts.js";
+import type { Slot } from "../records/job-queue.js";
+import { inboxSlotOf, type JobSnapshot } from "../records/job-store.js";
+import { JobView } from "./job-view.js";
+import { LocalRuns } from "./local-runs.js";
+import { doneOutcome, tryStart, type JobContext, type Run } from "../run/start.js";
+import { RequestedRuns } from "./requested-runs.js";
+import type { NotRun } from "../run/run-outcome.js";
+import { RunTracker, startManualRun, type RunHooks } from "../run/run-tracker.js";
+import { checkRunTime, type ResolvedSchedule, type ScheduledJob } from "./schedule-options.js";
+import type { ServerProbe } from "./server-probe.js";
+import { countMissed, hasSchedule } from "../run/stored-schedule.js";
+import {
+  formatTime,
+  missedText,
+  notRunText,
+  unknownRunText,
+  warnAboutJob,
+  warnOfNoQuorum,
+} from "../run/warn.js";
+import type { JobCore } from "../records/job-core.js";
+
+export interface ScheduleContext extends JobContext {
+  readonly probe: ServerProbe;
+  readonly onStop: () => void;
+}
+
+/** The result of one try to start a run. */
+type Step =
+  | { readonly kind: "settled" }
+  /** This host's clock was ahead, and the time hasn't come yet. */
+  | { readonly kind: "early" }
+  | { readonly kind: "skipped"; readonly reason: string }
+  /** Another try may succeed. */
+  | { readonly kind: "blocked"; readonly reason: string };
+
+const SETTLED: Step = { kind: "settled" };
+
+/** The wall clock may be set while a host sleeps. */
+const MAX_SLEEP_MS = 30_000;
+const MAX_JITTER_MS = 1_000;
+const MIN_START_RETRY_DELAY_MS = 1_000;
+const MAX_START_RETRY_DELAY_MS = 30_000;
+/** The longest time between two reads of the record. */
+const MAX_SYNC_INTERVAL_MS = 3_600_000;
+/** A job that runs at least this often starts on new servers without a warning. */
+const FREQUENT_MS = 60_000;
+/** How long after the start of a host new servers may still be bootstrapping. */
+const MAX_BOOTSTRAP_MS = 10_000;
+
+const REASONS = {
+  late: "no host started it within catchUpMs",
+  queued: "this host was still starting other jobs when the next run was due",
+} as const;
+
+export class Schedule implements ScheduledJob {
+  readonly name: string;
+  /** @internal */
+  readonly inboxSlot: number;
+  readonly #context: ScheduleContext;
+  readonly #core: JobCore;
+  readonly #options: ResolvedSchedule;
+  readonly #view: JobView;
+  readonly #localRuns = new LocalRuns();
+  readonly #stopping = new AbortController();
+  readonly #stopped: Interruption;
+  /** The scheduled times that this host is trying to start, or is running. */
+  readonly #pursued = new Set<number>();
+  /** Interrupted when the next scheduled time is due. */
+  #superseded = createInterruption();
+  /** The scheduled time that was pursued last, unless that turned out to be too early. */
+  #handledMs: number | undefined;
+  /** Interrupted when this host's clock turns out to be ahead. */
+  #clockCorrected = createInterruption();
+  #isRefreshing = false;
+  readonly #requests: RequestedRuns;
+  /** By scheduled time, the retries that this host has announced and not yet started. */
+  readonly #pendingRetries = new Map<number, PendingRetry>();
+  /** The revision of the last unfinished run that was reported. */
+  #reportedRevision: number | undefined;
+
+  constructor(context: ScheduleContext, name: string, options: ResolvedSchedule) {
+    const { core } = context;
+    const { job } = options;
+    this.name = name;
+    this.inboxSlot = inboxSlotOf(name);
+    this.#context = context;
+    this.#core = core;
+    this.#options = { ...options, job: (run) => this.#localRuns.callJob(() => job(run)) };
+    this.#view = new JobView(core, name, options);
+    this.#stopped = either(core.draining, this.#stopping.signal);
+    this.#requests = new RequestedRuns(
+      { ...this.#commonToRuns(), job: this.#options.job, hooks: this.#hooks(() => 0) },
+      this.#view,
+      this.#localRuns,
+    );
+    this.#inBackground(this.#keepTime());
+  }
+
+  get nextRunAt(): Date | undefined {
+    const nextMs = this.#stopped.interrupted() ? Infinity : this.#options.times.around(this.#nowMs()).nextMs;
+    return nextMs === Infinity ? undefined : new Date(nextMs);
+  }
+
+  async trigger(scheduledAt?: Date): Promise<void> {
+    const scheduledMs = scheduledAt === undefined ? undefined : checkRunTime(scheduledAt);
+    await this.#localRuns.track(() => this.#runManually(scheduledMs));
+  }
+
+  async stop(): Promise<void> {
+    if (!this.#stopping.signal.aborted) {
+      this.#stopping.abort();
+      this.#context.onStop();
+    }
+    await this.#localRuns.settled();
+  }
+
+  /** @internal */
+  report(): JobReport {
+    return this.#view.report();
+  }
+
+  /**
+   * True if the backends may lack something that this host knows, or a run is in progress. That run's renewals keep the
+   * backends awake anyway. @internal
+   */
+  get isUnsettled(): boolean {
+    const { state } = this.#view.report();
+    return this.#view.syncedAt === undefined || state === "running" || state === "retrying";
+  }
+
+  /** Reads the record again if this host's view of it is older than `maxAgeMs`, or is likely to have changed. @internal */
+  refresh(maxAgeMs: number): void {
+    const { syncedAt } = this.#view;
+    const ageMs = syncedAt === undefined ? Infinity : elapsedMs(syncedAt, this.#core.system.now());
+    if (this.#isRefreshing || ageMs < Math.min(maxAgeMs, this.#syncIntervalMs())) return;
+
+    this.#isRefreshing = true;
+    this.#inBackground(this.#refreshNow().finally(() => (this.#isRefreshing = false)));
+  }
+
+  /**
+   * How stale the view of the record may get. A run in progress may end or die, and an operator may repeat a failed
+   * one. Such changes get less likely as the run ages, so the interval is half its age.
+   */
+  #syncIntervalMs(): number {
+    const { state, problems, lastRun, pausedAt } = this.#view.report();
+    // Read as often as allowed while the job is paused. If the servers lost their data before this host had seen the
+    // resume, it would write the old pause back.
+    if (pausedAt !== undefined) return 0;
+
+    const mayChange = state === "running" || state === "retrying" || problems.length > 0;
+    if (!mayChange) return MAX_SYNC_INTERVAL_MS;
+    return Math.min((this.#nowMs() - (lastRun?.startedAt?.getTime() ?? 0)) / 2, MAX_SYNC_INTERVAL_MS);
+  }
+
+  async #refreshNow(): Promise<void> {
+    const slot = await this.#core.jobQueue.enter("background", this.#stopped);
+    if (slot === undefined) return;
+    const { hasQuorum } = await this.#view.syncAndObserve().finally(() => slot.leave());
+
+    if (hasQuorum) {
+      const { record } = this.#view;
+      if (this.#view.report().state === "interrupted") this.#reportUnfinished(latestStarted(record.runs));
+      this.#retryAbandonedRun();
+      this.#inBackground(this.#requests.pursue());
+    }
+    // A full or read-only server answers the read, and rejects only the write.
+    const isUnwritable = this.#view.syncedAt === undefined && !availabilityAtFailure(this.#core).hasQuorum;
+    if ((!hasQuorum || isUnwritable) && !this.#stopped.interrupted()) warnOfNoQuorum(this.#core);
+  }
+
+  /** Sleeps from one scheduled time to the next. */
+  async #keepTime(): Promise<void> {
+    const { probe } = this.#context;
+
+    while (!this.#stopped.interrupted()) {
+      const { lastMs, nextMs } = this.#options.times.around(this.#nowMs());
+      // The time may also move backwards, when a clock that was ahead is corrected.
+      if (lastMs !== this.#handledMs) {
+        this.#handledMs = lastMs;
+        this.#superseded.interrupt();
+        this.#superseded = createInterruption();
+        this.#inBackground(this.#pursue(lastMs));
+      }
+
+      const sleepMs = probe.prepareFor(nextMs - this.#nowMs());
+      this.#clockCorrected = createInterruption();
+      const interruption = anyOf(this.#stopped, this.#clockCorrected);
+      await sleep(calendarOf(this.#core.system), Math.min(sleepMs, MAX_SLEEP_MS), interruption);
+    }
+  }
+
+  /** Ensures that a scheduled time is either run, here or on another host, or reported as skipped. */
+  async #pursue(scheduledMs: number): Promise<void> {
+    if (this.#pursued.has(scheduledMs)) return;
+    this.#pursued.add(scheduledMs);
+    let isEarly = false;
+    try {
+      const step = await this.#tryUntilSettled(scheduledMs, anyOf(this.#stopped, this.#superseded));
+      // The run was skipped, or it was still blocked when its window closed.
+      if ("reason" in step && !this.#stopped.interrupted()) await this.#reportSkip(scheduledMs, step.reason);
+      this.#reportPendingRetry(scheduledMs, step);
+      isEarly = step.kind === "early" || scheduledMs > this.#nowMs();
+
+      // This time still counts as pursued, so the refresh cannot start the next round without a delay.
+      const { record, syncedAt } = this.#view;
+      if (syncedAt === undefined || mayHoldLock(record)) await this.#refreshNow();
+    } finally {
+      this.#pursued.delete(scheduledMs);
+      // This time is still to come, so it doesn't count as handled. Nor can the sleep until the next one be trusted.
+      if (isEarly && this.#handledMs === scheduledMs) {
+        this.#handledMs = undefined;
+        this.#clockCorrected.interrupt();
+      }
+    }
+  }
+
+  async #tryUntilSettled(scheduledMs: number, interruption: Interruption): Promise<Step> {
+    const { times, catchUpMs } = this.#options;
+    // The first probe bootstraps new servers, and shows whether the clock of this host is wrong.
+    await this.#context.probe.first;
+    if (scheduledMs === -Infinity) return SETTLED;
+
+    const windowMs = Math.min(times.next(scheduledMs) - scheduledMs, catchUpMs);
+    const leftMs = (): number => scheduledMs + catchUpMs - this.#nowMs();
+    await sleep(this.#core.system, this.#jitterMs(windowMs), interruption);
+
+    let step: Step = { kind: "blocked", reason: REASONS.queued };
+    let delayMs = Math.min(MIN_START_RETRY_DELAY_MS, windowMs / 4);
+    for (let isFirstTry = true; ; isFirstTry = false) {
+      // Decided before the queue, whose delay must not cost a run.
+      const isLate = leftMs() <= 0 && !this.#hasStarted(scheduledMs);
+      if (isLate && !isFirstTry) return step;
+
+      const slot = await this.#core.jobQueue.enter("start", interruption);
+      if (slot === undefined) return step;
+      step = await this.#localRuns.track(() => this.#tryOnce(scheduledMs, { slot, isLate }));
+      if (step.kind !== "blocked") return step;
+
+      const windowLeftMs = this.#hasStarted(scheduledMs) ? Infinity : Math.max(0, leftMs());
+      await sleep(calendarOf(this.#core.system), Math.min(delayMs, windowLeftMs), interruption);
+      delayMs = Math.min(1.5 * delayMs, MAX_START_RETRY_DELAY_MS);
+    }
+  }
+
+  /** Without jitter, the host whose clock is slightly ahead would get all the work. */
+  #jitterMs(windowMs: number): number {
+    const { system, resolved } = this.#core;
+    // A test that fakes the clock expects the run at once.
+    if (Math.abs(calendarOf(system).wallMs() - system.wallMs()) > 1_000) return 0;
+    const fraction = Number.parseInt(shortHash(`${resolved.ownerSuffix} ${this.name}`), 16) / 2 ** 32;
+    return fraction * Math.min(MAX_JITTER_MS, windowMs / 10);
+  }
+
+  /** Resolves when the run has ended, if it starts here. */
+  async #tryOnce(scheduledMs: number, { slot, isLate }: { slot: Slot; isLate: boolean }): Promise<Step> {
+    const run = this.#runFor(scheduledMs);
+    try {
+      // Most hosts find that another one was faster, and a read is cheaper than a lock.
+      const snapshot = await this.#view.sync(run);
+      // The read may have shown that the clock was ahead.
+      const isStillLate = isLate && this.#nowMs() >= scheduledMs + this.#options.catchUpMs;
+      const step = this.#stepWithoutLock(run, snapshot, { scheduledMs, isLate: isStillLate });
+      if (step.kind !== "start") return step;
+
+      const started = await tryStart(run, slot);
+      if (!(started instanceof RunTracker)) return this.#stepAfter(started, scheduledMs);
+
+      this.#pendingRetries.delete(scheduledMs);
+      const { pending } = await this.#runAttempts(run, started);
+      if (pending === undefined) return SETTLED;
+      this.#pendingRetries.set(scheduledMs, pending);
+      return { kind: "blocked", reason: notRunText(this.#core, pending.refusal?.reason ?? "lock-lost") };
+    } catch (error) {
+      // For example, the settings differ from those stored on the backends. An operator may fix that in time.
+      return { kind: "blocked", reason: describeError(error) };
+    } finally {
+      slot.leave();
+    }
+  }
+
+  /** Turns the decision of `jobs/rules/catch-up.ts` into a step, and reports what needs reporting. */
+  #stepWithoutLock(
+    run: Run,
+    snapshot: JobSnapshot,
+    { scheduledMs, isLate }: { readonly scheduledMs: number; readonly isLate: boolean },
+  ): Step | { readonly kind: "start" } {
+    const { record } = this.#view;
+    const decision = decideStart({
+      scheduledMs,
+      latestMs: this.#nowMs() + 2 * this.#core.resolved.deployment.clockSkewMs,
+      record,
+      hasQuorum: snapshot.hasQuorum,
+      isDone: snapshot.verdict === "done",
+      isExpected: this.#isExpected(scheduledMs),
+      isLate,
+    });
+
+    switch (decision) {
+      case "start":
+        return { kind: "start" };
+      case "not-yet":
+        return { kind: "early" };
+      case "no-quorum":
+      case "paused":
+        return this.#stepAfter({ ran: false, reason: decision }, scheduledMs);
+      case "done":
+        return this.#stepAfter(doneOutcome(record, run.identity), scheduledMs);
+      case "claimed-in-future":
+        this.#warnOfFutureClaim(scheduledMs, record.claim?.scheduledMs ?? Infinity);
+        return SETTLED;
+      case "predates-schedule":
+        if (!isLate) this.#explainNoCatchUp(scheduledMs, snapshot);
+        return SETTLED;
+      case "too-late":
+        return { kind: "skipped", reason: REASONS.late };
+    }
+  }
+
+  #warnOfFutureClaim(scheduledMs: number, claimedMs: number): void {
+    this.#warn(
+      "JOB_SKIPPED",
+      `skipped its run scheduled for ${formatTime(scheduledMs)}: a run for ${formatTime(claimedMs)} is recorded, so a clock is ` +
+        "or was wrong. Fix the clock. If the recorded time is still in the future, also run quorum-lock jobs --forget NAME",
+    );
+  }
+
+  /** False for a time before this schedule existed. Otherwise a rollout would start every new or rescheduled job. */
+  #isExpected(scheduledMs: number): boolean {
+    const { record, startedMs } = this.#view;
+    if (scheduledMs > startedMs) return true;
+    const sinceMs = record.schedule?.sinceMs ?? Infinity;
+    return scheduledMs > sinceMs && hasSchedule(record, this.#options.times, this.#nowMs());
+  }
+
+  #explainNoCatchUp(scheduledMs: number, { copies }: JobSnapshot): void {
+    const what = `will not catch up on the run scheduled for ${formatTime(scheduledMs)}`;
+    if (this.#view.record.claim !== undefined) {
+      this.#warn("JOB_SKIPPED", `${what}: it had a different schedule at that time`);
+      return;
+    }
+
+    // The job is provably new only if the servers would still have its previous run. Otherwise, a reboot that empties
+    // Redis and spans the scheduled time looks exactly like a first deployment.
+    const { lastMs: previousMs } = this.#options.times.around(scheduledMs - 1);
+    const neededMs = this.#nowMs() - (previousMs === -Infinity ? scheduledMs : previousMs);
+    const isNew =
+      copies.filter(({ intactForMs }) => intactForMs >= neededMs).length >= this.#core.membership.quorum;
+    if (!isNew && !this.#isFrequent(scheduledMs)) {
+      this.#warn(
+        "JOB_SKIPPED",
+        `${what}: the backends are new, or have lost their data. Ignore this if the job is new`,
+      );
+    }
+  }
+
+  #stepAfter(outcome: NotRun, scheduledMs: number): Step {
+    const { reason } = outcome;
+    switch (reason) {
+      case "already-ran":
+      case "paused":
+        if (scheduledMs > this.#view.startedMs) this.#emitSkipped(scheduledMs, reason);
+        return SETTLED;
+      case "superseded":
+        return scheduledMs > this.#view.startedMs
+          ? { kind: "skipped", reason: notRunText(this.#core, reason) }
+          : SETTLED;
+      case "unknown":
+        return this.#isOnNewServers(scheduledMs)
+          ? SETTLED
+          : { kind: "skipped", reason: unknownRunText(this.#core) };
+      case "no-quorum": {
+        const cause = this.#core.membership.problem() ?? outcome.error;
+        return {
+          kind: "blocked",
+          reason: cause === undefined ? notRunText(this.#core, reason) : describeError(cause),
+        };
+      }
+      case "still-running":
+      case "lock-lost":
+      case "clock-ahead":
+        return { kind: "blocked", reason: notRunText(this.#core, reason) };
+    }
+  }
+
+  /**
+   * True if a frequent job has never run, and this time falls within seconds of the host's start. The servers were
+   * probably bootstrapped just then, and can't vouch for an earlier time. That is not worth a warning.
+   */
+  #isOnNewServers(scheduledMs: number): boolean {
+    const { record, startedMs } = this.#view;
+    const isAtStart = scheduledMs - startedMs <= MAX_BOOTSTRAP_MS;
+    return record.claim === undefined && isAtStart && this.#isFrequent(scheduledMs);
+  }
+
+  #isFrequent(scheduledMs: number): boolean {
+    return this.#options.times.next(scheduledMs) - scheduledMs <= FREQUENT_MS;
+  }
+
+  #hasStarted(scheduledMs: number): boolean {
+    return hasStarted(this.#view.record, scheduledMs);
+  }
+
+  /** Picks up a run that has retries left, even if it was started under another schedule. */
+  #retryAbandonedRun(): void {
+    const { times, maxAttempts } = this.#options;
+    const { record } = this.#view;
+    if (maxAttempts === 1 || record.claim === undefined || isPaused(record)) return;
+
+    const { scheduledMs } = record.claim;
+    const nowMs = this.#nowMs();
+    const isCurrent =
+      scheduledMs <= nowMs && nowMs < times.next(Math.max(scheduledMs, record.schedule?.sinceMs ?? 0));
+    if (isCurrent && this.#hasStarted(scheduledMs) && mayStartAgain(record, scheduledMs, maxAttempts)) {
+      this.#inBackground(this.#pursue(scheduledMs));
+    }
+  }
+
+  async #reportSkip(scheduledMs: number, reason: string): Promise<void> {
+    const sync = (): Promise<unknown> => this.#core.jobQueue.run("background", () => this.#view.sync());
+    await sync();
+    const isIrrelevant =
+      isPausedAt(this.#view.record, scheduledMs, this.#nowMs()) || scheduledMs > this.#nowMs();
+    if (isIrrelevant || this.#hasStarted(scheduledMs) || !this.#isExpected(scheduledMs)) return;
+
+    // Without a quorum, this host cannot know what the others did.
+    const where = this.#view.syncedAt === undefined ? " on this host" : "";
+    this.#warn("JOB_SKIPPED", `skipped its run scheduled for ${formatTime(scheduledMs)}${where}: ${reason}`);
+    this.#view.addSkip(scheduledMs, reason);
+    await sync();
+  }
+
+  #reportPendingRetry(scheduledMs: number, last: Step): void {
+    const pending = this.#pendingRetries.get(scheduledMs);
+    if (pending === undefined) return;
+    this.#pendingRetries.delete(scheduledMs);
+
+    const whySettled = notRunText(this.#core, isPaused(this.#view.record) ? "paused" : "already-ran");
+    warnIfNotRetried(this.#runFor(scheduledMs), pending, "reason" in last ? last.reason : whySettled);
+  }
+
+  #runFor(scheduledMs: number): Run {
+    const { maxAttempts, ifUnknown } = this.#options;
+    return {
+      ...this.#commonToRuns(),
+      cause: { kind: "due" },
+      identity: { kind: "scheduled", atMs: scheduledMs },
+      maxAttempts,
+      ifUnknown,
+      hooks: this.#hooks((record) => this.#reportGaps(record, scheduledMs)),
+    };
+  }
+
+  #commonToRuns(): Pick<Run, "core" | "locks" | "name" | "timeoutMs" | "lock"> {
+    const { core, locks } = this.#context;
+    const { timeoutMs, lock } = this.#options;
+    return {
+      core,
+      locks,
+      name: this.name,
+      timeoutMs,
+      lock: { ...lock, waitMs: 0, signal: this.#stopping.signal },
+    };
+  }
+
+  #hooks(countMissedBefore: RunHooks["countMissed"]): RunHooks {
+    const view = this.#view;
+    return {
+      known: () => view.known,
+      amend: (record) => view.withNextRun(record),
+      countMissed: countMissedBefore,
+      onRecord: (record) => view.learn(record),
+    };
+  }
+
+  /** Reports what went wrong since the previous run while no host was there to report it. Returns the missed times. */
+  #reportGaps(record: JobRecord, scheduledMs: number): number {
+    for (const run of record.runs) this.#reportUnfinished(run);
+
+    const missed = countMissed(record, this.#options.times, scheduledMs);
+    if (missed > 0) this.#warn("JOB_SKIPPED", missedText(missed, scheduledMs));
+    return missed;
+  }
+
+  /** The caller knows that `run` does not hold the lock. */
+  #reportUnfinished(run: RunEntry | undefined): void {
+    if (run?.outcome !== "running" || run.scheduledMs === undefined) return;
+    if (run.revision === this.#reportedRevision) return;
+    this.#reportedRevision = run.revision;
+    this.#warn(
+      "JOB_INTERRUPTED",
+      `did not finish its run scheduled for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
+    );
+  }
+
+  async #runAttempts(run: Run, tracker: RunTracker): Promise<RunEnd<unknown>> {
+    const { scheduledMs } = tracker.inputs;
+    const { lease } = tracker;
+    try {
+      return await run.locks.releaseAfter(lease, () =>
+        attemptRun({ ...run, job: this.#options.job }, tracker, { hasCaller: false }),
+      );
+    } catch (error) {
+      if (!(error instanceof LeaseLostError)) throw error;
+      const end = error.result as RunEnd<unknown>;
+      // The error says that the job has finished, and must not be repeated.
+      const what = `lost its lock during its run scheduled for ${formatTime(scheduledMs)}`;
+      this.#warn("JOB_INTERRUPTED", what, end.hasFailed ? undefined : error);
+      return end;
+    } finally {
+      this.#view.onLocalRunEnded(lease.token);
+    }
+  }
+
+  async #runManually(scheduledMs: number | undefined): Promise<void> {
+    const { locks } = this.#context;
+    const { lock } = this.#options;
+    const lease = await locks.acquire(this.name, lock, this.#core.waits.start(lock));
+    const runJob = async (): Promise<unknown> => {
+      const tracker = await startManualRun(this.#core, lease, { hooks: this.#hooks(() => 0), scheduledMs });
+      lease.assertHeld();
+      locks.markStarted(lease);
+      return attemptManually(this.#options, tracker as RunTracker);
+    };
+    await locks.releaseAfter(lease, runJob).finally(() => this.#view.onLocalRunEnded(lease.token));
+  }
+
+  /** Nobody awaits `work`, so an unexpected error must become a warning rather than crash the process. */
+  #inBackground(work: Promise<void>): void {
+    work.catch((error: unknown) => {
+      if (!(error instanceof ClosedError))
+        this.#warn("INTERNAL_ERROR", "hit an internal error; please report this", error);
+    });
+  }
+
+  #emitSkipped(scheduledMs: number, reason: NotRun["reason"]): void {
+    this.#core.reporter.emit("jobSkipped", () => ({
+      job: this.name,
+      scheduledAt: new Date(scheduledMs),
+      reason,
+    }));
+  }
+
+  #warn(code: WarningCode, what: string, error?: unknown): void {
+    warnAboutJob(this.#core, this.name, { code, what, error });
+  }
+
+  #nowMs(): number {
+    return this.#core.clockWatch.timeOfDayMs();
+  }
+}

@@ -1,0 +1,117 @@
+/** All scheduled jobs of one locker, and the background work that they share. */
+import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
+import type { JobReport } from "../records/job-report.js";
+import { mayHaveRequest } from "../rules/run-request.js";
+import { FREQUENT_POLL_MS, JobPoll } from "./job-poll.js";
+import { checkJobName, INBOX, readJob } from "../records/job-store.js";
+import type { JobContext } from "../run/start.js";
+import {
+  resolveSchedule,
+  type ScheduledFunction,
+  type ScheduledJob,
+  type ScheduleOptions,
+} from "./schedule-options.js";
+import { Schedule } from "./schedule.js";
+import { ServerProbe } from "./server-probe.js";
+import { warnIfHostLocal } from "../run/warn.js";
+
+/** With metrics, the records of a few dozen jobs are read at every poll. More jobs are read less often. */
+const METRICS_AGE_MS_PER_JOB = 150;
+/** Most polls only read the inbox. A poll also probes the servers if the next one would be later than this. */
+const MAX_PROBE_INTERVAL_MS = FREQUENT_POLL_MS + 1_000;
+
+export class Scheduler {
+  readonly #context: JobContext;
+  /** A name maps to undefined while its options are being checked. */
+  readonly #schedules = new Map<string, Schedule | undefined>();
+  /** Both exist only while there are schedules. */
+  #probe: ServerProbe | undefined;
+  #poll: JobPoll | undefined;
+
+  constructor(context: JobContext) {
+    this.#context = context;
+  }
+
+  /** See `Locker.schedule`. */
+  async add(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<ScheduledJob> {
+    const { core } = this.#context;
+    if (this.#schedules.has(checkJobName(name))) {
+      throw new InvalidOptionError("name", "a name that is not already scheduled on this locker", name);
+    }
+
+    this.#schedules.set(name, undefined);
+    try {
+      const resolved = await resolveSchedule(core, options, job);
+      if (core.draining.interrupted()) throw new ClosedError();
+      warnIfHostLocal(core, name);
+
+      const context = { ...this.#context, probe: this.#startPolling(), onStop: () => this.#remove(name) };
+      const schedule = new Schedule(context, name, resolved);
+      this.#schedules.set(name, schedule);
+      return schedule;
+    } catch (error) {
+      this.#remove(name);
+      throw error;
+    }
+  }
+
+  reports(): readonly JobReport[] {
+    return this.#all().map((schedule) => schedule.report());
+  }
+
+  /** Called after this locker has changed the record of a job. */
+  refresh(name: string): void {
+    this.#schedules.get(name)?.refresh(0);
+  }
+
+  close(): void {
+    this.#poll?.stop();
+    this.#poll = undefined;
+    this.#probe = undefined;
+  }
+
+  #all(): readonly Schedule[] {
+    return [...this.#schedules.values()].filter((schedule) => schedule !== undefined);
+  }
+
+  #remove(name: string): void {
+    this.#schedules.delete(name);
+    if (this.#schedules.size === 0) this.close();
+  }
+
+  #startPolling(): ServerProbe {
+    if (this.#probe !== undefined) return this.#probe;
+    const { core } = this.#context;
+    // A server that has restarted or joined gets the records back while the hosts that know them are still running.
+    const probe = new ServerProbe(core, () => this.#refreshAll(0));
+
+    this.#poll = new JobPoll(core, {
+      poll: () => {
+        // One after the other, so that an idle host needs only one connection. They reject only if the locker is closed.
+        this.#lookForRequests()
+          .then(() => probe.probeIfOlderThan(MAX_PROBE_INTERVAL_MS - core.resolved.jobPollIntervalMs))
+          .catch(() => undefined);
+        this.#refreshAll(core.reporter.isObserved ? this.#schedules.size * METRICS_AGE_MS_PER_JOB : Infinity);
+      },
+      betweenPolls: () => {
+        const unsettled = this.#all().filter(({ isUnsettled }) => isUnsettled);
+        for (const schedule of unsettled) schedule.refresh(0);
+        return unsettled.length > 0;
+      },
+    });
+    this.#probe = probe;
+    return probe;
+  }
+
+  async #lookForRequests(): Promise<void> {
+    const { core } = this.#context;
+    const { record } = await readJob(core, INBOX, { waitFor: "all", isReadOnly: true });
+    const nowMs = core.clockWatch.timeOfDayMs();
+    for (const schedule of this.#all())
+      if (mayHaveRequest(record, schedule.inboxSlot, nowMs)) schedule.refresh(0);
+  }
+
+  #refreshAll(maxAgeMs: number): void {
+    for (const schedule of this.#all()) schedule.refresh(maxAgeMs);
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * Tracks where an attempt may have left locks, so that all of them are released, whatever order the requests arrive
+ * in.
+ *
+ * A lock that nobody releases is an orphan, and blocks its key for a whole TTL. Five defenses cover different races:
+ *
+ * 1. The release comes between the read and the write of an acquire. The session cancels the write
+ *    (`store/locking-requests.ts`).
+ * 2. The release overtakes the acquire, whose reply arrives later. {@link handleLateGrant} releases again.
+ * 3. The connection breaks while the server is still working on the acquire, so no reply will arrive. The release is
+ *    repeated (`onUnanswered` in `attempt.ts`).
+ * 4. The kernel would retransmit an abandoned acquire long after its release. The socket is reset instead of closed
+ *    (`backends/connection/sockets.ts`).
+ * 5. A call that doesn't wait retries, and would run into its own previous attempt. It first waits for that attempt's
+ *    releases (`#cleanUp` in `wait/acquire.ts`).
+ */
+import type { BackendError } from "../../errors/errors.js";
+import type { Confirmation } from "../../protocol/extension.js";
+import { after, instant, type Instant, type System } from "../../protocol/time.js";
+import type { Deferral } from "../membership/hedging.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import type { Delivery } from "../endpoint/retry-queue.js";
+import { add, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
+
+/**
+ * The locks that one attempt may have left on the backends. This is all that a lease keeps of its attempt. It must
+ * stay small, because a process may hold a hundred thousand leases.
+ */
+export interface Footprint {
+  readonly key: string;
+  readonly owner: string;
+  /** The longest TTL requested so far. */
+  longestTtlMs: number;
+  /** The endpoints whose grant arrived after the lock was given up. */
+  lateGrants: EndpointSet;
+  /** The endpoints that replied "not-owner" to the release, or whose release had to be retried. */
+  denials: EndpointSet;
+  /** The endpoints that never got a request that could create the lock, and so need no release. */
+  untouched: EndpointSet;
+  /** The members that hedging skipped at first. Undefined if there are none, or if they may no longer be asked. */
+  deferral: Deferral | undefined;
+  /** An extension has been sent. It can create the lock on any member, whatever became of the acquire there. */
+  extended: boolean;
+  /** The endpoints where two requests could each create the lock, so that one release may not be enough. */
+  recreated: EndpointSet;
+  /** The lease was lost or released, so no further request may create the lock. */
+  over: boolean;
+  /**
+   * The release has been sent, so any further grant must be released too. A lease that was only lost keeps its locks,
+   * since its job may still be running. If a late reply released them, the next holder could start alongside that job,
+   * long before the TTL that was meant to cover it had ended.
+   */
+  released: boolean;
+  /** When the lock that each endpoint has confirmed expires, or NaN if it has confirmed none. Read it with {@link confirmation}. */
+  readonly confirmedUntil: number[];
+  /** The incarnation that gave each of those confirmations. */
+  readonly confirmedBy: (string | undefined)[];
+  /** Set by the lease if the attempt wins. */
+  lease: { lose(reason: "revoked"): void } | undefined;
+}
+
+export function createFootprint(
+  { key, owner, ttlMs }: { readonly key: string; readonly owner: string; readonly ttlMs: number },
+  n: number,
+): Footprint {
+  return {
+    key,
+    owner,
+    longestTtlMs: ttlMs,
+    lateGrants: NO_ENDPOINTS,
+    denials: NO_ENDPOINTS,
+    untouched: NO_ENDPOINTS,
+    deferral: undefined,
+    extended: false,
+    recreated: NO_ENDPOINTS,
+    over: false,
+    released: false,
+    confirmedUntil: new Array<number>(n).fill(Number.NaN),
+    confirmedBy: new Array<string | undefined>(n).fill(undefined),
+    lease: undefined,
+  };
+}
+
+export function recordConfirmation(
+  footprint: Footprint,
+  index: number,
+  { expiresBy, incarnation }: Confirmation,
+): void {
+  // A request with a shorter TTL doesn't shorten the lock.
+  const isShorter = expiresBy < (footprint.confirmedUntil[index] as number);
+  if (!isShorter) footprint.confirmedUntil[index] = expiresBy;
+  footprint.confirmedBy[index] = incarnation;
+}
+
+/**
+ * Records an extension by the renewal worker. The worker doesn't say which members confirmed it, so this assumes
+ * that all did that have ever confirmed the lock.
+ */
+export function recordWorkerConfirmation({ confirmedUntil }: Footprint, expiresBy: Instant): void {
+  confirmedUntil.forEach((before, index) => {
+    if (before < expiresBy) confirmedUntil[index] = expiresBy;
+  });
+}
+
+export function confirmation(footprint: Footprint, index: number): Confirmation | undefined {
+  const at = footprint.confirmedUntil[index];
+  if (at === undefined || Number.isNaN(at)) return undefined;
+  return { expiresBy: instant(at), incarnation: footprint.confirmedBy[index] };
+}
+
+/** A release that is retried until the backend acknowledges it, or until the lock must have expired. */
+export function releaseDelivery(system: System, footprint: Footprint): Delivery {
+  return {
+    id: `release ${footprint.owner}`,
+    // A delayed acquire could be executed at any time, but twice the TTL covers any realistic delay.
+    until: after(system.now(), 2 * footprint.longestTtlMs),
+    request: (session) => session.release(footprint.key, footprint.owner),
+  };
+}
+
+/**
+ * Handles a grant that arrives after we gave up the lock and sent its release.
+ *
+ * Usually the backend executed the acquire first, and the release has already removed the lock. But the release can
+ * overtake the acquire. It then finds no lock (a denial), or removes one that another request had created. In both
+ * cases the late acquire leaves a lock that would block the key for a whole TTL, so we release again.
+ */
+export function handleLateGrant(system: System, footprint: Footprint, endpoint: Endpoint): void {
+  const { index } = endpoint;
+  footprint.lateGrants = add(footprint.lateGrants, index);
+
+  const releaseMayHaveComeFirst = has(footprint.denials, index) || has(footprint.recreated, index);
+  if (releaseMayHaveComeFirst) endpoint.deliver(releaseDelivery(system, footprint));
+}
+
+/**
+ * Handles a request that fails after we gave up the lock. Suppose an acquire is stuck on a stalled connection, and its
+ * release overtakes it on another. The acquire is then executed, and its connection is abandoned before the reply gets
+ * through. So a request whose outcome is unknown has to be treated like a late grant.
+ */
+export function handleLateFault(
+  system: System,
+  footprint: Footprint,
+  endpoint: Endpoint,
+  fault: BackendError,
+): void {
+  if (fault.effect === "unknown") handleLateGrant(system, footprint, endpoint);
+}
+
+/** Handles a release that found no lock. This is {@link handleLateGrant} with the two replies in the other order. */
+export function handleDenial(system: System, footprint: Footprint, endpoint: Endpoint): void {
+  footprint.denials = add(footprint.denials, endpoint.index);
+  if (has(footprint.lateGrants, endpoint.index)) endpoint.deliver(releaseDelivery(system, footprint));
+}
+
+/**
+ * Retries a release that has failed. The retry may overtake an acquire that is still stuck, and we never see its reply,
+ * so it counts as a denial.
+ */
+export function handleFailedRelease(system: System, footprint: Footprint, endpoint: Endpoint): void {
+  footprint.denials = add(footprint.denials, endpoint.index);
+  endpoint.deliver(releaseDelivery(system, footprint));
+}

@@ -1,0 +1,345 @@
+/** The timeout policy, in virtual time: a silent connection is raced, not killed. */
+import { describe, expect, test, vi } from "vitest";
+import { KeptConnection, type KeptOptions } from "../../../../src/backends/connection/kept-connection.js";
+import { FakeNetwork, pass, useVirtualTime, watch, type FakeClient } from "./fake-network.ts";
+
+useVirtualTime();
+
+function setUp(
+  prepare: (network: FakeNetwork) => unknown = () => undefined,
+  { connectTimeoutMs, ...options }: Partial<KeptOptions<FakeClient>> & { connectTimeoutMs?: number } = {},
+) {
+  const network = new FakeNetwork();
+  prepare(network);
+  const kept = new KeptConnection({ ...network.options(connectTimeoutMs), ...options });
+  const ask = (ms?: number, serverMs?: number) =>
+    watch(kept.soon().then(({ client }) => client.ask(ms, serverMs)));
+  return { network, kept, ask };
+}
+
+async function connected(options?: Parameters<typeof setUp>[1]) {
+  const made = setUp(undefined, options);
+  made.kept.connect();
+  await pass(500);
+  return made;
+}
+
+describe("a dial", () => {
+  test.for([1_400, 3_000, 9_000])("that takes %i ms succeeds, and its rivals are closed", async (loginMs) => {
+    const { network, kept } = setUp((each) => (each.loginMs = loginMs));
+    kept.connect();
+    await pass(loginMs + 1);
+    expect(kept.state()).toMatchObject({ kind: "open", connectMs: loginMs + 1 });
+    expect(network.open.map(({ number }) => number)).toEqual([0]);
+  });
+
+  test("is waited for by requests for a second, and later ones fail at once", async () => {
+    const { ask } = setUp((each) => (each.loginMs = 3_000));
+    const first = ask();
+    await pass(1_500);
+    const second = ask();
+    await pass(0);
+    const error = {
+      code: "BACKEND_NOT_CONNECTED",
+      message: expect.stringMatching(/still waiting for the login$/),
+    };
+    expect([first, second]).toMatchObject([
+      { afterMs: 1_000, error },
+      { afterMs: 0, error },
+    ]);
+  });
+
+  test.for([
+    [undefined, 10_000],
+    [0, 10_000],
+    [100, 2_000],
+    [4_000, 4_000],
+    [30_000, 30_000],
+  ] as const)("with a connect timeout of %s is given up after %i ms", async ([setting, expectedMs]) => {
+    const { network, kept } = setUp(
+      (each) => each.cut(),
+      setting === undefined ? {} : { connectTimeoutMs: setting },
+    );
+    kept.connect();
+    const state = kept.state();
+    const ended = watch(state.kind === "dialing" ? state.ended : expect.fail(state.kind));
+    await pass(60_000);
+    expect(ended.afterMs).toBe(expectedMs);
+    expect(ended.value?.message).toContain(
+      `gave up waiting for the login after the connect timeout of ${expectedMs} ms`,
+    );
+    expect(network.open).toEqual([]);
+  });
+
+  test("names the step that timed out, even if the race's ticks are late and a first query is pending", async () => {
+    const { network, kept } = setUp((each) => each.cut(), { connectTimeoutMs: 3_000 });
+    const repeat = setInterval;
+    const late = vi
+      .spyOn(globalThis, "setInterval")
+      .mockImplementation((tick, ms = 0) => repeat(tick, ms + 20));
+    kept.connect();
+    late.mockRestore();
+    watch((network.dials[0]?.link ?? expect.fail("no dial")).request(() => new Promise(() => undefined)));
+
+    const state = kept.state();
+    const ended = watch(state.kind === "dialing" ? state.ended : expect.fail(state.kind));
+    await pass(5_000);
+    expect(ended.value?.message).toContain("gave up waiting for the login");
+  });
+
+  test("is not worth waiting for right after a timeout, but it is again later", async () => {
+    const { kept } = setUp((each) => each.cut());
+    const isPresumedDown = (): unknown => (kept.connect(), Reflect.get(kept.state(), "isPresumedDown"));
+    expect(isPresumedDown()).toBe(false);
+    await pass(11_000);
+    expect(isPresumedDown()).toBe(true);
+    await pass(60_000);
+    expect(isPresumedDown()).toBe(false);
+  });
+
+  test("gets no rival while bytes keep arriving", async () => {
+    const { network, kept } = setUp((each) => (each.loginMs = 5_000));
+    kept.connect();
+    const { sockets } = network.dials[0]?.link ?? expect.fail("no dial");
+    vi.spyOn(sockets, "bytesRead", "get").mockImplementation(() => Math.floor(performance.now() / 700));
+    await pass(5_001);
+    expect(network.dials).toHaveLength(1);
+  });
+
+  test("is not failed by a rival that finds the server's last connection taken", async () => {
+    const { kept } = setUp((each) => Object.assign(each, { loginMs: 3_000, capacity: 1 }));
+    kept.connect();
+    await pass(3_001);
+    expect(kept.state().kind).toBe("open");
+  });
+
+  test.for([
+    [["refuses", "refuses", "responds"], 1],
+    [["silent", "responds"], 1_001],
+    [["silent", "silent", "responds"], 2_001],
+  ] as const)("to the servers %j reaches the last one after %i ms", async ([servers, ms]) => {
+    const { kept } = setUp((each) => each.servers.push(...servers));
+    kept.connect();
+    await pass(ms);
+    expect(kept.current?.client.server).toBe(servers.length - 1);
+  });
+
+  test("to a distant server succeeds although another server is silent", async () => {
+    const { kept } = setUp((each) => (each.servers.push("silent", "responds"), (each.loginMs = 5_000)));
+    kept.connect();
+    await pass(6_001);
+    expect(kept.current?.client.server).toBe(1);
+  });
+});
+
+describe("a request", () => {
+  test("to a slow server gets its reply, since the rival is just as slow", async () => {
+    const { network, ask } = await connected();
+    network.roundTripMs = 1_800;
+    const slow = ask();
+    await pass(5_000);
+    expect(slow).toMatchObject({ value: 0, afterMs: 1_800 });
+    expect(network.open.map(({ number }) => number)).toEqual([0]);
+  });
+
+  test("is not sent on a broken link that still waits for its last replies", async () => {
+    const { kept, ask } = await connected();
+    const last = ask(100);
+    await pass(10);
+    void kept.now().link.end(new Error("it has no primary"));
+    const next = ask(500);
+    await pass(1_000);
+    expect(last.value).toBe(0);
+    expect(next).toMatchObject({ afterMs: 0, error: { code: "BACKEND_NOT_CONNECTED", effect: "none" } });
+  });
+
+  test("that a rival overtakes fails after its connection was reset, and its reply never counts", async () => {
+    const { network, kept, ask } = await connected();
+    const [old] = network.dials;
+    const reply = kept.now().client.ask(1_500);
+    const closedByThen = watch(reply.catch(() => old?.closedBy));
+    const overtaken = watch(reply);
+    await pass(2_000);
+    expect(closedByThen.value).toBe("reset");
+    expect(overtaken).toMatchObject({ error: { code: "BACKEND_TIMEOUT", effect: "unknown" } });
+    expect(overtaken.afterMs).toBeLessThan(1_010);
+
+    const next = ask();
+    await pass(1);
+    expect(next.value).toBe(1);
+  });
+
+  test("is not overtaken by a rival that was dialed before it was sent", async () => {
+    const { network, ask } = await connected();
+    network.loginMs = 2_000;
+    ask(1_200);
+    await pass(1_300);
+    const second = ask(1_900);
+    await pass(2_000);
+    expect(second.value).toBe(0);
+  });
+
+  test("whose reply arrives while it is being cancelled still fails", async () => {
+    const { kept, ask } = await connected();
+    kept.now().link.cancel = () => new Promise((resolve) => setTimeout(resolve, 1_000));
+    const cancelled = ask(1_500);
+    await pass(3_000);
+    expect(cancelled).toMatchObject({ error: { code: "BACKEND_TIMEOUT" } });
+    expect(cancelled.afterMs).toBeGreaterThan(2_000);
+  });
+
+  test("that the server is expected to work on gets no rival during that time", async () => {
+    const { network, ask } = await connected();
+    const long = ask(20_000, 30_000);
+    await pass(20_000);
+    expect([long.value, network.dials.length]).toEqual([0, 1]);
+  });
+
+  test.for([
+    [true, "is only waiting for its turn", { value: 0 }],
+    [false, "is overtaken", { error: { code: "BACKEND_TIMEOUT" } }],
+  ] as const)("behind others that are answered (in order: %s) %s", async ([isInOrder, , expected]) => {
+    const { ask } = await connected({ isInOrder });
+    const last = ask(3_000);
+    for (let ms = 100; ms < 3_000; ms += 100) ask(ms);
+    await pass(3_000);
+    expect(last).toMatchObject(expected);
+  });
+
+  test("that nothing answers fails after the connect timeout, and none is sent after it from two seconds on", async () => {
+    const { network, ask } = await connected({ connectTimeoutMs: 5_000 });
+    network.cut();
+    const lost = ask();
+    await pass(2_100);
+    const unsent = ask();
+    await pass(3_000);
+    expect(unsent).toMatchObject({ afterMs: 0, error: { code: "BACKEND_UNRESPONSIVE", effect: "none" } });
+    expect(lost.error).toMatchObject({ code: "BACKEND_TIMEOUT" });
+    expect(network.dials[0]?.closedBy).toBe("reset");
+  });
+
+  test("that a frozen shard doesn't answer holds back no request for the others", async () => {
+    const { network, ask } = await connected({ isInOrder: false, isSharded: true });
+    network.loginMs = 60_000;
+    ask(60_000);
+    await pass(3_000);
+    const next = ask(1);
+    await pass(10);
+    expect(next).toMatchObject({ value: 0 });
+  });
+});
+
+describe("a connection that only requests dial", () => {
+  test("dials a server that refuses it ten times a second at most, and never fails a request without trying", async () => {
+    const { network, ask } = setUp((each) => each.servers.push("refuses"));
+    for (let ms = 0; ms < 10_000; ms += 5) {
+      ask();
+      await pass(5);
+    }
+    expect(network.dials.length).toBeLessThan(110);
+
+    network.servers.length = 0;
+    const next = ask();
+    await pass(500);
+    expect(next.error).toBeUndefined();
+    expect(network.open).toHaveLength(1);
+  });
+});
+
+describe("a partition", () => {
+  const LENGTHS_MS = Array.from({ length: 40 }, (_, i) => 1_100 + 1_070 * i);
+
+  /** Resolves to the time from the end of the partition to the first reply. */
+  async function recoveryMs(lengthMs: number, loginMs: number, connectTimeoutMs: number) {
+    const { network, kept, ask } = await connected({ connectTimeoutMs });
+    const asked: ReturnType<typeof ask>[] = [];
+    const load = setInterval(() => asked.push(ask()), 50);
+    network.loginMs = loginMs;
+    network.cut();
+    await pass(lengthMs);
+    network.heal();
+
+    const healedAt = performance.now();
+    while (!asked.some(({ value }) => value !== undefined)) await pass(50);
+    clearInterval(load);
+    void kept.close();
+    return { ms: performance.now() - healedAt, peak: network.peak, dials: network.dials.length };
+  }
+
+  test.for([
+    [10_000, 4],
+    [30_000, 5],
+  ] as const)(
+    "ends within a second, and with a timeout of %i ms has at most %i dials pending",
+    async ([timeoutMs, most]) => {
+      for (const lengthMs of LENGTHS_MS) {
+        const { ms, peak, dials } = await recoveryMs(lengthMs, 0, timeoutMs);
+        expect(ms, `after ${lengthMs} ms`).toBeLessThanOrEqual(1_100);
+        // The stalled connection is one more.
+        expect(peak).toBeLessThanOrEqual(most + 1);
+        expect(dials).toBeLessThanOrEqual(lengthMs / 1_000 + 3);
+      }
+    },
+  );
+
+  test("ends within five seconds if a dial takes 1.8 s", async () => {
+    for (const lengthMs of LENGTHS_MS) {
+      expect((await recoveryMs(lengthMs, 1_800, 10_000)).ms, `after ${lengthMs} ms`).toBeLessThanOrEqual(
+        5_000,
+      );
+    }
+  });
+});
+
+describe("a connection that stays connected", () => {
+  test("dials a server that refuses it about twice a second", async () => {
+    const { network } = setUp((each) => each.servers.push("refuses"), { staysConnected: true });
+    await pass(60_000);
+    expect(network.dials.length).toBeGreaterThan(100);
+    expect(network.dials.length).toBeLessThan(130);
+  });
+
+  test("pauses just as long if the server drops every connection right away", async () => {
+    const onOpen: KeptOptions<FakeClient>["onOpen"] = ({ link }) =>
+      void setTimeout(() => link.close("dropped"), 1);
+    const { network } = setUp(undefined, { staysConnected: true, onOpen });
+    await pass(60_000);
+    expect(network.dials.length).toBeLessThan(130);
+  });
+});
+
+describe("close", () => {
+  test("cancels all dials and timers, and fails the waiting requests", async () => {
+    const { network, kept, ask } = setUp((each) => each.cut(), { staysConnected: true });
+    const waiting = ask();
+    await pass(500);
+    await kept.close();
+    await pass(0);
+    expect(waiting.error).toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+    expect([network.open, vi.getTimerCount()]).toEqual([[], 0]);
+  });
+
+  test("waits briefly for the last replies, and resets a connection that still owes one", async () => {
+    const { network, kept, ask } = await connected();
+    const [quick, slow] = [ask(100), ask(900)];
+    await pass(0);
+    const closed = watch(kept.close());
+    await pass(200);
+    expect([quick.value, closed.afterMs, network.dials[0]?.closedBy]).toEqual([0, 200, "reset"]);
+    expect(slow.error).toMatchObject({ code: "BACKEND_DISCONNECTED" });
+  });
+});
+
+test("an idle connection is closed on request, and stays closed until the next request", async () => {
+  const { network, kept, ask } = await connected({ staysConnected: true });
+  kept.disconnectIfIdle();
+  await pass(10_000);
+  expect(network.open).toHaveLength(1);
+
+  kept.disconnectIfIdle();
+  await pass(60_000);
+  expect(network.open).toHaveLength(0);
+  const next = ask();
+  await pass(100);
+  expect(next.value).toBe(1);
+});

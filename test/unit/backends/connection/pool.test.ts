@@ -1,0 +1,278 @@
+/** Requests that share a few connections, and never wait forever. */
+import { expect, test, vi } from "vitest";
+import { sharePool, type Pool } from "../../../../src/backends/connection/pool.js";
+import { BackendError } from "../../../../src/errors/errors.js";
+import { FakeNetwork, pass, useVirtualTime, watch, type FakeClient } from "./fake-network.ts";
+
+useVirtualTime();
+
+/** A server that takes `capacity` connections. */
+function server(capacity: number, limit: number | "default" = 3) {
+  const maxConnections = limit === "default" ? undefined : limit;
+  const network = new FakeNetwork();
+  network.capacity = capacity;
+  const client = {};
+  const { dial, connectTimeout } = network.options();
+  const connect = (backend = "b"): Pool<FakeClient> =>
+    sharePool(client, { backend, server: "the server", maxConnections, dial, connectTimeout });
+  return { connect, network };
+}
+
+/** Keeps a connection busy without stalling it. */
+async function work(client: FakeClient, ms: number): Promise<number> {
+  for (let left = ms; left > 0; left -= 100) await client.ask(100);
+  return client.number;
+}
+
+test("requests get connections of their own up to the limit, and then take turns", async () => {
+  const { connect, network } = server(10);
+  const pool = connect();
+  const all = watch(Promise.all(Array.from({ length: 9 }, () => pool.use((client) => client.ask(100)))));
+  await pass(310);
+  expect(all.value?.toSorted()).toEqual([0, 0, 0, 1, 1, 1, 2, 2, 2]);
+  expect(network.dials).toHaveLength(3);
+});
+
+test("a request that waits too long for a connection is refused, and never sent", async () => {
+  const { connect } = server(1, 1);
+  const pool = connect();
+  const send = vi.fn((client: FakeClient) => client.ask());
+  void pool.use((client) => work(client, 3_000));
+  const refused = watch(pool.use(send));
+  await pass(3_100);
+  expect(refused).toMatchObject({ afterMs: 2_000, error: { code: "BACKEND_UNRESPONSIVE", effect: "none" } });
+  expect(send).not.toHaveBeenCalled();
+});
+
+test("a server that accepts few connections serves all requests on those, and is not dialed again at once", async () => {
+  const { connect, network } = server(1);
+  const pool = connect();
+  const all = watch(Promise.all(Array.from({ length: 12 }, () => pool.use((client) => client.ask(10)))));
+  await pass(200);
+  expect(all.value).toHaveLength(12);
+  expect(network.dials).toHaveLength(2);
+
+  await pass(1_000);
+  void pool.use((client) => client.ask());
+  void pool.use((client) => client.ask());
+  await pass(10);
+  expect(network.dials).toHaveLength(3);
+});
+
+test("all waiting requests fail at once if no connection can be opened, each with the name of its backend", async () => {
+  const { connect, network } = server(0, 1);
+  const outcomes = ["a", "b", "a"].map((name) => watch(connect(name).use((client) => client.ask())));
+  await pass(0);
+  expect(outcomes.map(({ error }) => (error as Error).message)).toEqual([
+    "backend a: not connected: too many connections",
+    "backend b: not connected: too many connections",
+    "backend a: not connected: too many connections",
+  ]);
+  expect(network.dials).toHaveLength(1);
+});
+
+test("the error of a request that timed out waiting says why no further connection was opened", async () => {
+  const pool = server(1).connect();
+  void pool.use((client) => work(client, 3_000));
+  const refused = watch(pool.use((client) => client.ask()));
+  await pass(3_100);
+  expect(String(refused.error)).toMatch(/have been busy.*too many connections/);
+});
+
+test("when a connection breaks, the idle ones are replaced too", async () => {
+  const { connect, network } = server(10);
+  const pool = connect();
+  for (let i = 0; i < 3; i++) void pool.use((client) => client.ask(100));
+  await pass(200);
+  await pool.use(async ({ link }) => link.close(new Error("broken")));
+  expect(network.open).toEqual([]);
+  const next = watch(pool.use((client) => client.ask()));
+  await pass(10);
+  expect(next.value).toBe(3);
+});
+
+test("a slow dial outlives the request that called for it, which fails unsent", async () => {
+  const { connect, network } = server(10);
+  network.loginMs = 3_000;
+  const pool = connect();
+  const first = watch(pool.use((client) => client.ask()));
+  await pass(3_100);
+  expect(first).toMatchObject({ afterMs: 1_000, error: { code: "BACKEND_NOT_CONNECTED" } });
+  const second = watch(pool.use((client) => client.ask()));
+  await pass(1);
+  expect(second.value).toBe(0);
+});
+
+test("a request in a pooler's queue keeps its place, because the rival queues behind it", async () => {
+  const { connect, network } = server(10, 1);
+  const pool = connect();
+  pool.connect();
+  await pass(10);
+  network.roundTripMs = 1_500;
+  const queued = watch(pool.use((client) => client.ask()));
+  await pass(5_000);
+  expect(queued).toMatchObject({ value: 0, afterMs: 1_500 });
+  expect(network.open.map(({ number }) => number)).toEqual([0]);
+});
+
+test("a full pool whose connections a firewall has forgotten recovers after a second", async () => {
+  const { connect, network } = server(10, 2);
+  const pool = connect();
+  for (let i = 0; i < 2; i++) void pool.use((client) => client.ask(10));
+  await pass(100);
+  network.cut();
+  network.heal();
+
+  const lost = [0, 1].map(() => watch(pool.use((client) => client.ask())));
+  await pass(500);
+  const waiting = watch(pool.use((client) => client.ask()));
+  await pass(600);
+  expect(lost).toMatchObject([0, 1].map(() => ({ error: { code: "BACKEND_TIMEOUT", effect: "unknown" } })));
+  expect(network.dials.slice(0, 2).map(({ closedBy }) => closedBy)).toEqual(["reset", "reset"]);
+  expect(waiting.value).toBe(2);
+});
+
+test("under load during a long partition, a pool never has more than four dials besides its connections", async () => {
+  const { connect, network } = server(Infinity, 4);
+  const pool = connect();
+  const load = setInterval(() => watch(pool.use((client) => client.ask(50))), 10);
+  await pass(1_000);
+  network.cut();
+  await pass(60_000);
+  clearInterval(load);
+  expect(network.peak).toBeLessThanOrEqual(4 + 4);
+  expect(network.dials.length).toBeLessThanOrEqual(4 + 61);
+});
+
+test("lockers share the connections of a client, and the last one closes them", async () => {
+  const { connect, network } = server(1, 1);
+  const [one, other] = [connect(), connect()];
+  const busy = watch(other.use((client) => client.ask(100)));
+  await pass(10);
+  await one.leave();
+  expect(network.open).toHaveLength(1);
+
+  const waiting = watch(other.use((client) => client.ask()));
+  const left = watch(other.leave());
+  await pass(100);
+  expect(waiting.error).toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+  expect([busy.value, left.afterMs]).toEqual([0, 91]);
+  expect(network.open).toEqual([]);
+  await expect(other.use((client) => client.ask())).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+});
+
+test("spare connections close ten seconds after a burst, even while one is still in use", async () => {
+  const { connect, network } = server(10);
+  const pool = connect();
+  for (let i = 0; i < 3; i++) void pool.use((client) => client.ask(100));
+  await pass(9_000);
+  expect(network.open).toHaveLength(3);
+
+  for (let i = 0; i < 2; i++) {
+    void pool.use((client) => client.ask());
+    await pass(1_000);
+  }
+  expect(network.open).toHaveLength(1);
+  await pass(600_000);
+  expect(network.open).toHaveLength(1);
+  expect(network.dials).toHaveLength(3);
+});
+
+test("the last connection is only closed on request, if it is idle, and the next request opens another", async () => {
+  const { connect, network } = server(10);
+  const pool = connect();
+  void pool.use((client) => client.ask());
+  await pass(9_000);
+  pool.disconnectIfIdle?.();
+  await pass(2_000);
+  expect(network.open).toHaveLength(1);
+
+  pool.disconnectIfIdle?.();
+  await pass(60_000);
+  expect(network.open).toHaveLength(0);
+  const next = watch(pool.use((client) => client.ask()));
+  await pass(100);
+  expect(next.value).toBe(1);
+});
+
+test("a server that is down is dialed four times a second, and no request waits long for that", async () => {
+  const { connect, network } = server(0, 1);
+  const pool = connect();
+  const outcomes = [];
+  for (let ms = 0; ms < 10_000; ms += 10) {
+    outcomes.push(watch(pool.use((client) => client.ask())));
+    await pass(10);
+  }
+  expect(network.dials).toHaveLength(42);
+
+  network.capacity = 1;
+  await pass(250);
+  expect(Math.max(...outcomes.map(({ afterMs = Infinity }) => afterMs))).toBeLessThanOrEqual(100);
+  const next = watch(pool.use((client) => client.ask()));
+  await pass(10);
+  expect(next.value).toBeDefined();
+});
+
+test.for([
+  { what: "far away", firstMs: 150, laterMs: 150, dials: 4 },
+  { what: "busy", firstMs: 1, laterMs: 150, dials: 1 },
+  { what: "only slow at first", firstMs: 150, laterMs: 1, dials: 1 },
+])("by default, a server that is $what gets $dials connections", async ({ firstMs, laterMs, dials }) => {
+  const { connect, network } = server(10, "default");
+  const pool = connect();
+  let requests = 0;
+  for (let round = 0; round < 4; round++) {
+    for (let i = 0; i < 8; i++) void pool.use((client) => client.ask(++requests <= 9 ? firstMs : laterMs));
+    await pass(1_500);
+  }
+  expect(network.dials).toHaveLength(dials);
+});
+
+test("urgent work goes first", async () => {
+  const pool = server(1, 1).connect();
+  const order: string[] = [];
+  for (const name of ["a", "b", "urgent"]) void pool.use(async () => order.push(name), name === "urgent");
+  await pass(10);
+  expect(order).toEqual(["urgent", "a", "b"]);
+});
+
+test("a server with a growing backlog gets no rivals", async () => {
+  const { connect, network } = server(10, 1);
+  void connect().use(async (client) => {
+    for (const ms of [1, 800, 1_500, 1_500]) await client.ask(ms);
+  });
+  await pass(4_000);
+  expect(network.dials).toHaveLength(1);
+});
+
+test("a read-only server is dialed four times a second, and every request learns why it failed", async () => {
+  const { connect, network } = server(10, 1);
+  const pool = connect();
+  const fault = new BackendError("BACKEND_READONLY", { backend: "b", detail: "it is a standby" });
+  const outcomes = [];
+  for (let ms = 0; ms < 10_000; ms += 10) {
+    outcomes.push(watch(pool.use((client) => client.ask().then(() => Promise.reject(fault)))));
+    await pass(10);
+  }
+  await pass(250);
+  expect(network.dials.length).toBeLessThan(45);
+  expect(outcomes).toMatchObject(outcomes.map(() => ({ error: { code: "BACKEND_READONLY" } })));
+});
+
+test("closing the pool doesn't hang up on a cancel request, which would crash PgBouncer", async () => {
+  const { connect, network } = server(10, 1);
+  const pool = connect();
+  watch(
+    pool.use((client) => {
+      client.link.cancel = () => new Promise((resolve) => setTimeout(resolve, 500));
+      return client.ask(5_000);
+    }),
+  );
+  await pass(1_100);
+
+  const left = watch(pool.leave());
+  await pass(300);
+  expect(network.dials[0]?.closedBy).toBeUndefined();
+  await pass(200);
+  expect(left.afterMs).toBeDefined();
+});

@@ -1,0 +1,437 @@
+/** Running a job on request, and pausing it for a while. `simulation/slow/requests.test.ts` adds the faults. */
+import { describe, expect, it } from "vitest";
+import type { ScheduledRun } from "../../../../../src/index.js";
+import type { RequestRunOptions } from "../../../../../src/admin/index.js";
+import { HOUR, LIMIT, text, world, type Host } from "../../world.ts";
+
+const HOURLY = { cron: "0 * * * *" };
+const at = (time: string): Date => new Date(`2027-01-20T${time}Z`);
+
+/** An hourly job on two hosts, which fails for the times in `failing`. It starts at 00:30. */
+async function hourlyJob(failing: string[], options: Parameters<ReturnType<typeof world>["host"]>[1] = {}) {
+  const { time, host, backends } = world("2027-01-20T00:30Z");
+  const periods: string[] = [];
+  const work = ({ scheduledAt, previousRunAt }: ScheduledRun): void => {
+    periods.push(`${text(previousRunAt).slice(-5)}..${text(scheduledAt).slice(-5)}`);
+    if (failing.includes(text(scheduledAt).slice(-5))) throw new Error("the warehouse is down");
+  };
+  const hosts = [host(0, options), host(0, options)] as const;
+  const job = await hosts[0].schedule(HOURLY, work);
+  await hosts[1].schedule(HOURLY, work);
+
+  const { locker } = host();
+  const until = <T>(promise: Promise<T>): Promise<T> => time.until(promise, LIMIT);
+  const request = (asked?: RequestRunOptions) => until(locker.admin.requestRun("report", asked));
+  const report = () => until(locker.admin.job("report"));
+  return { time, host, hosts, backends, job, locker, periods, until, request, report };
+}
+
+describe("requestRun", () => {
+  it("repeats a failed run with the same inputs, and records who asked", async () => {
+    const failing = ["02:00"];
+    const { time, periods, request, report, locker, until } = await hourlyJob(failing);
+    await time.advance(2 * HOUR);
+    expect(await until(locker.admin.planRun("report"))).toMatchObject({
+      scheduledAt: at("02:00"),
+      repeats: { outcome: "failed" },
+      hasSucceeded: false,
+    });
+
+    expect(await request()).toMatchObject({
+      outcome: "failed",
+      reason: expect.stringContaining("warehouse"),
+    });
+    failing.length = 0;
+    const run = await request({ requestedBy: "alice" });
+    expect(run).toMatchObject({ outcome: "succeeded", repeatOf: at("02:00"), requestedBy: "alice" });
+    expect(await report()).toMatchObject({ problems: [], runs: [run, {}, { outcome: "failed" }, {}] });
+
+    await time.advance(HOUR);
+    expect(periods).toEqual(["never..01:00", ...Array(3).fill("01:00..02:00"), "02:00..03:00"]);
+  });
+
+  it("starts a manual run after a success, from which the next run continues", async () => {
+    const { time, periods, request } = await hourlyJob([]);
+    await time.advance(HOUR);
+    expect(await request()).toMatchObject({ outcome: "succeeded", repeatOf: undefined });
+    await time.advance(HOUR);
+    expect(periods).toEqual(["never..01:00", "01:00..01:30", "01:30..02:00"]);
+  });
+
+  it("waits for the result of a run that takes ten minutes", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    await host().schedule(HOURLY, () => time.sleep(600_000));
+    await time.advance(60_000);
+    const result = host().locker.admin.requestRun("report");
+    expect(await time.until(result, { limitMs: HOUR })).toMatchObject({ outcome: "succeeded" });
+  });
+
+  it("doesn't deny a run that has left the history while its sender was frozen", async () => {
+    const { time, host, periods } = await hourlyJob([]);
+    await time.advance(60_000);
+    const operator = host();
+    const result = operator.locker.admin.requestRun("report").catch((error: unknown) => error);
+    await time.advance(1_000);
+    expect(periods).toEqual([]);
+    operator.process.suspend(12 * HOUR);
+    await time.advance(12 * HOUR);
+
+    expect(periods[0]).toBe("never..00:31");
+    expect(await time.until(result, LIMIT)).toMatchObject({ reason: "unknown" });
+  });
+
+  it("doesn't deny a run whose record was lost while its sender was frozen", async () => {
+    const { time, host, hosts, backends, periods, until } = await hourlyJob([]);
+    await time.advance(60_000);
+    const operator = host();
+    const result = operator.locker.admin.requestRun("report").catch((error: unknown) => error);
+    await time.advance(1_000);
+    operator.process.suspend(120_000);
+    await time.advance(60_000);
+    expect(periods).toEqual(["never..00:31"]);
+
+    // A running host would restore the record.
+    await until(Promise.all(hosts.map(({ locker }) => locker.close())));
+    for (const backend of backends) backend.restart("lost");
+    expect(await until(result)).toMatchObject({ reason: "unknown" });
+  });
+
+  it("repeats a manual run that failed", async () => {
+    const { time, periods, request } = await hourlyJob(["01:30"]);
+    await time.advance(HOUR);
+    await request();
+    await time.advance(600_000);
+    await request();
+    expect(periods.slice(1)).toEqual(["01:00..01:30", "01:00..01:30"]);
+  });
+
+  it("repeats a success only by force, and that doesn't hide a later failure or rewind the next run", async () => {
+    const { time, periods, request, report } = await hourlyJob(["03:00"]);
+    await time.advance(3 * HOUR);
+    await expect(request({ scheduledAt: at("01:00") })).rejects.toMatchObject({
+      reason: "already-succeeded",
+    });
+    await request({ scheduledAt: at("01:00"), force: true });
+    expect((await report())?.problems).toEqual(["failed"]);
+    await time.advance(HOUR);
+    expect(periods.slice(3)).toEqual(["never..01:00", "02:00..04:00"]);
+  });
+
+  it("repeats a skipped run, which no host starts afterwards", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    const [first, operator, second] = [host(), host(), host()];
+    const runs: string[] = [];
+    await first.schedule(HOURLY, () => undefined);
+    await time.advance(60_000);
+    first.process.crash();
+    await time.advance(HOUR);
+    await time.until(operator.locker.admin.pauseJob("report"), LIMIT);
+    await second.schedule(HOURLY, ({ scheduledAt }) => void runs.push(text(scheduledAt)));
+
+    await time.until(operator.locker.admin.requestRun("report"), LIMIT);
+    await time.until(operator.locker.admin.resumeJob("report"), LIMIT);
+    const late = operator.locker.runOnce("report", { scheduledAt: at("01:00") }, () => runs.push("again"));
+    expect(await time.until(late, LIMIT)).toMatchObject({ ran: false });
+    expect(runs).toEqual(["01-20T01:00"]);
+    expect((await time.until(operator.locker.admin.job("report"), LIMIT))?.problems).toEqual([]);
+  });
+
+  it("reports the result of a long run of a frequent job", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    await host().schedule({ cron: "*/2 * * * * *" }, ({ scheduledAt }) =>
+      time.sleep(+scheduledAt % 2_000 && 60_000),
+    );
+    await time.advance(20_900);
+    expect(await time.until(host().locker.admin.requestRun("report"), LIMIT)).toMatchObject({
+      outcome: "succeeded",
+    });
+  });
+
+  it("reports a run whose host dies, or that times out", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    const [worker, { locker }] = [host(), host()];
+    await worker.schedule({ ...HOURLY, timeoutMs: 1_000 }, () => time.sleep(2_000), "slow");
+    await worker.schedule(HOURLY, () => (worker.process.crash(), worker.process.awake()));
+    await time.advance(10_000);
+    expect(await time.until(locker.admin.requestRun("slow"), LIMIT)).toMatchObject({ outcome: "timed-out" });
+    expect(await time.until(locker.admin.requestRun("report"), LIMIT)).toMatchObject({
+      outcome: "interrupted",
+    });
+  });
+
+  it("is left to other hosts by one whose earlier run is hanging without its lock", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    const { locker } = host();
+    let calls = 0;
+    await host().schedule(HOURLY, () => ++calls === 1 && time.sleep(HOUR));
+    await time.advance(60_000);
+    locker.admin.requestRun("report").catch(() => undefined);
+    await time.advance(60_000);
+    await time.until(locker.admin.forceRelease("report"), LIMIT);
+    await time.advance(60_000);
+    await expect(time.until(locker.admin.requestRun("report"), LIMIT)).rejects.toThrow(
+      "an interrupted run that is still going",
+    );
+    expect(calls).toBe(1);
+
+    await host().schedule(HOURLY);
+    expect(await time.until(locker.admin.requestRun("report"), LIMIT)).toMatchObject({
+      outcome: "succeeded",
+    });
+  });
+
+  it("doesn't repeat an old failure whose repair has left the history", async () => {
+    const failing = ["01:00"];
+    const { time, request } = await hourlyJob(failing);
+    await time.advance(HOUR);
+    failing.length = 0;
+    await request();
+    await time.advance(11 * HOUR);
+    await expect(request({ scheduledAt: at("01:00") })).rejects.toMatchObject({ reason: "not-found" });
+  });
+
+  it("works on backends that have only just started", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    await host(900).schedule(HOURLY);
+    await time.advance(1_200);
+    const run = await time.until(host(-900).locker.admin.requestRun("report"), LIMIT);
+    expect(run.outcome).toBe("succeeded");
+  });
+
+  it("lets one of two simultaneous requests through", async () => {
+    const { time, host, periods, until } = await hourlyJob([]);
+    await time.advance(60_000);
+    const results = await until(
+      Promise.allSettled([host(), host()].map(({ locker }) => locker.admin.requestRun("report"))),
+    );
+    await time.advance(60_000);
+    expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
+    expect(periods).toHaveLength(1);
+  });
+
+  it.for<[string, number, (hosts: readonly Host[]) => void, RegExp]>([
+    [
+      "no host is alive",
+      10_000,
+      (hosts) => hosts.forEach(({ process }) => process.crash()),
+      /No host .* alive.* web-/,
+    ],
+    ["polling is off", 0, () => undefined, /polling is off on web-.*QUORUM_LOCK_JOB_POLL_INTERVAL/],
+    ["polls are rare", 600_000, () => undefined, /every 600 s; use a longer --wait/],
+    [
+      "the lock is held",
+      10_000,
+      ([first]) => void first?.locker.acquire("report", { keepAlive: true }),
+      /lock is held/,
+    ],
+  ])("says that %s, and the request never fires", async ([, jobPollIntervalMs, disturb, why]) => {
+    const { time, hosts, host, periods, request } = await hourlyJob([], { jobPollIntervalMs });
+    await time.advance(60_000);
+    disturb(hosts);
+    await expect(request()).rejects.toMatchObject({ reason: "no-host", message: expect.stringMatching(why) });
+    await host().schedule(HOURLY, () => periods.push("late"));
+    await time.advance(15 * 60_000);
+    expect(periods).toEqual([]);
+  });
+
+  it("refuses what it can't run", async () => {
+    const { time, host, locker, until, request } = await hourlyJob([]);
+    await host().schedule({ cron: "29 1 * * *" }, () => time.sleep(HOUR), "long");
+    await time.advance(HOUR);
+    await until(locker.runOnce("external", { everyMs: HOUR }, () => undefined));
+
+    const requestOf = (name: string) => until(locker.admin.requestRun(name));
+    await expect(requestOf("typo")).rejects.toMatchObject({
+      code: "RUN_REQUEST_FAILED",
+      reason: "not-found",
+    });
+    await expect(requestOf("long")).rejects.toMatchObject({
+      reason: "busy",
+      message: expect.stringMatching(/running on web-4/),
+    });
+    await expect(requestOf("external")).rejects.toThrow("quorum-lock run --key external -- COMMAND");
+    await expect(request({ scheduledAt: at("00:00") })).rejects.toThrow(
+      /no run for .* which has 2027-01-20T01:00:00Z/,
+    );
+    for (const wrong of [
+      { waitMs: 0 },
+      { scheduledAt: "1" },
+      { force: 1 },
+      { requestedBy: "a\nb" },
+      { at: 1 },
+    ]) {
+      await expect(request(wrong as RequestRunOptions)).rejects.toMatchObject({ code: "INVALID_OPTION" });
+    }
+    expect((await until(locker.admin.jobs())).map(({ name }) => name)).toEqual([
+      "external",
+      "long",
+      "report",
+    ]);
+  });
+
+  it("costs the same while nobody asks, however many jobs there are", async () => {
+    const requestsWith = async (jobs: number): Promise<number> => {
+      let requests = 0;
+      const { time, host } = world("2027-01-20T12:00Z", () => requests++);
+      const worker = host();
+      for (let i = 0; i < jobs; i++) await worker.schedule({ cron: "0 3 * * *" }, undefined, `job-${i}`);
+      await time.advance(10_000);
+      await time.until(host().locker.admin.requestRun("job-0"), LIMIT);
+      await time.advance(60_000);
+      requests = 0;
+      await time.advance(600_000);
+      return requests;
+    };
+    expect(await requestsWith(200)).toBe(await requestsWith(1));
+  });
+});
+
+describe("previousRunAt", () => {
+  it("stays at the last success through more failures than the history holds", async () => {
+    const failing = Array.from({ length: 12 }, (_, i) => `${`${i + 2}`.padStart(2, "0")}:00`);
+    const { time, periods, job, until } = await hourlyJob(failing);
+    await time.advance(13 * HOUR);
+    // This replaces the record's last success.
+    await until(job.trigger(at("00:00")));
+    await time.advance(2 * HOUR);
+    expect(periods.slice(-2)).toEqual(["01:00..14:00", "14:00..15:00"]);
+  });
+
+  it("ignores a run that returned early because it had lost its lock", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    const previous: string[] = [];
+    await host().schedule(HOURLY, async ({ previousRunAt, signal }) => {
+      previous.push(text(previousRunAt));
+      for (let i = 0; i < 100 && !signal.aborted; i++) await time.sleep(3_000);
+    });
+    await time.advance(1.5 * HOUR + 20_000);
+    await time.until(host().locker.admin.forceRelease("report"), LIMIT);
+    await time.advance(HOUR);
+    expect(previous).toEqual(["never", "01-20T01:00", "01-20T01:00"]);
+  });
+
+  it("ignores a manual run for a time that had not come yet", async () => {
+    const { time, periods, job, until } = await hourlyJob([]);
+    await time.advance(HOUR);
+    await until(job.trigger(at("01:45")));
+    await time.advance(HOUR);
+    expect(periods.at(-1)).toBe("01:00..02:00");
+  });
+});
+
+describe("a retry", () => {
+  it("follows although the job was triggered for that time beforehand", async () => {
+    const { time, host } = world("2027-01-20T00:30Z");
+    const [first, attempts] = [host(), [] as number[]];
+    const work = ({ attempt }: ScheduledRun): unknown =>
+      attempts.push(attempt) === 2 && (first.process.crash(), first.process.awake());
+    const job = await first.schedule({ ...HOURLY, retries: 1 }, work);
+    await time.advance(60_000);
+    await time.until(job.trigger(at("01:00")), LIMIT);
+    await time.advance(HOUR / 2);
+    await host().schedule({ ...HOURLY, retries: 1 }, work);
+    await time.advance(60_000);
+    expect(attempts).toEqual([1, 1, 2]);
+  });
+
+  it("doesn't follow once an operator has repeated the run", async () => {
+    const { time, host } = world("2027-01-20T00:59Z");
+    const [first, second] = [host(), host()];
+    const attempts: number[] = [];
+    const work = ({ attempt }: ScheduledRun): void => {
+      attempts.push(attempt);
+      if (attempts.length === 1) first.process.crash();
+    };
+    await first.schedule({ ...HOURLY, retries: 3 }, work);
+    await time.advance(120_000);
+    await time.until(second.locker.admin.pauseJob("report"), LIMIT);
+    await second.schedule({ ...HOURLY, retries: 3 }, work);
+    await time.until(second.locker.admin.requestRun("report"), LIMIT);
+    await time.until(second.locker.admin.resumeJob("report"), LIMIT);
+    await time.advance(HOUR / 2);
+    expect(attempts).toEqual([1, 1]);
+  });
+});
+
+describe("a pause with an end", () => {
+  it.for([10_000, 0])(
+    "ends by itself, without catching up, with jobPollIntervalMs %i",
+    async (jobPollIntervalMs) => {
+      const { time, hosts, locker, until, report, periods } = await hourlyJob([], { jobPollIntervalMs });
+      await time.advance(60_000);
+      await until(locker.admin.pauseJob("report", { forMs: 2 * HOUR, reason: "migration" }));
+      await time.advance(HOUR);
+      expect(await report()).toMatchObject({ pausedUntil: at("02:31"), pauseReason: "migration" });
+
+      await time.advance(HOUR + 600_000);
+      const resumed = { pausedAt: undefined, problems: [], nextRunAt: at("03:00") };
+      expect([await report(), hosts[0].locker.status().jobs[0]]).toMatchObject([resumed, resumed]);
+      await time.advance(HOUR);
+      expect(periods).toEqual(["never..03:00"]);
+    },
+  );
+
+  it("is not overdue afterwards if its hosts were stopped for it", async () => {
+    const { time, hosts, locker, until, report } = await hourlyJob([]);
+    await time.advance(60_000);
+    await until(locker.admin.pauseJob("report", { forMs: 2 * HOUR }));
+    for (const { process } of hosts) process.crash();
+    await time.advance(2 * HOUR + 600_000);
+    expect(await report()).toMatchObject({ problems: [], nextRunAt: at("03:00") });
+    await until(locker.admin.pauseJob("report"));
+    expect(await report()).toMatchObject({ problems: [], runs: [] });
+  });
+
+  it("outlasts a jump of one host's clock", async () => {
+    const { time, hosts, locker, until, periods } = await hourlyJob([]);
+    await time.advance(60_000);
+    await until(locker.admin.pauseJob("report", { forMs: 6 * HOUR }));
+    await time.advance(1_865_000);
+    hosts[0].process.jumpWall(8 * HOUR);
+    await time.advance(40_000);
+    hosts[0].process.jumpWall(-8 * HOUR);
+    await time.advance(6 * HOUR);
+    expect(periods).toEqual(["never..07:00"]);
+  });
+
+  it("becomes permanent if the job is paused again without one, and keeps its reason", async () => {
+    const { time, locker, until, report, periods } = await hourlyJob([]);
+    await time.advance(60_000);
+    await until(locker.admin.pauseJob("report", { forMs: 600_000, reason: "migration" }));
+    await time.advance(60_000);
+    await until(locker.admin.pauseJob("report"));
+    await time.advance(2 * HOUR);
+    expect(await report()).toMatchObject({
+      pausedAt: at("00:31"),
+      pausedUntil: undefined,
+      pauseReason: "migration",
+    });
+    expect(periods).toEqual([]);
+  });
+
+  it.for([{ forMs: 5 }, { forMs: 41 * 24 * HOUR }, { reason: "" }, { until: 1 }])(
+    "rejects %j",
+    async (options) => {
+      const { locker } = world("2027-01-20T00:30Z").host();
+      await expect(locker.admin.pauseJob("report", options as object)).rejects.toMatchObject({
+        code: "INVALID_OPTION",
+      });
+    },
+  );
+});
+
+it.for([
+  [3_000, { ran: true }],
+  [8_000, { ran: false, reason: "clock-ahead" }],
+] as const)("runOnce on a host that knows that its clock is %i ms ahead", async ([aheadMs, expected]) => {
+  const { time, host } = world("2027-01-20T00:50Z");
+  const { locker } = host(aheadMs);
+  await time.until(
+    locker.runOnce("other", { everyMs: 1_000 }, () => undefined),
+    LIMIT,
+  );
+  await time.advance(600_000 - aheadMs - time.trueMs());
+  const scheduledAt = new Date("2027-01-20T01:00Z");
+  const running = locker.runOnce("report", { scheduledAt, waitMs: 4_000 }, () => undefined);
+  expect(await time.until(running, LIMIT)).toMatchObject(expected);
+});

@@ -1,0 +1,268 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import {
+  mergeJobs,
+  NO_JOB,
+  OUTCOMES,
+  withRun,
+  withSkip,
+  withTombstone,
+  type JobRecord,
+  type RunEntry,
+} from "../../../../src/jobs/rules/job-record.js";
+import {
+  MAX_CRON_LENGTH,
+  MAX_JOB_TEXT_LENGTH,
+  storedLabel,
+  storedReason,
+} from "../../../../src/jobs/rules/job-limits.js";
+import { formatStoredJob, parseStoredJob } from "../../../../src/jobs/records/job-record-text.js";
+
+const small = fc.integer({ min: 1, max: 5 });
+const optional = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
+  fc.option(value, { nil: undefined });
+const label = fc.constantFrom("web-1", "wéb-2");
+const plain = { noNullPrototype: true };
+
+const inputs = fc.record({ scheduledMs: small, previousMs: optional(small) }, plain);
+
+const run: fc.Arbitrary<RunEntry> = fc.record(
+  {
+    scheduledMs: small,
+    forMs: optional(small),
+    previousMs: optional(small),
+    attempt: small,
+    isWithdrawn: optional(fc.constant(true as const)),
+    outcome: fc.constantFrom(...OUTCOMES),
+    startedMs: small,
+    endedMs: optional(small),
+    label,
+    token: small,
+    missed: small,
+    reason: optional(fc.string({ unit: "binary" })),
+    revision: small,
+  },
+  plain,
+);
+
+const record: fc.Arbitrary<JobRecord> = fc
+  .record({
+    claim: optional(fc.record({ scheduledMs: small, revision: small }, plain)),
+    schedule: optional(
+      fc.record(
+        {
+          cron: fc.constantFrom("0 3 * * *", "0 4 * * *"),
+          timeZone: fc.constant("UTC"),
+          sinceMs: small,
+          nextMs: fc.oneof(small, fc.constant(Infinity)),
+          pollMs: fc.constantFrom(undefined, 1_000, Infinity),
+          label,
+          revision: small,
+        },
+        plain,
+      ),
+    ),
+    pause: optional(
+      fc.record(
+        {
+          pausedMs: small,
+          resumedMs: optional(small),
+          untilMs: optional(small),
+          reason: optional(label),
+          label,
+          revision: small,
+        },
+        plain,
+      ),
+    ),
+    request: optional(
+      fc.record(
+        {
+          requestedMs: small,
+          deadlineMs: small,
+          repeat: optional(inputs),
+          isForced: fc.boolean(),
+          isTaken: fc.boolean(),
+          isCancelled: fc.boolean(),
+          label,
+          revision: small,
+        },
+        plain,
+      ),
+    ),
+    inbox: fc.array(small, { maxLength: 3 }),
+    runs: fc.array(run, { maxLength: 4 }),
+    tombstone: optional(
+      fc.record({ revision: fc.constantFrom(1, 2), voided: fc.constant(undefined) }, plain),
+    ),
+  })
+  .map(({ runs, ...parts }) => runs.reduce(withRun, mergeJobs(NO_JOB, parts)));
+
+const RUNNING: RunEntry = {
+  scheduledMs: 1_000,
+  attempt: 1,
+  outcome: "running",
+  startedMs: 1_000,
+  endedMs: undefined,
+  label: "web-1",
+  token: 10,
+  missed: 0,
+  reason: undefined,
+  revision: 10,
+};
+
+function textOf(stored: JobRecord): string {
+  return formatStoredJob({ record: stored, claimedMs: 1, rebuiltMs: undefined });
+}
+
+describe("merging job records", () => {
+  it("is commutative, associative and idempotent", () => {
+    fc.assert(
+      fc.property(record, record, record, (a, b, c) => {
+        expect(mergeJobs(a, b)).toEqual(mergeJobs(b, a));
+        expect(mergeJobs(mergeJobs(a, b), c)).toEqual(mergeJobs(a, mergeJobs(b, c)));
+        expect(mergeJobs(a, a)).toEqual(a);
+      }),
+      { numRuns: 1_000 },
+    );
+  });
+
+  it("lets a late host complete its own attempt, but not hide a newer one", () => {
+    const retried = withRun(withRun(NO_JOB, RUNNING), { ...RUNNING, attempt: 2, token: 20, revision: 20 });
+    const late = withRun(NO_JOB, { ...RUNNING, outcome: "failed", endedMs: 9_000 });
+    expect(mergeJobs(retried, late)).toMatchObject({ runs: [{ attempt: 2 }], lastFailure: { attempt: 1 } });
+  });
+
+  it("prefers a run to a skip that another host reported for the same time", () => {
+    const skipped = withSkip(NO_JOB, { scheduledMs: 1_000, reason: "unreachable", label: "web-2" }, 5_000);
+    expect(withRun(skipped, RUNNING).runs).toEqual([RUNNING]);
+  });
+
+  it("keeps ten runs, including a hung one behind any number of skips", () => {
+    let job = withRun(NO_JOB, RUNNING);
+    for (let i = 2; i < 30; i++)
+      job = withSkip(job, { scheduledMs: i * 1_000, reason: "hung", label: "a" }, 0);
+    expect(job.runs).toHaveLength(10);
+    expect(job.runs.at(-1)).toEqual(RUNNING);
+  });
+});
+
+describe("forgetting a job", () => {
+  const claimedAt = (scheduledMs: number, revision: number): JobRecord => ({
+    ...NO_JOB,
+    claim: { scheduledMs, revision },
+  });
+
+  it("keeps a claim that was made while the command was in flight", () => {
+    const forgotten = withTombstone(claimedAt(1_000, 1), 5_000, 2_000);
+    expect(mergeJobs(forgotten, claimedAt(9_000, 2)).claim?.scheduledMs).toBe(9_000);
+  });
+
+  it("voids a claim in the future, also against a stale copy and after forgetting again", () => {
+    const stale = claimedAt(1e9, 1);
+    const twice = withTombstone(withTombstone(stale, 5_000, 2_000), 6_000, 2_000);
+    expect(mergeJobs(twice, stale).claim?.scheduledMs).toBe(5_000);
+  });
+});
+
+describe("the text of a job record", () => {
+  it("is ASCII, and is parsed to the same record", () => {
+    fc.assert(
+      fc.property(record, (job) => {
+        expect(textOf(job)).toMatch(/^[ -~]+$/);
+        expect(parseStoredJob(textOf(job))).toEqual({ kind: "valid", job: { record: job, claimedMs: 1 } });
+      }),
+    );
+  });
+
+  it.each(["x", "😀", '"', "\0"])("fits every store when all its texts consist of %j", (character) => {
+    const [ms, revision] = [2e14, 2 ** 53];
+    const longLabel = storedLabel(character.repeat(1_000));
+    const entry = (i: number): RunEntry => ({
+      scheduledMs: undefined,
+      forMs: ms + i,
+      previousMs: ms,
+      request: { label: longLabel, revision },
+      attempt: 1_000_000,
+      outcome: "interrupted",
+      startedMs: ms,
+      endedMs: ms,
+      label: longLabel,
+      token: revision,
+      missed: 1_000,
+      reason: storedReason(character.repeat(1_000)),
+      revision,
+    });
+    const cron = "0".repeat(MAX_CRON_LENGTH);
+    const longest: JobRecord = {
+      claim: { scheduledMs: ms, revision },
+      schedule: {
+        cron,
+        timeZone: "America/Argentina/ComodRivadavia",
+        sinceMs: ms,
+        nextMs: ms,
+        pollMs: 86_400_000,
+        label: longLabel,
+        revision,
+      },
+      pause: {
+        pausedMs: ms,
+        resumedMs: ms,
+        confirmedMs: ms,
+        untilMs: ms,
+        reason: entry(0).reason,
+        label: longLabel,
+        revision,
+      },
+      request: {
+        requestedMs: ms,
+        deadlineMs: ms,
+        repeat: { scheduledMs: ms, previousMs: ms },
+        isForced: false,
+        isTaken: false,
+        isCancelled: false,
+        label: longLabel,
+        revision,
+      },
+      inbox: [],
+      runs: Array.from({ length: 10 }, (_, i) => entry(i)),
+      lastSuccess: { ...entry(0), reason: undefined },
+      lastFailure: entry(0),
+      tombstone: { revision, voided: { afterMs: ms, revision } },
+    };
+    const text = formatStoredJob({ record: longest, claimedMs: ms, rebuiltMs: ms });
+    expect(text.length).toBeLessThanOrEqual(MAX_JOB_TEXT_LENGTH);
+
+    // The tombstone would erase these optional fields.
+    const kept = {
+      schedule: longest.schedule,
+      pause: longest.pause,
+      request: longest.request,
+      runs: [entry(0)],
+    };
+    expect(parseStoredJob(textOf({ ...NO_JOB, ...kept }))).toMatchObject({ job: { record: kept } });
+  });
+
+  it("never makes the parser throw, whatever replaces one of its values", () => {
+    const text = textOf(withRun({ ...NO_JOB, claim: { scheduledMs: 1, revision: 1 } }, RUNNING));
+    const values = [...text.matchAll(/(?<=":)("[^"]*"|\d+)/g)];
+    fc.assert(
+      fc.property(fc.constantFrom(...values), fc.json(), ({ index, 0: value }, replacement) => {
+        const parsed = parseStoredJob(text.slice(0, index) + replacement + text.slice(index + value.length));
+        if (parsed.kind === "valid") expect(parseStoredJob(formatStoredJob(parsed.job))).toEqual(parsed);
+      }),
+      { numRuns: 1_000 },
+    );
+  });
+
+  it.each([
+    ["", "it is not JSON"],
+    ["null", "it is not an object"],
+    ['{"format":1.5}', "its field format is not an integer"],
+    ['{"format":1,"server":{},"runs":{}}', "its field runs is not a list"],
+    ['{"format":1,"server":{},"runs":[],"inbox":[1,"x"]}', "its field inbox is not a short list of integers"],
+    ['{"format":1,"server":{},"runs":[{"attempt":"x"}]}', "its field runs[0].attempt is not an integer"],
+  ])("%j is corrupt because %s", (text, problem) => {
+    expect(parseStoredJob(text)).toEqual({ kind: "corrupt", problem });
+  });
+});
