@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 import { BackendError } from "../../errors/errors.js";
 import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 import { lostConnectionFault } from "../../store/backend-errors.js";
+import { BacklogMeter } from "../../store/backlog-meter.js";
 import { closedByServer, Sockets } from "./sockets.js";
 
 /** How long a dial or a request may go unanswered before it gets a rival. */
@@ -20,7 +21,6 @@ const QUIET_MS = IDLE_MS / 2;
 /** How long the last replies and the goodbye may take when a link is ended. */
 const END_WITHIN_MS = 200;
 const CANCEL_WITHIN_MS = 2_000;
-const MIN_REPLIES_FOR_DISTANCE = 10;
 
 export interface LinkOptions {
   /** The server's name, for errors. */
@@ -45,6 +45,7 @@ interface Request {
 /** All instants are readings of `performance.now()`. */
 export class Link {
   readonly sockets: Sockets = new Sockets();
+  readonly meter: BacklogMeter = new BacklogMeter();
   /** Since when a reply has been owed, if that is a second or more. It stays set if the link is closed meanwhile. */
   stalledSince: number | undefined;
   /** Why the link was closed, or is about to be. */
@@ -60,13 +61,6 @@ export class Link {
   #fault: BackendError | undefined;
   #isClosed = false;
   #repliedAt = 0;
-  #replies = 0;
-  #quickestMs = Infinity;
-  /**
-   * How much slower than the quickest one the last reply was. The next request gets that much longer. Otherwise every
-   * host would keep dialing rivals to an overloaded server, whose time would go to their handshakes.
-   */
-  #backlogMs = 0;
   #usedAt = performance.now();
   #stalls = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -78,11 +72,6 @@ export class Link {
 
   get isOpen(): boolean {
     return this.#fault === undefined;
-  }
-
-  /** The time of the quickest reply. It is 0 at first, since a few replies from a busy server would pass for distance. */
-  get distanceMs(): number {
-    return this.#replies < MIN_REPLIES_FOR_DISTANCE ? 0 : this.#quickestMs;
   }
 
   /** The time since the last request, or 0 while one is in flight. */
@@ -111,7 +100,9 @@ export class Link {
 
       const reply = send();
       this.#usedAt = performance.now();
-      const request = { sentAt: this.#usedAt, dueAt: this.#usedAt + this.#backlogMs + serverMs, reject };
+      // Without this allowance, every host would keep dialing rivals to an overloaded server, and add their handshakes to its load.
+      const backlogMs = Math.min(this.meter.backlogMs, STALL_MS);
+      const request = { sentAt: this.#usedAt, dueAt: this.#usedAt + backlogMs + serverMs, reject };
       this.#inFlight.add(request);
       if (this.#timer === undefined) this.#checkIn(STALL_MS);
       reply.then(
@@ -129,11 +120,7 @@ export class Link {
     if (this.#fault !== undefined) return false;
 
     this.#repliedAt = performance.now();
-    this.#replies++;
-    const tookMs = this.#repliedAt - request.sentAt;
-    this.#quickestMs = Math.min(this.#quickestMs, tookMs);
-    this.#backlogMs = Math.min(tookMs - this.#quickestMs, STALL_MS);
-
+    this.meter.replied(this.#repliedAt - request.sentAt);
     this.#inFlight.delete(request);
     if (this.#inFlight.size === 0) this.#onIdle?.();
 

@@ -117,7 +117,7 @@ class OwnPool<C extends PooledConnection> {
   /** A busy server is no reason for more connections, or all hosts would open them at the same cron tick. */
   get limit(): number {
     if (this.#options.maxConnections !== undefined) return this.#options.maxConnections;
-    for (const { distanceMs } of this.#links) if (distanceMs >= DISTANT_MS) return MAX_IF_DISTANT;
+    for (const { meter } of this.#links) if (meter.distanceMs >= DISTANT_MS) return MAX_IF_DISTANT;
     return 1;
   }
 
