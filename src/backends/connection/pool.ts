@@ -38,15 +38,18 @@ export interface PoolOptions<C extends PooledConnection> extends Pick<
 
 /** One backend's handle on a shared pool. */
 export interface Pool<C extends PooledConnection> extends Connectivity {
-  /** Runs `work` with exclusive use of a connection. Urgent work goes first. Rejects if `work` does, or if connecting fails. */
+  /** Runs `work` with exclusive use of a connection. Urgent work may skip the queue. Rejects if `work` does, or if connecting fails. */
   use<T>(work: (connection: C) => Promise<T>, isUrgent?: boolean): Promise<T>;
   /** How many connections the pool may have now. */
   readonly limit: () => number;
   leave(): Promise<void>;
 }
 
-/** Receives a connection, or a rejection. */
-type Waiter<C> = (turn: OpenConnection<C> | Promise<never>) => void;
+interface Waiter<C> {
+  readonly isUrgent: boolean;
+  /** Receives a connection, or a rejection. */
+  readonly settle: (turn: OpenConnection<C> | Promise<never>) => void;
+}
 
 /** How long a request may wait for a free connection while the server is responding. */
 const MAX_WAIT_MS = MAX_REQUEST_DEADLINE_MS;
@@ -96,6 +99,7 @@ class OwnPool<C extends PooledConnection> {
   #refusal: { readonly fault: BackendError; readonly until: number } | undefined;
   /** Only runs while there is no connection. */
   readonly #pause = new RedialPause(ON_DEMAND, () => this.#grow());
+  #wasUrgent = false;
   #shrinkTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
@@ -171,12 +175,14 @@ class OwnPool<C extends PooledConnection> {
         if (isSilent) fail(unresponsiveFault(this.#options.server));
         else timer = setTimeout(() => fail(this.#allBusy()), MAX_WAIT_MS - STALL_MS);
       }, STALL_MS);
-      const waiter: Waiter<C> = (turn) => {
-        clearTimeout(timer);
-        resolve(turn);
+      const waiter: Waiter<C> = {
+        isUrgent,
+        settle(turn) {
+          clearTimeout(timer);
+          resolve(turn);
+        },
       };
-      if (isUrgent) this.#waiters.unshift(waiter);
-      else this.#waiters.push(waiter);
+      this.#waiters.push(waiter);
       this.#grow();
     });
   }
@@ -239,11 +245,22 @@ class OwnPool<C extends PooledConnection> {
   /** Hands the connection to the next waiter. */
   #offer(connection: OpenConnection<C>): void {
     if (this.#links.size > this.limit) return void this.#end(connection.link);
-    const next = this.#waiters.shift();
-    if (next !== undefined) return next(connection);
+    const next = this.#nextWaiter();
+    if (next !== undefined) return next.settle(connection);
 
     this.#idle.push(connection);
     this.#shrinkLater();
+  }
+
+  /**
+   * Urgent work gets every other turn. With a thousand leases, some extension is always due, and if it always went first,
+   * no acquire or release would ever be sent.
+   */
+  #nextWaiter(): Waiter<C> | undefined {
+    const preferred = this.#waiters.findIndex(({ isUrgent }) => isUrgent !== this.#wasUrgent);
+    const [next] = this.#waiters.splice(Math.max(0, preferred), 1);
+    this.#wasUrgent = next?.isUrgent ?? false;
+    return next;
   }
 
   /** A small plan allows 20 connections in all, so a burst must not keep its spare ones. One stays, for the next lock. */
@@ -277,7 +294,7 @@ class OwnPool<C extends PooledConnection> {
   }
 
   #rejectWaiters(fault: BackendError): void {
-    for (const waiter of this.#waiters.splice(0)) waiter(Promise.reject(fault));
+    for (const waiter of this.#waiters.splice(0)) waiter.settle(Promise.reject(fault));
   }
 
   #allBusy(): BackendError {

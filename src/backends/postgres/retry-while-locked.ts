@@ -13,6 +13,7 @@ const LOCK_NOT_AVAILABLE = "55P03";
 export async function retryWhileLocked<T>(
   pool: Pool<PostgresPooledConnection>,
   work: (connection: PostgresPooledConnection) => Promise<T>,
+  isUrgent?: boolean,
 ): Promise<T> {
   let firstSentAt = Infinity;
   for (;;) {
@@ -20,7 +21,7 @@ export async function retryWhileLocked<T>(
       return await pool.use((connection) => {
         firstSentAt = Math.min(firstSentAt, performance.now());
         return work(connection);
-      });
+      }, isUrgent);
     } catch (error) {
       if (refusalOf(error) !== LOCK_NOT_AVAILABLE || performance.now() - firstSentAt >= MAX_LOCK_MS)
         throw error;

@@ -228,12 +228,13 @@ test.for([
   expect(network.dials).toHaveLength(dials);
 });
 
-test("urgent work goes first", async () => {
+test("urgent work goes first, but takes turns with the rest", async () => {
   const pool = server(1, 1).connect();
   const order: string[] = [];
-  for (const name of ["a", "b", "urgent"]) void pool.use(async () => order.push(name), name === "urgent");
+  for (const name of ["a", "b", "c", "x!", "y!"])
+    void pool.use(async () => order.push(name), name.endsWith("!"));
   await pass(10);
-  expect(order).toEqual(["urgent", "a", "b"]);
+  expect(order).toEqual(["x!", "a", "y!", "b", "c"]);
 });
 
 test("a server with a growing backlog gets no rivals", async () => {
