@@ -39,6 +39,9 @@ const DISTANCE_DRIFT = 1 / 50;
 /** The estimate always leaves some time to spare, so that a late reply never counts as quick. */
 const MAX_DISTANCE_PART = 0.95;
 
+/** Longer than a pause and an attempt, or than any backlog that a connection survives. */
+const OUTAGE_MS = 20_000;
+
 export class AttemptLimit {
   value: number = USUAL_LIMIT;
   /** How long an attempt takes without a backlog. */
@@ -69,6 +72,14 @@ export class AttemptLimit {
     // Beyond the usual limit, distance is no excuse for an attempt that isn't quick.
     if (tookMs >= QUICK_PART * allowedMs)
       this.value = Math.min(this.value, Math.max(USUAL_LIMIT, load / QUICK_GROWTH));
+  }
+
+  /**
+   * For a limit that overload has lowered. If the backends then stop answering, nothing would raise it again, and each call
+   * would wait for the timeouts of all those ahead of it.
+   */
+  forgetIfSilent(now: Instant): void {
+    if (elapsedMs(this.#answeredAt ?? now, now) > OUTAGE_MS) this.value = USUAL_LIMIT;
   }
 
   /** The backends may be busier by the time of the next burst. */
