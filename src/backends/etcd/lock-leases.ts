@@ -6,7 +6,7 @@
  * A long lease is revoked when its last lock has left it. Otherwise the confirmations of a one-day lock would leave
  * thousands of leases behind.
  */
-import type { Leases } from "./leases.js";
+import { secondsOf, type Leases } from "./leases.js";
 
 interface Grant {
   readonly id: Promise<string>;
@@ -117,8 +117,4 @@ export class LockLeases {
 /** A lease without users has been revoked. */
 function hasRoom(grant: Grant | undefined): grant is Grant {
   return grant !== undefined && grant.users > 0 && grant.users < MAX_USERS;
-}
-
-function secondsOf(ttlMs: number): number {
-  return Math.max(1, Math.ceil(ttlMs / 1_000));
 }

@@ -86,7 +86,8 @@ export class JobLocks {
     wait: Wait,
   ): Promise<void> {
     const { system, draining } = this.#core;
-    await sleep(system, wait.leftMs(), anyOf(anyOf(ended, until), either(draining, signal)));
+    const over = anyOf(anyOf(ended, until), either(draining, signal));
+    await wait.until((leftMs) => sleep(system, leftMs, over).then(() => ended.interrupted()), over);
 
     throwIfInterrupted(draining, key, signal);
     if (until.interrupted()) throw new AbortedError(key, undefined);

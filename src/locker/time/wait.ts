@@ -11,6 +11,7 @@ import type { ResolvedAcquire } from "../../options/calls.js";
 import { defaultWaitMs, LIMITS } from "../../options/limits.js";
 import type { Instant, System } from "../../protocol/time.js";
 import type { Deployment } from "../../store/backend.js";
+import type { Interruption } from "./waiting.js";
 
 /** The time between two instants, without the bootstrap pause. */
 type CountedMs = (since: Instant, until: Instant) => number;
@@ -71,6 +72,12 @@ export class Wait {
 
   leftMs(at?: Instant): number {
     return Math.max(0, this.limitMs - this.waitedMs(at));
+  }
+
+  /** Repeats `step`, which waits for at most the time that it is given, until it is done or no time is left. */
+  async until(step: (leftMs: number) => Promise<boolean>, interruption: Interruption): Promise<boolean> {
+    while (!(await step(this.leftMs()))) if (interruption.interrupted() || this.leftMs() < 1) return false;
+    return true;
   }
 
   /** Awaits a step whose time doesn't count. */
