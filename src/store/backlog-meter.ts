@@ -3,7 +3,7 @@
  * larger batch only helps the first, and more connections only help the second.
  */
 
-/** A batch that has been held back for this long waits no longer. That leaves most of the two seconds for which a vote counts. */
+/** How long a short backlog may hold a batch back. That leaves most of the two seconds for which a vote counts. */
 export const MAX_HOLD_MS = 500;
 /** A large batch or a busy client can add this much to a reply. */
 const NOISE_MS = 50;
