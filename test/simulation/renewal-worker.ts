@@ -3,7 +3,12 @@
  * suspended.
  */
 import type { LockerOptions } from "../../src/index.js";
-import { Extender, leaseClock, LEASE_POLL_INTERVAL_MS, openCore } from "../../src/locker/hold/extender.js";
+import {
+  WorkerExtender,
+  leaseClock,
+  LEASE_POLL_INTERVAL_MS,
+  openCore,
+} from "../../src/locker/hold/worker-extender.js";
 import { LeaseTable, type FoundLease } from "../../src/locker/hold/lease-table.js";
 import type { RenewalWorker } from "../../src/locker/hold/renewal-worker.js";
 import type { LockerCore } from "../../src/locker/core.js";
@@ -33,7 +38,7 @@ export function createSimThread(
   table.onExtended = onExtended;
   const numbers = new Map<LockerCore, number>();
   const system = leaseClock(table, process.system);
-  const extender = new Extender(table, {
+  const extender = new WorkerExtender(table, {
     system,
     async open(locker, holdsLease) {
       const [core] = [...numbers].find(([, number]) => number === locker) ?? [];

@@ -85,7 +85,7 @@ export function openCore(
   return core;
 }
 
-export class Extender {
+export class WorkerExtender {
   readonly #table: LeaseTable;
   readonly #context: ExtenderContext;
   /** The leases that were extended during the current block, by owner. Undefined marks a lease that was revoked. */
