@@ -8,9 +8,11 @@ services:
     volumes: ["locks:/run/locks"]
   locks:
     build:
+      # Put the tarball next to this file first: npm pack /path/to/quorum-lock
       dockerfile_inline: |
         FROM node:24-alpine
-        RUN npm install --global quorum-lock ioredis
+        COPY quorum-lock-*.tgz /tmp/
+        RUN npm install --global /tmp/quorum-lock-*.tgz ioredis
         ENTRYPOINT ["quorum-lock"]
     # Only containers that mount the volume can reach the socket. Mode 666 lets them connect as any user.
     command: serve --listen /run/locks/socket --socket-mode 666

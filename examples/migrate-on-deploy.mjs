@@ -5,7 +5,7 @@
  *     QUORUM_LOCK_BACKENDS=postgres://db/app node migrate-on-deploy.mjs && node server.mjs
  *
  * To try it on one host, use sqlite:locks.db as the backend. If a single command runs your migrations, you
- * don't need a script: `npx quorum-lock run --key migrate --wait 10m --require-shared -- npx prisma migrate deploy`
+ * don't need a script: `quorum-lock run --key migrate --wait 10m --require-shared -- npx prisma migrate deploy`
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { openLocker } from "quorum-lock/config";

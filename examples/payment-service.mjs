@@ -2,7 +2,7 @@
  * A payment that must not happen twice. The lock keeps other processes out, and the guard rejects a write from a
  * process that was paused for so long that another one now holds the lock.
  *
- *     npm install quorum-lock pg ioredis
+ *     npm install pg ioredis
  *     DATABASE_URL=postgres://… QUORUM_LOCK_BACKENDS=redis://a,redis://b,redis://c node payment-service.mjs
  *
  * Set QUORUM_LOCK_BACKENDS first. To try it on one host, use sqlite:locks.db.

@@ -31,7 +31,7 @@ async function checkBuilt(isBuilt) {
   const lint = run("npm run lint");
   const docs = run("node scripts/docs.mjs --check");
   const api = run("node scripts/api-report.mjs --check");
-  // Without --ignore-scripts, "prepack" would build again.
+  // Without --ignore-scripts, "prepare" would build again.
   const isPacked = await run(`npm pack --ignore-scripts --silent --pack-destination ${folder}`);
   if (isPacked) await Promise.all([run(`npx publint run ${tarball} --strict`), run(`npx attw ${tarball}`)]);
   await Promise.all([docs, api, lint]);

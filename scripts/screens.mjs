@@ -109,7 +109,7 @@ export function jobsScreen() {
     job("nightly-report", "web-2:977", 3, { outcome: "succeeded" }),
   ];
   const text = at(Date.UTC(2026, 11, 21, 9), () => jobListText(jobs.map(jobRow)));
-  return `\`\`\`console\n$ npx quorum-lock jobs\n${text}\n\`\`\``;
+  return `\`\`\`console\n$ quorum-lock jobs\n${text}\n\`\`\``;
 }
 
 /** `quorum-lock inspect` of one key in four states. */

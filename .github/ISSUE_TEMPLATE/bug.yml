@@ -18,7 +18,7 @@ body:
   - type: textarea
     id: check
     attributes:
-      label: What does `npx quorum-lock check` say?
+      label: What does `quorum-lock check` say?
       description: The output lists your backends and their settings, without passwords. Skip this if you don't use any servers.
       render: text
   - type: input

@@ -66,7 +66,7 @@ function textOf(error: QuorumLockError): string {
   if (error instanceof InvalidKeyError)
     return `option --key must be ${error.rule}; got ${formatValue(error.key)}`;
   if (error instanceof MissingPackageError) {
-    return `${message} (add -g if quorum-lock is installed globally; with npx: npx -p quorum-lock -p ${error.packages[0] ?? ""} quorum-lock …)`;
+    return `${message} (add -g if quorum-lock is installed globally)`;
   }
   return error instanceof BackendError ? withRemedy(message, [error]) : message;
 }

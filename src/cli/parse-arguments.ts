@@ -9,7 +9,7 @@ import { CommandLineError, EXIT } from "./exit-codes.js";
 /** Throws a {@link CommandLineError}. With `--help`, nothing else is required. */
 export function parseArguments(spec: CommandSpec, args: readonly string[]): Arguments {
   if (spec.runsCommand === true && isMangledByYarn(args)) {
-    const remedy = `type "yarn quorum-lock -- ${spec.name} OPTIONS -- COMMAND", or use npx`;
+    const remedy = `type "yarn quorum-lock -- ${spec.name} OPTIONS -- COMMAND", or use node_modules/.bin/quorum-lock`;
     throw usage(spec.name, `Yarn 1 drops the first -- and the options before it: ${remedy}`);
   }
 

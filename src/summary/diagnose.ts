@@ -364,7 +364,7 @@ function testLockFindings(
 
 function remedyOf(error: BackendError, kind: string): string | undefined {
   if (error.code === "BACKEND_NO_PERMISSION") {
-    return error.statement ?? specificRemedy(error) ?? `${GRANT_PERMISSIONS}${kind}`;
+    return error.statement ?? specificRemedy(error) ?? `${GRANT_PERMISSIONS}${kind}.md`;
   }
   // The backend is probably fine, and `check` was given the wrong options.
   if (error.code === "BACKEND_METADATA_MISMATCH") return "run check with the same options as your clients";

@@ -138,7 +138,7 @@ test("with a SQLite backend but no driver, one line says how to get a driver", a
   });
   expect(await run.exited).toBe(64);
   expect(run.lines().at(-1)).toMatch(
-    /^quorum-lock: SQLite files need Node 22\.13 or newer \(this is v\S+\), or one of the packages libsql, better-sqlite3, none of which is installed: npm install libsql \(add -g if quorum-lock is installed globally; with npx: npx -p quorum-lock -p libsql quorum-lock …\)$/,
+    /^quorum-lock: SQLite files need Node 22\.13 or newer \(this is v\S+\), or one of the packages libsql, better-sqlite3, none of which is installed: npm install libsql \(add -g if quorum-lock is installed globally\)$/,
   );
 });
 

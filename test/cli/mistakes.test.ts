@@ -302,7 +302,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
     {
       name: "a table that was not created",
       make: ({ url }) => ({ url: `${url}?table=other` }),
-      says: /it has no such table .*\(create it: \S+\/adapters\/dynamodb\)$/,
+      says: /it has no such table .*\(create it: \S+\/adapters\/dynamodb\.md\)$/,
     },
   ],
   zookeeper: [

@@ -1,21 +1,30 @@
 /** Every error code, warning code and link in a message is documented. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
+import { KINDS } from "../../src/config/kinds.ts";
 import { DOCS } from "../../src/errors/errors.ts";
+import { packedFiles } from "./package/installed.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-test("every page that a message names is there", () => {
-  const { homepage } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { homepage: string };
-  expect(`${DOCS}/`).toBe(homepage);
-  const pages = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
+test("every page that a message names is in the package", async () => {
+  const named = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".ts"))
-    .flatMap((name) => [...readFileSync(join(ROOT, "src", name), "utf8").matchAll(/\$\{DOCS\}\/([\w/-]+)/g)])
-    .map(([, page = ""]) => page.replace(/\/$/, "/README"));
-  expect(pages.length).toBeGreaterThan(4);
-  expect(pages.filter((page) => !existsSync(join(ROOT, "docs", `${page}.md`)))).toEqual([]);
+    .flatMap((name) => [
+      ...readFileSync(join(ROOT, "src", name), "utf8").matchAll(/\$\{DOCS\}\/[\w/-]+(\.md)?/g),
+    ])
+    .map(([page]) => page.replace("${DOCS}", DOCS));
+  expect(named.length).toBeGreaterThan(4);
+  // `check` appends the kind of backend to this folder, when a server denies a permission.
+  const servers = KINDS.filter(({ kind }) => kind !== "memory" && kind !== "noop");
+  const pages = named.flatMap((page) =>
+    page.endsWith("/adapters/") ? servers.map(({ kind }) => `${page}${kind}.md`) : page,
+  );
+
+  const installed = (await packedFiles()).map((file) => `node_modules/quorum-lock/${file}`);
+  expect(pages.filter((page) => !installed.includes(page))).toEqual([]);
 });
 
 test("every error has a heading with its code, its class and something to do", () => {

@@ -28,7 +28,7 @@ const PAGES = {
 /** The worlds of a page, each as far as its text. */
 async function playersOf(name: string): Promise<readonly Player[]> {
   const page = readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8");
-  const worlds = [...page.matchAll(/\/simulator#([^)]+)\)/g)].map(([, text = ""]) => readScenario(text));
+  const worlds = [...page.matchAll(/\bsimulator\.md#([^)]+)\)/g)].map(([, text = ""]) => readScenario(text));
   const options = { speed: () => 1, isCalm: () => true, isStory: true, onChange: async () => undefined };
   return Promise.all(worlds.map((scenario) => createPlayer({ scenario, ...options })));
 }

@@ -42,7 +42,7 @@ const REFUSALS: readonly (readonly [names: RegExp, code: BackendErrorCode, what:
       /^ResourceNotFound/,
       "BACKEND_UNSUPPORTED",
       "it has no such table",
-      `create it: ${DOCS}/adapters/dynamodb`,
+      `create it: ${DOCS}/adapters/dynamodb.md`,
     ],
     [/^Validation/, "BACKEND_UNSUPPORTED", "its table does not have the documented key schema"],
   ];

@@ -130,9 +130,7 @@ async function scheduleJobs(hosts: readonly Locker[]): Promise<void> {
     }
   } catch (error) {
     if (!(error instanceof MissingPackageError)) throw error;
-    printError(
-      "the demo shows past runs only; to run its jobs, use npx -p quorum-lock -p croner quorum-lock dashboard --demo",
-    );
+    printError("the demo shows past runs only; to run its jobs, install croner: npm install croner");
   }
 }
 

@@ -28,7 +28,7 @@ function linesOf(file: string): readonly CommandLine[] {
     const first = text.slice(0, block.index).split("\n").length + 1;
     const code = (block[2] ?? "").replace(/\\\n\s*/g, (joined) => " ".repeat(joined.length));
     return code.split("\n").flatMap((line, i): readonly CommandLine[] => {
-      const [, command] = /^\s*(?:npx (?:-p \S+ )*)?quorum-lock (.*?)(?:\s+#.*)?$/.exec(line) ?? [];
+      const [, command] = /^\s*(?:node_modules\/\.bin\/)?quorum-lock (.*?)(?:\s+#.*)?$/.exec(line) ?? [];
       if (command === undefined) return [];
       return [
         {

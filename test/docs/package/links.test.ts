@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { docsPages, root } from "./installed.ts";
 
-const pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md", ...docsPages()];
+const pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md", "SKILL.md", ...docsPages()];
 
 /** The anchors of a page, as GitHub makes them of its headings. */
 function anchorsOf(path: string): readonly string[] {
@@ -26,7 +26,9 @@ test.each(pages)("%s has no dead link", (page) => {
     if (/^[a-z]+:/.test(link)) return false;
     const [file = "", anchor] = link.split("#");
     const path = file === "" ? join(root, page) : join(root, dirname(page), file);
-    return !existsSync(path) || (anchor !== undefined && !anchorsOf(path).includes(anchor));
+    // The simulator reads its scenario from the anchor.
+    const isHeading = anchor !== undefined && !anchor.startsWith("seed=");
+    return !existsSync(path) || (isHeading && !anchorsOf(path).includes(anchor));
   });
   expect(dead).toEqual([]);
 });

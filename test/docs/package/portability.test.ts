@@ -8,11 +8,10 @@ import { root } from "./installed.ts";
 
 const LUA = "src/backends/redis/lua";
 
-test("package.json has no script that a package manager runs on install", () => {
+// "prepare" only runs for a checkout. nightly/install.test.ts tries both.
+test("package.json has no script that a package manager runs when it installs the tarball", () => {
   const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { scripts: object };
-  const hooks = Object.keys(scripts).filter((name) =>
-    /^((pre|post)?(install|prepare)|prepublish)$/.test(name),
-  );
+  const hooks = Object.keys(scripts).filter((name) => /^((pre|post)?install|prepublish)$/.test(name));
   expect(hooks).toEqual([]);
 });
 

@@ -46,7 +46,7 @@ await describeInBrowser("the site", (open) => {
 
   test("says on the first screen what it is, how to install it and how it behaves", async () => {
     const page = await open("/", { viewport: LAPTOP });
-    const parts = ["h1", "text=npm install quorum-lock", "text=openLocker", "text=Get started", ".night"];
+    const parts = ["h1", "text=npm install", "text=openLocker", "text=Get started", ".night"];
     for (const part of parts) {
       const box = await page.locator(part).first().boundingBox();
       expect((box?.y ?? 0) + (box?.height ?? Infinity), part).toBeLessThan(LAPTOP.height);
