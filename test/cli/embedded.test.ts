@@ -142,17 +142,12 @@ test("with a SQLite backend but no driver, one line says how to get a driver", a
   );
 });
 
-test("npm start runs the demo under a lock of this host", ({ folder }) => {
+test("npm start needs no server, says that its backends are simulated, and doesn't warn", ({ folder }) => {
   const { status, stdout, stderr } = npmStart(envOf(folder));
-  expect(status).toBe(0);
-  expect(stderr).toMatch(SAYS);
-  expect(stdout).toMatch(/token/);
-});
-
-test("on Windows, npm start shows the demo without a lock", ({ folder }) => {
-  const { status, stdout, stderr } = npmStart(asWindows(folder));
   expect([status, stderr]).toEqual([0, ""]);
-  expect(stdout).toMatch(/token/);
+  expect(stdout).toMatch(/simulated/);
+  // A clone has no node_modules/quorum-lock.
+  expect(stdout).toContain(" docs/start.md\n");
 });
 
 test("on Windows, run exits before it opens a backend or starts the command", async ({ cli, folder }) => {

@@ -1,13 +1,14 @@
 // `quorum-lock demo`.
+import { existsSync } from "node:fs";
 import { expect } from "vitest";
-import { DOCS } from "../../../src/errors/errors.ts";
+import { root } from "../../docs/package/installed.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { test } from "../running-cli.ts";
 
 const NODE_OPTIONS = `--import=${new URL("../virtual-time.mjs", import.meta.url).href}`;
 
 test("prints all steps with the library's default settings, and exits 0", async ({ cli }) => {
-  const run = cli(["demo", "--fast"], { env: { NODE_OPTIONS } });
+  const run = cli(["demo", "--fast"], { env: { NODE_OPTIONS }, cwd: root });
   expect([await run.exited, run.stderr()]).toEqual([0, ""]);
   const text = run.stdout();
   const titles = text.split("\n").filter((line) => /^\d\. /.test(line));
@@ -26,7 +27,9 @@ test("prints all steps with the library's default settings, and exits 0", async 
     `token ${adas} for "stock:shoes" is stale; the resource has seen token ${bens}`,
   );
   expect(text).toMatch(/Votes: red dead, green dead, blue yes, white yes, black yes\./);
-  expect(text).toContain(`${DOCS}/guarantees`);
+  const guides = text.match(/\S+\.md$/gm);
+  expect(guides).toContain("docs/guarantees.md");
+  expect(guides?.filter((page) => !existsSync(root + page))).toEqual([]);
   expect(text.split("\n").filter((line) => line.length > 80)).toEqual([]);
   // oxlint-disable-next-line no-control-regex -- there must be none where no terminal is
   expect(text).not.toMatch(/\x1b/);
