@@ -9,7 +9,7 @@ import { waitUntil } from "../../tools/servers/wait-until.ts";
 
 const REPORTS = 4;
 
-await describeWithServer("redis-7", "the README's scheduled job over Redis", () => {
+await describeWithServer("redis-7", "the README's examples over Redis", () => {
   let project: Installed;
   let servers: RunningRedis[] = [];
   beforeAll(async () => {
@@ -21,7 +21,18 @@ await describeWithServer("redis-7", "the README's scheduled job over Redis", () 
     await project.remove();
   });
 
-  test("runs unchanged on two hosts, each time on only one", async () => {
+  test("the lock example writes through its guard, and exits", async () => {
+    const [, code = ""] = /^```js\n(.*?)^```$/ms.exec(readFileSync(`${root}README.md`, "utf8")) ?? [];
+    await project.write("lock.mjs", code);
+    const urls = servers.map(({ url }) => url);
+    await project.run(process.execPath, ["lock.mjs"], {
+      QUORUM_LOCK_BACKENDS: urls.join(),
+      REDIS_URL: urls[0],
+    });
+    expect(await servers[0]?.call("GET", "invoice:42:status")).toBe("paid");
+  });
+
+  test("the job runs unchanged on two hosts, each time on only one", async () => {
     const code = block("Run a scheduled job once", readFileSync(`${root}README.md`, "utf8"));
     expect(code).toContain(`"* * * * *"`);
     // Each second instead of each minute.
