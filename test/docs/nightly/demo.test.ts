@@ -60,12 +60,12 @@ await describeWithAllServers([...coreServers.keys()], "npm run demo", () => {
     },
   );
 
-  test("leaves nothing behind after kill -9, not even the frozen worker", async () => {
+  test("leaves nothing running after kill -9, not even the frozen worker", async () => {
     const demo = startDemo(root);
     await expect.poll(demo.output, SOON).toContain("C is frozen");
-    expect(demo.leftovers().join()).toContain("payment-worker.mjs");
+    expect(demo.processes().join()).toContain("payment-worker.mjs");
     signal(demo.pid, "SIGKILL");
-    await expect.poll(demo.leftovers, AT_ONCE).toEqual([]);
+    await expect.poll(demo.processes, AT_ONCE).toEqual([]);
   });
 
   test("reports a download, and stops it after Ctrl-C", async () => {

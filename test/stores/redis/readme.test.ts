@@ -29,7 +29,7 @@ await describeWithServer("redis-7", "the README's examples over Redis", () => {
       QUORUM_LOCK_BACKENDS: urls.join(),
       REDIS_URL: urls[0],
     });
-    expect(await servers[0]?.call("GET", "invoice:42:status")).toBe("paid");
+    expect(await servers[0]?.cli("GET", "invoice:42:status")).toBe("paid");
   });
 
   test("the job runs unchanged on two hosts, each time on only one", async () => {
