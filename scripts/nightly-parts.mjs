@@ -36,6 +36,7 @@ const PATTERNS = {
   "schedule-rules": /\/nightly\/schedule-rules\./,
   "other-rules": /\/nightly\/\w+-rules\./,
   simulation: /^test\/(simulation|unit|conformance)\//,
+  "first-use": /^test\/docs\/nightly\/(install|readme|demo)\./,
   docs: /^test\/docs\//,
   "cli-and-others": /./,
 };

@@ -23,6 +23,7 @@ jobs:
           - schedule-rules
           - other-rules
           - simulation
+          - first-use
           - docs
           - cli-and-others
           - oldest-drivers

@@ -23,7 +23,9 @@ export async function newcomer(): Promise<Newcomer> {
   const [clone, project] = [join(home, "quorum-lock"), join(home, "project")];
   await mkdir(project);
 
-  const { stdout } = await run("git", ["ls-files", "--cached", "--others", "--exclude-standard"], {
+  // In a CI container, the checkout belongs to another user.
+  const list = ["-c", "safe.directory=*", "ls-files", "--cached", "--others", "--exclude-standard"];
+  const { stdout } = await run("git", list, {
     cwd: root,
   });
   for (const file of stdout.trim().split("\n")) await cp(join(root, file), join(clone, file));
