@@ -39,22 +39,30 @@ export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   "cache-control": "no-store",
 };
 
-/** Rejects with a `RequestError` unless the application's `authorize` returns a well-formed user in time. @internal */
-export async function authorizedUser(authorize: () => Promise<unknown>): Promise<DashboardUser> {
+/**
+ * Rejects with a `RequestError` unless the application's `authorize` returns a well-formed user in time. Calls
+ * `onFailure` if `authorize` itself is at fault. @internal
+ */
+export async function authorizedUser(
+  authorize: () => Promise<unknown>,
+  onFailure: (problem: string, error: unknown) => void,
+): Promise<DashboardUser> {
+  const failure = (problem: string, error?: unknown): RequestError => {
+    onFailure(problem, error);
+    // Anyone may read this response, so it must not quote the error.
+    return new RequestError(403, `access denied: ${problem}`);
+  };
+
   const settled = Promise.allSettled([authorize().then(fieldsOf)]);
   const [result] = (await orTimeout(processSystem, AUTHORIZE_TIMEOUT_MS, settled)) ?? [];
-  if (result === undefined) throw new RequestError(403, "access denied: authorize() took too long");
-  // Anyone may read this response, so it must not quote the error.
-  if (result.status === "rejected") throw new RequestError(403, "access denied: authorize() threw an error");
+  if (result === undefined) throw failure("authorize() took too long");
+  if (result.status === "rejected") throw failure("authorize() threw an error", result.reason);
   if (result.value === undefined) throw new RequestError(403, "access denied");
 
   // A merely truthy `canChange` could be the string "false", or a promise that wasn't awaited.
   const { name, canChange } = result.value;
   if (typeof name !== "string" || name.trim() === "" || typeof canChange !== "boolean") {
-    throw new RequestError(
-      403,
-      "access denied: authorize() must return { name: string, canChange: boolean }",
-    );
+    throw failure("authorize() must return { name: string, canChange: boolean }");
   }
   return { name: printable(name), canChange };
 }

@@ -1,8 +1,10 @@
 /** `createDashboard`: puts the handler behind the application's own login. */
 import type { IncomingMessage } from "node:http";
 import type { Locker } from "../api/locker.js";
-import { InvalidOptionError } from "../errors/errors.js";
+import { QuorumLocker } from "../api/quorum-locker.js";
+import { InvalidOptionError, describeError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import { elapsedMs, type Instant } from "../protocol/time.js";
 import { authorizedUser, type DashboardUser } from "./access.js";
 import { createHandler } from "./handler.js";
 import type { DashboardHandler, DashboardRequest } from "./http.js";
@@ -19,6 +21,8 @@ export interface DashboardOptions<Request = IncomingMessage> {
 }
 
 const OPTIONS = optionNames<DashboardOptions>({ authorize: true });
+/** Any visitor can make `authorize` run, and must not be able to flood the log. */
+const WARNING_INTERVAL_MS = 60_000;
 
 /**
  * Creates a request handler that shows the locker's backends, jobs and locks, and can run, pause and resume jobs. Mount
@@ -54,7 +58,21 @@ export function createDashboard<Request extends DashboardRequest = IncomingMessa
   }
   rejectUnknownOptions(options, OPTIONS, "the options of createDashboard");
 
+  const warn = failureWarner(locker);
   return createHandler(locker, {
-    identify: (request) => authorizedUser(async () => options.authorize(request)),
+    identify: (request) => authorizedUser(async () => options.authorize(request), warn),
   });
+}
+
+function failureWarner(locker: Locker): (problem: string, error: unknown) => void {
+  const { reporter, system } = QuorumLocker.jobContextOf(locker).core;
+  let warnedAt: Instant | undefined;
+  return (problem, error) => {
+    if (warnedAt !== undefined && elapsedMs(warnedAt, system.now()) < WARNING_INTERVAL_MS) return;
+    warnedAt = system.now();
+
+    const detail = error === undefined ? "" : `: ${describeError(error)}`;
+    const message = `the dashboard denied access because ${problem}${detail}`;
+    reporter.warn({ code: "AUTHORIZE_FAILED", message, error });
+  };
 }

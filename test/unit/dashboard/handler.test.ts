@@ -88,6 +88,26 @@ test.each<[string, () => unknown]>([
   expect(backend.calls).toEqual(calls);
 });
 
+test("an error in authorize is reported once a minute, and a plain denial never", async () => {
+  const { instance, time } = await deploy();
+  const error = new Error("can't reach redis://app:hunter2@sessions");
+  const { url, locker } = await instance(({ headers }) => headers.cookie && Promise.reject(error));
+  const warnings: unknown[] = [];
+  locker.on("warning", (warning) => warnings.push(warning));
+  const visit = () => send(url, "GET", { cookie: "alice" });
+
+  await send(url);
+  expect(warnings).toEqual([]);
+
+  await Promise.all([visit(), visit()]);
+  const message: unknown = expect.stringMatching(/threw an error: can't reach (?!.*hunter2)/);
+  expect(warnings).toEqual([{ code: "AUTHORIZE_FAILED", message, error }]);
+
+  await time.advance(61_000);
+  await visit();
+  expect(warnings).toHaveLength(2);
+});
+
 test("a read-only user gets no forms, not even from a cache, and can't forge one", async () => {
   const { instance, report } = await deploy();
   const { url } = await instance(({ headers }) => ({ ...ALICE, canChange: headers.cookie !== "bob" }));
