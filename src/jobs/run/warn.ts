@@ -6,7 +6,7 @@ import type { LockerCore } from "../../locker/core.js";
 import type { SkipReason } from "../../locker/report/events.js";
 import type { WarningCode } from "../../locker/report/warning.js";
 import { isAfterEviction } from "../../protocol/metadata.js";
-import { availabilityAtFailure, noQuorumText } from "../../locker/query/condition.js";
+import { causeKinds, noQuorumText } from "../../locker/query/condition.js";
 import type { JobSnapshot } from "../records/job-store.js";
 
 export interface JobWarning {
@@ -55,13 +55,12 @@ export function warnIfHostLocal(core: LockerCore, name: string): void {
 }
 
 /**
- * Warns once per locker and kind of fault, so that a wrong password shows at startup and not at the first scheduled
+ * Warns once per outage and kind of fault, so that a wrong password shows at startup and not at the first scheduled
  * time. An outage affects all jobs alike, and a job that loses a run to it says so itself.
  */
 export function warnOfNoQuorum(core: LockerCore): void {
-  const kinds = new Set(availabilityAtFailure(core).impaired.map(({ code, vote }) => code ?? vote));
   const message = `scheduled jobs are on hold: ${noQuorumText(core)}`;
-  core.reporter.warnOnce({ code: "JOB_NO_QUORUM", message }, [...kinds].sort().join());
+  core.reporter.warnOnce({ code: "JOB_NO_QUORUM", message }, causeKinds(core).join());
 }
 
 const NOT_RUN_TEXTS: Readonly<Record<Exclude<SkipReason, "unknown" | "no-quorum">, string>> = {

@@ -101,6 +101,7 @@ export class Schedule implements ScheduledJob {
   readonly #requests: RequestedRuns;
   /** By scheduled time, the retries that this host has announced and not yet started. */
   readonly #pendingRetries = new Map<number, PendingRetry>();
+  #isOnHold = false;
   /** The revision of the last unfinished run that was reported. */
   #reportedRevision: number | undefined;
 
@@ -156,6 +157,7 @@ export class Schedule implements ScheduledJob {
 
   /** Reads the record again if this host's view of it is older than `maxAgeMs`, or is likely to have changed. @internal */
   refresh(maxAgeMs: number): void {
+    this.#noteRecovery();
     const { syncedAt } = this.#view;
     const ageMs = syncedAt === undefined ? Infinity : elapsedMs(syncedAt, this.#core.system.now());
     if (this.#isRefreshing || ageMs < Math.min(maxAgeMs, this.#syncIntervalMs())) return;
@@ -192,7 +194,16 @@ export class Schedule implements ScheduledJob {
     }
     // A full or read-only server answers the read, and rejects only the write.
     const isUnwritable = this.#view.syncedAt === undefined && !availabilityAtFailure(this.#core).hasQuorum;
-    if ((!hasQuorum || isUnwritable) && !this.#stopped.interrupted()) warnOfNoQuorum(this.#core);
+    if (hasQuorum && !isUnwritable) return this.#noteRecovery();
+    this.#isOnHold = true;
+    if (!this.#stopped.interrupted()) warnOfNoQuorum(this.#core);
+  }
+
+  /** Only a job that was on hold can tell that the outage is over. One with nothing to write syncs even on a full server. */
+  #noteRecovery(): void {
+    if (!this.#isOnHold || this.#view.syncedAt === undefined) return;
+    this.#isOnHold = false;
+    this.#core.reporter.rearm("JOB_NO_QUORUM");
   }
 
   /** Sleeps from one scheduled time to the next. */

@@ -7,7 +7,7 @@ import { adviceText, causesText } from "../../errors/messages.js";
 import { elapsedMs } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import { causeOf } from "../report/status.js";
-import type { Endpoint } from "../endpoint/endpoint.js";
+import { CONNECTION_FAULTS, type Endpoint } from "../endpoint/endpoint.js";
 
 /** A backend's condition, in the form of the vote that it would probably cast now. */
 export interface Condition extends VoteReport {
@@ -55,6 +55,17 @@ export function availabilityAtFailure(core: LockerCore): Availability {
     const error = endpoint.recentFault();
     return error === undefined ? conditionOf(core, endpoint) : failed(endpoint, error);
   });
+}
+
+/** The kinds of trouble behind a failure, sorted. A warning is only worth repeating if these have changed. */
+export function causeKinds(core: LockerCore): readonly string[] {
+  // A server that is down alternates between several codes.
+  const kinds = availabilityAtFailure(core).impaired.map(({ code, vote }) =>
+    code !== undefined && (CONNECTION_FAULTS.has(code) || code === "BACKEND_UNRESPONSIVE")
+      ? "unreachable"
+      : (code ?? vote),
+  );
+  return [...new Set(kinds)].sort();
 }
 
 /** Why a request has just missed its quorum, and what to do about it. */

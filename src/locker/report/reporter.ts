@@ -59,6 +59,11 @@ export class Reporter {
     this.warn(warning);
   }
 
+  /** The standing condition has ended, so `warnOnce` reports it again if it returns. */
+  rearm(code: WarningCode): void {
+    this.#warned.delete(code);
+  }
+
   hasWarned(code: WarningCode): boolean {
     return this.#warned.has(code);
   }

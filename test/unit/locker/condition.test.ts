@@ -1,5 +1,13 @@
 import { expect, it } from "vitest";
+import { BackendError, createLocker } from "../../../src/index.js";
+import type { Backend } from "../../../src/store/backend.js";
+import type { Connectivity } from "../../../src/store/connectivity.js";
+import { findLocks, locksStatus } from "../../../src/summary/lock-summary.js";
+import { outageOf } from "../../../src/summary/outage.js";
+import type { FaultyBackend } from "../../../src/testing/index.js";
 import { startedStage } from "./stage.js";
+
+const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
 
 it("an error names mixed causes first, and the healthy backend last", async () => {
   const { stage, locker, links } = await startedStage();
@@ -24,4 +32,70 @@ it("an outage causes one warning, however many jobs are scheduled", async () => 
   expect(warnings).toEqual([
     expect.stringMatching(/^scheduled jobs are on hold: no quorum: b1.*: connection refused/),
   ]);
+});
+
+it("a second outage with the same cause gets its own warning", async () => {
+  const { stage, locker, links, events } = await startedStage();
+  await locker.schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
+
+  for (const outages of [1, 2]) {
+    for (const link of links) link.kill();
+    await stage.time.advance(7_200_000);
+    expect(events("warning").filter(({ code }) => code === "JOB_NO_QUORUM")).toHaveLength(outages);
+    for (const link of links) link.revive();
+    await stage.time.advance(600_000);
+  }
+});
+
+it("a leader candidate is told of a cause that turns up after the first warning", async () => {
+  const { stage } = await startedStage({ n: 1 });
+  const { locker, links, events } = stage.client();
+  links[0]?.hang();
+  const leading = locker.runAsLeader("leader", {}, () => undefined);
+  await stage.time.advance(5_000);
+
+  links[0]?.refuse(WRONG_PASSWORD);
+  links[0]?.resume();
+  await stage.time.advance(60_000);
+  expect(events("warning")).toMatchObject([
+    { code: "SLOW_FIRST_LOCK" },
+    { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
+  ]);
+  await stage.wait(Promise.allSettled([leading, locker.close()]));
+});
+
+it("a login that is cut short doesn't hide that the last one was rejected", async () => {
+  const { stage, links } = await startedStage({ n: 1 });
+  const link = links[0] as FaultyBackend;
+  const connectivity: Connectivity = { connect: () => undefined, state: () => ({ kind: "closed" }) };
+  const backend: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
+  const locker = createLocker({ backends: [backend], maxValidityMs: 60_000, system: stage.time.process() });
+  link.refuse(WRONG_PASSWORD);
+  await stage.error(locker.acquire("k", { waitMs: 100 }));
+
+  link.refuse(undefined);
+  link.hang();
+  const ended = stage.time.sleep(10_000).then(() => WRONG_PASSWORD);
+  connectivity.state = () => ({
+    kind: "dialing",
+    forMs: 0,
+    waitingFor: "the login",
+    isPresumedDown: true,
+    ended,
+  });
+  expect((await stage.error(locker.acquire("k", { waitMs: 100 }))).message).toContain("b1: wrong password");
+});
+
+it("a backend that can't list its keys is not down, and an empty partial listing gives no count", async () => {
+  const { stage, links } = await startedStage({ n: 1 });
+  const link = links[0] as FaultyBackend;
+  const list = () =>
+    Promise.reject(new BackendError("BACKEND_UNSUPPORTED", { backend: "b1", detail: "can't list" }));
+  const backend: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), list }) };
+  const locker = createLocker({ backends: [backend], maxValidityMs: 60_000, system: stage.time.process() });
+  const faults: unknown[] = [];
+  locker.on("backendError", (event) => faults.push(event));
+
+  expect.soft(locksStatus(await stage.wait(findLocks(locker, {}))).text).toBe("locks unknown");
+  expect([outageOf(locker), faults]).toEqual([undefined, []]);
 });
