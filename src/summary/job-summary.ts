@@ -169,7 +169,7 @@ function reasonText({ outcome, reason }: Pick<RunReport, "outcome" | "reason">):
 
 function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
   const activity = job.state === "running" || job.state === "retrying" ? OUTCOMES[job.state] : undefined;
-  if (problem === "skipped" && job.state === "running" && blockedRuns(job) > 0)
+  if (problem === "skipped" && job.state === "running")
     return { text: `running for ${runningFor(job)}`, tone: "bad" };
   if (problem !== undefined) {
     const word = problem === "failed" ? OUTCOMES[job.lastFailure?.outcome ?? "failed"].text : problem;
@@ -215,11 +215,14 @@ function runningFor({ lastRun }: JobReport): string {
   return lastRun?.startedAt === undefined ? "?" : ageText(lastRun.startedAt);
 }
 
-/** The recorded skips of times that fell due after the last run had started. */
+/** The recorded skips of times that fell due during the last run. */
 function blockedRuns({ runs, lastRun }: JobReport): number {
-  const startedMs = lastRun?.startedAt?.getTime() ?? Infinity;
+  // A run holds the lock before it starts, so one that starts late may have blocked the next time by then. A retry
+  // keeps its scheduled time, but may not have held the lock since.
+  const dueAt = lastRun?.attempt === 1 ? lastRun.scheduledAt : undefined;
+  const sinceMs = (dueAt ?? lastRun?.startedAt)?.getTime() ?? Infinity;
   return runs.filter(
-    ({ outcome, scheduledAt }) => outcome === "skipped" && (scheduledAt?.getTime() ?? 0) > startedMs,
+    ({ outcome, scheduledAt }) => outcome === "skipped" && (scheduledAt?.getTime() ?? 0) > sinceMs,
   ).length;
 }
 

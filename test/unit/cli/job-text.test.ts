@@ -205,3 +205,11 @@ test.each([
   expect(row.status).toEqual({ text: "running for 7h", tone: "bad" });
   expect(row.problems).toEqual([`still running on web-1:4121 after 7h, and has blocked ${blocked}`]);
 });
+
+test("a run that started late has also blocked the time that passed while it was starting", () => {
+  const lastRun = run({ outcome: "running", scheduledAt: at(-12_000), startedAt: at(-10_000) });
+  const runs = [run({ outcome: "skipped", scheduledAt: at(-11_000) }), lastRun];
+  const row = jobRow(job("sync", runs, { lastRun, state: "running", problems: ["skipped"] }));
+
+  expect(row.problems).toEqual(["still running on web-1:4121 after 10s, and has blocked 1 run"]);
+});
