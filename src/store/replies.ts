@@ -31,6 +31,8 @@ export interface Finding {
   /** "problem": a locking guarantee doesn't hold. "warning": it may not hold. "good": nothing to do. */
   readonly level: "good" | "warning" | "problem";
   readonly topic: "version" | "role" | "durability" | "eviction" | "access" | "clock" | "storage";
+  /** The server answers reads, but this problem keeps it from granting locks. */
+  readonly rejectsWrites?: true;
   /** One sentence, without trailing punctuation. */
   readonly text: string;
   /** How to fix it. Undefined if there is nothing to do. */

@@ -34,8 +34,9 @@ export function outageText({ availability, backends }: CheckReport): string | un
   const causes = backends.flatMap(({ backend, state, findings }) => {
     // A backend that answers may still be unable to grant a lock.
     const cause = findings.find(
-      ({ level, topic }) =>
-        VOTING_TOPICS.has(topic) && (level === "problem" || (topic === "state" && state !== "voting")),
+      ({ level, topic, rejectsWrites }) =>
+        rejectsWrites === true ||
+        (VOTING_TOPICS.has(topic) && (level === "problem" || (topic === "state" && state !== "voting"))),
     );
     return cause === undefined ? [] : [{ backend, text: cause.text }];
   });

@@ -39,7 +39,7 @@ export const TOPICS = [
 ] as const;
 type Topic = (typeof TOPICS)[number];
 
-export interface CheckFinding {
+export interface CheckFinding extends Pick<Finding, "rejectsWrites"> {
   readonly level: Finding["level"];
   readonly topic: Topic;
   readonly text: string;
@@ -135,7 +135,7 @@ function overviewOf(
   // A member that failed its test lock cannot contribute to a quorum.
   const states = examined.map((each) => stateOf(each, examined, membership));
   const votes = examined.filter(
-    ({ backend }, i) => states[i] === "voting" && !testLockErrors.get(backend),
+    (each, i) => states[i] === "voting" && canGrant(each, testLockErrors.get(each.backend)),
   ).length;
 
   const clocks = examined
@@ -147,6 +147,12 @@ function overviewOf(
   const hostOffsetMs = clocks.length < 2 ? 0 : hostWrongByMs(clocks, deployment.clockSkewMs);
 
   return { examined, deployment, membership, states, votes, quorum, size, clocks, hostOffsetMs };
+}
+
+/** The dashboard takes no test lock, so only the server's own report can tell it that the server is full. */
+function canGrant({ health }: BackendHealth, testLockError: BackendError | undefined): boolean {
+  const isFull = health.kind === "reply" && health.reply.findings.some(({ rejectsWrites }) => rejectsWrites);
+  return testLockError === undefined && !isFull;
 }
 
 function diagnoseBackend(
@@ -162,7 +168,7 @@ function diagnoseBackend(
   const findings: CheckFinding[] = [];
 
   // A member that failed its test lock must not be described as voting.
-  if (state !== "voting" || testLockError === undefined)
+  if (state !== "voting" || canGrant(each, testLockError))
     findings.push(...stateFindings(each, state, isInUse));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
@@ -388,7 +394,11 @@ function whatOf(error: BackendError): string {
 
 /** True if a finding already names the error's cause: a read-only replica, or missing permissions. */
 function isExplained({ code }: BackendError, findings: readonly Finding[]): boolean {
-  const cause = { BACKEND_READONLY: "role", BACKEND_NO_PERMISSION: "access" }[code as string];
+  const cause = {
+    BACKEND_READONLY: "role",
+    BACKEND_NO_PERMISSION: "access",
+    BACKEND_OUT_OF_MEMORY: "storage",
+  }[code as string];
   return findings.some(({ topic, level }) => topic === cause && level === "problem");
 }
 

@@ -52,5 +52,6 @@ function alarm({ alarm: kind, memberID }: EtcdAlarm): Finding {
   if (kind.toUpperCase() !== "NOSPACE") {
     return problem("storage", `${text}: its data is corrupt`, "replace that member");
   }
-  return problem("storage", `${text}: it rejects writes, so no lock can be granted or extended`, ALARM_OFF);
+  const full = `${text}: its storage quota is exceeded, so no lock can be granted or extended`;
+  return { ...problem("storage", full, ALARM_OFF), rejectsWrites: true };
 }

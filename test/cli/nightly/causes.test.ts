@@ -13,7 +13,6 @@ import { askPostgres, test } from "../with-servers.ts";
 const PASSWORD = "hunter2-secret";
 
 interface Scene {
-  readonly says: RegExp;
   readonly cli: (args: readonly string[]) => RunningCli;
   /** Opens a new locker, whose warnings are collected. */
   readonly open: () => Promise<{ locker: Locker; firstWarning: () => Promise<string> }>;
@@ -67,12 +66,11 @@ const PLACES: Readonly<Record<string, Place>> = {
     },
   },
   dashboard: {
-    async report({ cli, says }) {
+    async report({ cli }) {
       const { url } = await startDashboard(cli, []);
       return eventually(async () => {
         const page = await (await fetch(url)).text();
-        // The dashboard writes nothing, so a server that only rejects writes shows up as a finding.
-        return (/No quorum: [^<]*/.exec(page) ?? says.exec(page))?.[0];
+        return /No quorum: [^<]*/.exec(page)?.[0];
       });
     },
   },
@@ -174,7 +172,6 @@ async function expectEverywhere<Server>(
 ): Promise<void> {
   const lockers: Locker[] = [];
   const scene: Scene = {
-    says: cause.says,
     cli: ([name = "", ...args]) => cli([name, ...backends.flatMap((url) => ["--backend", url]), ...args]),
     async open() {
       const locker = await openLocker({ backends, maxBlockMs: 0 });
