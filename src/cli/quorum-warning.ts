@@ -17,14 +17,13 @@ export function warnOfOutage(locker: Locker): void {
  * first would read like the harmless loss of one server.
  */
 export function explainedByOutage(locker: Locker, error: unknown): unknown {
-  const outage = outageOf(locker);
+  const isCovered = error instanceof BackendError && isDown(locker, error.backend);
+  const outage = outageOf(locker, isCovered ? undefined : explain(error).line);
   if (outage === undefined || !mentionsOutage(locker, error)) return error;
   // These already list the response of every backend.
   if (error instanceof NoQuorumError || error instanceof QuarantinedError) return error;
 
-  const isCovered = error instanceof BackendError && isDown(locker, error.backend);
-  const text = isCovered ? outage.text : `${outage.text}; ${explain(error).line}`;
-  return new CommandLineError(EXIT.unavailable, text, { cause: error });
+  return new CommandLineError(EXIT.unavailable, outage.text, { cause: error });
 }
 
 /** True if the command has failed for lack of a quorum, in which case its error replaces the warning. */

@@ -65,7 +65,7 @@ export function createDashboard<Request extends DashboardRequest = IncomingMessa
 }
 
 function failureWarner(locker: Locker): (problem: string, error: unknown) => void {
-  const { reporter, system } = QuorumLocker.jobContextOf(locker).core;
+  const { reporter, system } = QuorumLocker.coreOf(locker);
   let warnedAt: Instant | undefined;
   return (problem, error) => {
     if (warnedAt !== undefined && elapsedMs(warnedAt, system.now()) < WARNING_INTERVAL_MS) return;

@@ -6,6 +6,7 @@ export interface BackendFault {
   readonly detail: string;
   readonly remedy: string | undefined;
   readonly statement: string | undefined;
+  readonly cause?: unknown;
 }
 
 /** How one backend responded in an attempt. Every quorum error has one report per backend. */
@@ -13,7 +14,7 @@ export interface VoteReport {
   readonly backend: string;
   /**
    * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the attempt
-   * did not need this backend (see the option `fanOut`). "not-awaited": the backend is responding, but the others had
+   * did not need this backend (see the option `fanOut`). "not-awaited": its reply was not overdue, but the others had
    * already decided the attempt.
    */
   readonly vote:

@@ -27,7 +27,8 @@ export function whyNoQuorum(locker: Locker): string {
   return noQuorumText(QuorumLocker.coreOf(locker));
 }
 
-export function outageOf(locker: Locker): Outage | undefined {
+/** `consequence` goes before the advice, which may end in a statement to copy. */
+export function outageOf(locker: Locker, consequence?: string): Outage | undefined {
   const core = QuorumLocker.coreOf(locker);
   const { impaired, hasQuorum, counts } = availabilityOf(core);
   const down = impaired.filter(({ vote }) => vote === "fault").map(({ backend }) => backend);
@@ -40,6 +41,6 @@ export function outageOf(locker: Locker): Outage | undefined {
   const { size } = core.membership;
   const listed = core.membership.listedMembers().length;
   const unlisted = listed < size ? `this command lists only ${listed} of the ${size} members` : "";
-  const parts = [causesText(impaired), unlisted, adviceText(impaired)].filter(Boolean);
+  const parts = [causesText(impaired), unlisted, consequence, adviceText(impaired)].filter(Boolean);
   return { hasQuorum, text: `${headline}: ${parts.join("; ")}` };
 }

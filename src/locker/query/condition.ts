@@ -3,7 +3,7 @@
  * their causes from here, so they agree. It sends no requests, and the protocol never depends on it.
  */
 import type { BackendError, VoteReport } from "../../errors/errors.js";
-import { adviceText, causesText } from "../../errors/messages.js";
+import { adviceText, causesText, isSilence } from "../../errors/messages.js";
 import { elapsedMs } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import { causeOf } from "../report/status.js";
@@ -35,8 +35,9 @@ export function conditionOf({ membership, system }: LockerCore, endpoint: Endpoi
     return { ...common, vote: "quarantined", remainingMs, ...causeOf(quarantine) };
   }
 
-  const isResponding = endpoint.peakLatencyMs !== undefined && endpoint.suspectInMs(now, false) > 0;
-  return { ...common, vote: isResponding ? "not-awaited" : "no-answer" };
+  // In a new process, a healthy server may still be connecting when the others have already refused.
+  const isOverdue = endpoint.suspectInMs(now, true) <= 0;
+  return { ...common, vote: isOverdue ? "no-answer" : "not-awaited" };
 }
 
 export function availabilityOf(core: LockerCore): Availability {
@@ -84,7 +85,9 @@ export function withConditions(core: LockerCore, votes: readonly VoteReport[]): 
     const endpoint = core.endpoints[i];
     // A request that is resent reports its lost connection, even if the new login was then rejected.
     const isSilent =
-      vote.vote === "no-answer" || vote.code === "BACKEND_TIMEOUT" || vote.code === "BACKEND_DISCONNECTED";
+      vote.vote === "no-answer" ||
+      vote.code === "BACKEND_DISCONNECTED" ||
+      (vote.error !== undefined && isSilence(vote.error));
     if (endpoint === undefined || !isSilent) return vote;
 
     const condition = conditionOf(core, endpoint);
@@ -92,6 +95,15 @@ export function withConditions(core: LockerCore, votes: readonly VoteReport[]): 
     if (condition.code === "BACKEND_TIMEOUT") return vote;
     const saysMore = vote.vote === "no-answer" || condition.vote === "fault";
     return saysMore ? { ...condition, elapsedMs: vote.elapsedMs } : vote;
+  });
+}
+
+/** For an attempt that had its full time, so that a standing timeout counts too. It only replaces missing answers. */
+export function withStandingFaults(core: LockerCore, votes: readonly VoteReport[]): readonly VoteReport[] {
+  return votes.map((vote, i) => {
+    const endpoint = core.endpoints[i];
+    const condition = endpoint && vote.vote === "no-answer" ? conditionOf(core, endpoint) : undefined;
+    return condition?.vote === "fault" ? { ...condition, elapsedMs: vote.elapsedMs } : vote;
   });
 }
 

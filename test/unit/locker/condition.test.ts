@@ -1,5 +1,8 @@
 import { expect, it } from "vitest";
+import { CommandLineError, EXIT } from "../../../src/cli/exit-codes.js";
+import { explainedByOutage } from "../../../src/cli/quorum-warning.js";
 import { BackendError, createLocker } from "../../../src/index.js";
+import { notConnectedFault, stuckDialFault } from "../../../src/store/backend-errors.js";
 import type { Backend } from "../../../src/store/backend.js";
 import type { Connectivity } from "../../../src/store/connectivity.js";
 import { findLocks, locksStatus } from "../../../src/summary/lock-summary.js";
@@ -7,6 +10,7 @@ import { outageOf } from "../../../src/summary/outage.js";
 import type { FaultyBackend } from "../../../src/testing/index.js";
 import { startedStage } from "./stage.js";
 
+const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
 
 it("an error names mixed causes first, and the healthy backend last", async () => {
@@ -64,7 +68,10 @@ it("a leader candidate is told of a cause that turns up after the first warning"
   await stage.wait(Promise.allSettled([leading, locker.close()]));
 });
 
-it("a login that is cut short doesn't hide that the last one was rejected", async () => {
+it.for<[string, (link: FaultyBackend) => void]>([
+  ["the call", (link) => link.hang()],
+  ["the adapter", (link) => link.refuse(SLOW_LOGIN)],
+])("a login that %s stops waiting for doesn't hide that the last one was rejected", async ([, stall]) => {
   const { stage, links } = await startedStage({ n: 1 });
   const link = links[0] as FaultyBackend;
   const connectivity: Connectivity = { connect: () => undefined, state: () => ({ kind: "closed" }) };
@@ -74,7 +81,7 @@ it("a login that is cut short doesn't hide that the last one was rejected", asyn
   await stage.error(locker.acquire("k", { waitMs: 100 }));
 
   link.refuse(undefined);
-  link.hang();
+  stall(link);
   const ended = stage.time.sleep(10_000).then(() => WRONG_PASSWORD);
   connectivity.state = () => ({
     kind: "dialing",
@@ -98,4 +105,35 @@ it("a backend that can't list its keys is not down, and an empty partial listing
 
   expect.soft(locksStatus(await stage.wait(findLocks(locker, {}))).text).toBe("locks unknown");
   expect([outageOf(locker), faults]).toEqual([undefined, []]);
+});
+
+it("a new process doesn't blame a distant server whose first reply is still on its way", async () => {
+  const { stage } = await startedStage();
+  const { locker, links } = stage.client();
+  links[0]?.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+  for (const link of links.slice(1)) link.kill();
+
+  const { message } = await stage.error(locker.acquire("k", { waitMs: 150 }));
+  expect(message).toContain("b2 and b3: connection refused; b1 was not waited for");
+});
+
+it("the first warning names a known cause once, and before a server that is only slow", async () => {
+  const { stage } = await startedStage();
+  const { locker, links, events } = stage.client();
+  links[0]?.refuse(SLOW_LOGIN);
+  for (const link of links.slice(1)) link.refuse(notConnectedFault(link.name, new Error("refused")));
+
+  await stage.error(locker.acquire("k"));
+  expect(events("warning")[0]?.message).toContain("first lock: b2 and b3: not connected: refused; b1: ");
+});
+
+it("a statement to copy stays at the end of the line", async () => {
+  const { stage, locker, links } = await startedStage({ n: 1 });
+  links[0]?.refuse(
+    new BackendError("BACKEND_NO_PERMISSION", { backend: "b1", detail: "denied", statement: "GRANT ALL" }),
+  );
+  await stage.error(locker.acquire("k"));
+
+  const error = explainedByOutage(locker, new CommandLineError(EXIT.unavailable, "locks may be missing"));
+  expect(String(error)).toMatch(/b1: denied.*locks may be missing.*GRANT ALL$/);
 });
