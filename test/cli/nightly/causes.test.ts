@@ -202,7 +202,11 @@ async function expectEverywhere<Server>(
     }
     const places = Object.entries(PLACES).filter(([, { onlyReads }]) => !(onlyReads && cause.allowsReads));
     // One at a time. A dozen processes that start together delay the servers' replies beyond the first warning.
-    for (const [name, { report }] of places) expectCause(name, await report(scene).catch(String));
+    for (const [name, { report }] of places) {
+      // Lockers that keep dialing would fill a frozen server's listen backlog, which is a different fault.
+      await Promise.all(lockers.splice(0).map((each) => each.close()));
+      expectCause(name, await report(scene).catch(String));
+    }
   } finally {
     await Promise.all(lockers.map((locker) => locker.close()));
   }
