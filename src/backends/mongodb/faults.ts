@@ -1,6 +1,6 @@
 /** Converts the errors of the MongoDB driver and server to `BackendError`s. */
 import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { lostConnectionFault } from "../../store/backend-errors.js";
+import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];
@@ -52,7 +52,7 @@ export function faultOf(backend: string, error: unknown): BackendError {
 
   const name = String(fieldOf(error, "name"));
   const reply = replyIn(error);
-  if (reply !== undefined) return fault(reply[0], `${reply[1]} (${messageOf(error)})`);
+  if (reply !== undefined) return refused(backend, reply, error);
   if (NOT_SENT.has(name) || neverConnected(error)) return notConnected(backend, error);
   // The driver passes on Node's own error when a write to a socket fails.
   const isOfNode = !name.startsWith("Mongo") && typeof fieldOf(error, "code") === "string";
@@ -61,8 +61,14 @@ export function faultOf(backend: string, error: unknown): BackendError {
 }
 
 export function notConnected(backend: string, reason: unknown): BackendError {
-  const [code, words] = replyIn(reason) ?? ["BACKEND_NOT_CONNECTED", "not connected"];
-  return new BackendError(code, { backend, detail: `${words}: ${messageOf(reason)}` }, reason);
+  const reply = replyIn(reason);
+  return reply === undefined ? notConnectedFault(backend, reason) : refused(backend, reply, reason);
+}
+
+function refused(backend: string, [code, what]: Reply, error: unknown): BackendError {
+  // The server quotes a denied command in full, which would bury the advice that follows.
+  const message = messageOf(error).replace(/(?<=to execute command )\{ (\w+):.*/s, "$1");
+  return new BackendError(code, { backend, detail: `${what} (${message})` }, error);
 }
 
 function replyIn(error: unknown): Reply | undefined {
