@@ -149,10 +149,13 @@ function overviewOf(
   return { examined, deployment, membership, states, votes, quorum, size, clocks, hostOffsetMs };
 }
 
-/** The dashboard takes no test lock, so only the server's own report can tell it that the server is full. */
+/** The dashboard takes no test lock, so only the server's own report shows that it is full or read-only. */
 function canGrant({ health }: BackendHealth, testLockError: BackendError | undefined): boolean {
-  const isFull = health.kind === "reply" && health.reply.findings.some(({ rejectsWrites }) => rejectsWrites);
-  return testLockError === undefined && !isFull;
+  const findings = health.kind === "reply" ? health.reply.findings : [];
+  const isUnwritable = findings.some(
+    ({ level, topic, rejectsWrites }) => rejectsWrites === true || (topic === "role" && level === "problem"),
+  );
+  return testLockError === undefined && !isUnwritable;
 }
 
 function diagnoseBackend(
