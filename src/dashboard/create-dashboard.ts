@@ -4,7 +4,6 @@ import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
 import { InvalidOptionError, describeError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import { elapsedMs, type Instant } from "../protocol/time.js";
 import { authorizedUser, type DashboardUser } from "./access.js";
 import { createHandler } from "./handler.js";
 import type { DashboardHandler, DashboardRequest } from "./http.js";
@@ -66,10 +65,10 @@ export function createDashboard<Request extends DashboardRequest = IncomingMessa
 
 function failureWarner(locker: Locker): (problem: string, error: unknown) => void {
   const { reporter, system } = QuorumLocker.coreOf(locker);
-  let warnedAt: Instant | undefined;
+  let warnedAtMs = -Infinity;
   return (problem, error) => {
-    if (warnedAt !== undefined && elapsedMs(warnedAt, system.now()) < WARNING_INTERVAL_MS) return;
-    warnedAt = system.now();
+    if (system.now() - warnedAtMs < WARNING_INTERVAL_MS) return;
+    warnedAtMs = system.now();
 
     const detail = error === undefined ? "" : `: ${describeError(error)}`;
     const message = `the dashboard denied access because ${problem}${detail}`;
