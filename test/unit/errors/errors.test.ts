@@ -120,7 +120,5 @@ it("an attempt whose grants came too late doesn't claim that the backends were s
   process.stall(2_000);
 
   const error = await stage.error(acquiring);
-  expect(error.message).toMatch(
-    /^no quorum for lock "invoice:42".* granted it, but not in time.* b1 granted/,
-  );
+  expect(error.message).toMatch(/^no quorum for lock "invoice:42".* too late to count.* b1 granted/);
 });
