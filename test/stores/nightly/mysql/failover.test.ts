@@ -45,6 +45,7 @@ await describeWithServers(MYSQL_SERVERS, "a demoted primary", (product) => {
     }
     expect(await rows()).toEqual(before);
     await admin.query("SET GLOBAL read_only = 0");
+    await eventually("the pause between dials is over", () => session.status());
     expect((await extend(session, "held")).kind).toBe("extended");
   });
 
