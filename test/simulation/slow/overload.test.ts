@@ -36,7 +36,7 @@ nightly.each<[string, Partial<OverloadPlan>]>([
   ["one host at six times the capacity", { hosts: 1, callsPerSecond: 150 }],
   ["calls that don't wait", { waitMs: 0, callsPerSecond: 75 }],
   ["a store without a fast path", { hasFastPath: false, callsPerSecond: 33 }],
-  ["five minutes of overload", { hosts: 1, hasFastPath: false, callsPerSecond: 33, slowMs: 300_000 }],
+  ["five minutes of overload", { hosts: 3, hasFastPath: false, callsPerSecond: 33, slowMs: 300_000 }],
   ["three servers", { servers: [SLOW, SLOW, SLOW] }],
 ])("the same goes for %s", (_, changes) => expectNoHarm(changes));
 
