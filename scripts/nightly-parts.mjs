@@ -26,6 +26,9 @@ const KINDS = list("test/stores/kinds")
 const PATTERNS = {
   conformance: /^test\/stores\/conformance\./,
   faults: /^test\/stores\/faults\./,
+  // The first keeps both cores busy, and the second measures rates.
+  volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
+  fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
   adapters: /^test\/stores\/nightly\//,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,

@@ -13,6 +13,8 @@ jobs:
         part:
           - conformance
           - faults
+          - volume
+          - fleet
           - adapters
           - stores
           - patroni
