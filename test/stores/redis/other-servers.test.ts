@@ -111,7 +111,7 @@ await describeWithServers(["redis-6", "redis-7"], "a server that counters have f
       keys.map((key) => expectFault(acquire(session, key), "BACKEND_OUT_OF_MEMORY")),
     );
     const storage = (await session.checkHealth()).findings.find(({ topic }) => topic === "storage");
-    expect(storage).toMatchObject({ level: "warning", remedy: expect.stringContaining("tokenRetention") });
+    expect(storage).toMatchObject({ level: "problem", remedy: expect.stringContaining("tokenRetention") });
     expect(remedyFor(errors)).toContain("tokenRetention");
     for (const text of [...errors.map(({ message }) => message), storage?.text]) {
       const [, megabytes, counters] = /about ([\d.]+) MB for (\d+) counters/.exec(text ?? "") ?? [];
