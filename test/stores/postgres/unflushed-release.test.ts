@@ -22,6 +22,17 @@ async function writerOf(client: pg.Client, key: string): Promise<unknown> {
     .rows[0];
 }
 
+/** A server that no longer flushes in the background, and a second client that stalls between a read and its write. */
+const it = test.extend("unflushed", async ({ postgresServer, ready, admin, pool, after }) => {
+  const server = await postgresServer(QUIET);
+  const session = await ready(server);
+  const stalled = postgres(pool(server)).open(DEPLOYMENT);
+  after(() => stalled.close());
+  const before = await admin(server);
+  await stopWalWriter(before);
+  return { server, session, stalled, before };
+});
+
 await describeWithServer("postgres", "a PostgreSQL that crashes just after a release", () => {
   test("keeps that key locked, but loses neither a forced release nor a release that a grant has followed", async ({
     postgresServer,
@@ -45,19 +56,10 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
     expect((await session.inspect("released")).lock?.owner).toBe(ALICE);
   });
 
-  test("rejects a write that is based on the lost release, although a grant has reused its transaction id", async ({
-    postgresServer,
-    ready,
+  it("rejects a write that is based on the lost release, although a grant has reused its transaction id", async ({
+    unflushed: { server, session, stalled, before },
     admin,
-    pool,
-    after,
   }) => {
-    const server = await postgresServer(QUIET);
-    const session = await ready(server);
-    const stalled = postgres(pool(server)).open(DEPLOYMENT);
-    after(() => stalled.close());
-    const before = await admin(server);
-    await stopWalWriter(before);
     await grant(session, "k", { ttlMs: 2_000 });
     await session.release("k", ALICE);
     const seen = await stalled.read("k", { mayLockForMs: 1_000 });
@@ -77,19 +79,10 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
 });
 
 await describeWithServer("postgres", "a PostgreSQL that crashes just after a waiter has joined", () => {
-  test("rejects a write that is based on the lost ticket, although an extension has reused its transaction id", async ({
-    postgresServer,
-    ready,
+  it("rejects a write that is based on the lost ticket, although an extension has reused its transaction id", async ({
+    unflushed: { server, session, stalled, before },
     admin,
-    pool,
-    after,
   }) => {
-    const server = await postgresServer(QUIET);
-    const session = await ready(server);
-    const stalled = postgres(pool(server)).open(DEPLOYMENT);
-    after(() => stalled.close());
-    const before = await admin(server);
-    await stopWalWriter(before);
     const token = await grant(session, "k", { ttlMs: 15_000 });
     const ticket = { id: "1", since: 1n, waitsMs: 1_000 };
     await session.acquire({ key: "k", owner: BOB, ttlMs: 1_000, proposal: 1n, ticket });
