@@ -66,7 +66,8 @@ export class LockLeases {
     if ((await this.#leases.secondsLeft(lease, isUrgent)) >= seconds) return lease;
     this.leave(lease);
 
-    // On a slow server, many locks fail the check together. Any lease that was requested after this call will do.
+    // On a slow server, many locks fail the check together. They share one replacement, which needs no check: it was
+    // requested after this call, so its TTL began later. An earlier lease could have run down during a suspend.
     const newer = this.#recent.get(seconds)?.shared;
     if (newer === shared || !hasRoom(newer)) return this.#grantShared(seconds);
     newer.users++;

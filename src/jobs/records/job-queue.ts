@@ -1,7 +1,7 @@
 /**
  * Limits how many jobs of one locker talk to the servers at once. It does not limit how many run.
  *
- * Without it, 3,000 jobs that are due in the same second all wait for the five connections to PostgreSQL. That wait
+ * Without it, 3,000 jobs that are due in the same second all wait for the same connection to PostgreSQL. That wait
  * counts against their request timeouts, so they give up, retry, and report a healthy server as unreachable. Timeouts start
  * only once a job has left this queue.
  */
