@@ -18,7 +18,7 @@ import {
   type Interruption,
 } from "../locker/time/waiting.js";
 import type { ResolvedAcquire } from "../options/calls.js";
-import { retryDelayMs } from "../protocol/timing.js";
+import { retryDelayMs } from "../protocol/retry-delay.js";
 import type { Wait } from "../locker/time/wait.js";
 
 interface FailedExtension {

@@ -11,7 +11,9 @@ import {
 } from "../protocol/membership.js";
 import { isAfterEviction } from "../protocol/metadata.js";
 import { wasInterrupted } from "../protocol/reconfiguration.js";
-import { canOutlastFailover, maxAttemptMs, reconnectAllowanceMs } from "../protocol/timing.js";
+import { canOutlastFailover } from "../protocol/renewal-delay.js";
+import { maxAttemptMs } from "../protocol/deadlines.js";
+import { reconnectAllowanceMs } from "../protocol/bootstrap-pause.js";
 import { trustedTtlMs } from "../protocol/validity.js";
 import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../errors/errors.js";

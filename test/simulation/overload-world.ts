@@ -6,7 +6,7 @@ import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import { memory } from "../../src/backends/memory.js";
 import { unresponsiveFault } from "../../src/backends/connection/kept-connection.js";
-import { MAX_REQUEST_DEADLINE_MS } from "../../src/protocol/timing.js";
+import { MAX_REQUEST_DEADLINE_MS } from "../../src/protocol/deadlines.js";
 import type { Backend } from "../../src/store/backend.js";
 import type { Store } from "../../src/store/store.js";
 import { createVirtualTime, type VirtualTime } from "../../src/testing/index.js";

@@ -1,5 +1,6 @@
 /** When to send SIGTERM and SIGKILL, so that the command is gone before its lease expires. */
-import { renewalDelayMs, requestDeadlineMs } from "../../protocol/timing.js";
+import { renewalDelayMs } from "../../protocol/renewal-delay.js";
+import { requestDeadlineMs } from "../../protocol/deadlines.js";
 import { trustedTtlMs, validityMs, type ClockBounds } from "../../protocol/validity.js";
 import { formatMs } from "../../config/duration.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";

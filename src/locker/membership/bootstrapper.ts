@@ -12,7 +12,7 @@
 import type { BackendSession, StatusReply } from "../../store/backend.js";
 import { formatMembership, initialMembership, type Membership } from "../../protocol/membership.js";
 import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
-import { bootstrapPauseMs } from "../../protocol/timing.js";
+import { bootstrapPauseMs } from "../../protocol/bootstrap-pause.js";
 import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
 import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import { shortHash } from "../report/events.js";

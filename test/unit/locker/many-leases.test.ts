@@ -3,7 +3,7 @@
  * time.
  */
 import { describe, expect, it } from "vitest";
-import { renewalDelayMs } from "../../../src/protocol/timing.js";
+import { renewalDelayMs } from "../../../src/protocol/renewal-delay.js";
 import { after, elapsedMs, type Instant, type System, type Timer } from "../../../src/protocol/time.js";
 import { validityMs, type ClockBounds } from "../../../src/protocol/validity.js";
 import type { ExtensionOutcome } from "../../../src/locker/vote/extend.js";

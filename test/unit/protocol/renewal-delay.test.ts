@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { renewalDelayMs } from "../../../src/protocol/timing.js";
+import { renewalDelayMs } from "../../../src/protocol/renewal-delay.js";
 
 describe("the pause before an extension", () => {
   it("is a third of a fresh validity, or a twentieth of it less", () => {
