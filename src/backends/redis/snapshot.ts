@@ -7,7 +7,7 @@
  */
 import { BackendError } from "../../errors/errors.js";
 import { orDenied } from "../../store/backend-errors.js";
-import { texts, type ScriptRunner } from "./connection.js";
+import { texts, type ScriptRunner } from "./script-runner.js";
 import { infoFields, type Field } from "./info.js";
 
 export class Snapshot {

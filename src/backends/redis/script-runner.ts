@@ -1,4 +1,4 @@
-/** One connection per client, shared by all lockers in the process, and the scripts that run on it. */
+/** Runs the scripts of a session, on a connection that all lockers in the process with the same client share. */
 import type { Deployment } from "../../store/backend.js";
 import { BackendError, type BackendErrorCode } from "../../errors/errors.js";
 import { closedFault } from "../../store/backend-errors.js";
