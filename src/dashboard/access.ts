@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { processSystem } from "../locker/time/system.js";
-import { orTimeout } from "../locker/time/waiting.js";
+import { orTimeout } from "../locker/time/interruption.js";
 import { printable } from "../summary/text.js";
 import { RequestError } from "./http.js";
 import { SCRIPT } from "./script.js";

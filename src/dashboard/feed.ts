@@ -3,7 +3,7 @@
  * read at a time, so an idle dashboard sends no requests and ten open tabs cost as much as one.
  */
 import { processSystem } from "../locker/time/system.js";
-import { orTimeout } from "../locker/time/waiting.js";
+import { orTimeout } from "../locker/time/interruption.js";
 
 export interface Reading<T> {
   /** Undefined until a read has succeeded. It outlives later failures. */

@@ -1,5 +1,6 @@
 /**
- * How long a waiter pauses between attempts. All durations are in milliseconds.
+ * Formulas for the pauses between tries. `locker/wait/attempt-delay.ts` chooses among them for a waiting call. All
+ * durations are in milliseconds.
  *
  * Retries use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).
  */

@@ -16,10 +16,10 @@ import {
   sleep,
   throwIfInterrupted,
   type Interruption,
-} from "../locker/time/waiting.js";
+} from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { retryDelayMs } from "../protocol/retry-delay.js";
-import type { Wait } from "../locker/time/wait.js";
+import type { Wait } from "../locker/time/wait-budget.js";
 
 interface FailedExtension {
   readonly key: string;

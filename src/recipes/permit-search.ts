@@ -2,7 +2,7 @@
  * Spreads the concurrent callers of one locker over the permits of a semaphore. Without it, 50 callers would all try
  * the same permit first, and the last of them would be rejected while most permits are free.
  */
-import { createInterruption, type Interruption } from "../locker/time/waiting.js";
+import { createInterruption, type Interruption } from "../locker/time/interruption.js";
 
 /** By semaphore. An entry exists only while a caller is searching, so dynamic names do not pile up. */
 export type PermitSearches = Map<string, PermitSearch>;

@@ -1,7 +1,7 @@
 /** One bug for each rule of scheduled jobs. `simulation/nightly/schedule-rules.test.ts` must find them all. */
 import type { Edit } from "./edit.ts";
 
-const CATCH_UP = "src/jobs/rules/catch-up";
+const PRECHECK = "src/jobs/rules/start-precheck";
 const SCHEDULE = "src/jobs/schedule/schedule";
 const START = "src/jobs/run/start";
 const RUN_OPTIONS = "src/jobs/run/run-options";
@@ -35,12 +35,12 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "the lock is checked after the claim": [
     { file: START, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
   ],
-  "a run in the future is reported": [{ file: CATCH_UP, find: "claimedMs > latestMs", put: "false" }],
+  "a run in the future is reported": [{ file: PRECHECK, find: "claimedMs > latestMs", put: "false" }],
   "a job without history warns if the servers may have lost it": [
     { file: SCHEDULE, find: "!isNew && ", put: "false && " },
   ],
   "a started run is retried after the catch-up window": [
-    { file: CATCH_UP, find: 'if (isRetry) return "start";', put: "" },
+    { file: PRECHECK, find: 'if (isRetry) return "start";', put: "" },
     { file: SCHEDULE, find: "maxAttempts === 1 ||", put: "true ||" },
   ],
   "retries are limited across hosts": [
@@ -73,7 +73,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     },
   ],
   "paused times are not caught up": [
-    { file: CATCH_UP, find: "scheduledMs <= resumedMs &&", put: "false &&" },
+    { file: PRECHECK, find: "scheduledMs <= resumedMs &&", put: "false &&" },
   ],
   "forgetting a job keeps its claim": [
     { file: JOB_RECORD, find: "isVoid ? undefined : claim", put: "kept(claim)" },

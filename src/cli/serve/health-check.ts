@@ -1,7 +1,7 @@
 /** The check behind `GET /health` of `quorum-lock serve`: does a quorum of backends answer? */
 import type { Locker } from "../../api/locker.js";
 import { processSystem } from "../../locker/time/system.js";
-import { orTimeout } from "../../locker/time/waiting.js";
+import { orTimeout } from "../../locker/time/interruption.js";
 
 /** Only ever read, so it doesn't matter if an application locks the same key. */
 const PROBE_KEY = "quorum-lock-health";

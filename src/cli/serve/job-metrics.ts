@@ -4,7 +4,7 @@ import { ClosedError, messageOf } from "../../errors/errors.js";
 import { OBSERVE, observeLocker, type LockObserver } from "../../locker/report/events.js";
 import type { JobReport } from "../../jobs/records/job-report.js";
 import { processSystem } from "../../locker/time/system.js";
-import { orTimeout } from "../../locker/time/waiting.js";
+import { orTimeout } from "../../locker/time/interruption.js";
 import { createMetricsExporter } from "../../prometheus.js";
 import type { MeasuredLocker } from "../../telemetry/count-locks.js";
 import { printError } from "../output/terminal.js";

@@ -6,7 +6,7 @@ import { checkRunTime } from "../schedule/schedule-options.js";
 import { formatTime } from "../run/warn.js";
 import { mayBeHeld } from "../../locker/query/holders.js";
 import { runReport, type RunReport } from "../records/job-report.js";
-import { either, sleep } from "../../locker/time/waiting.js";
+import { either, sleep } from "../../locker/time/interruption.js";
 import { storedLabel } from "../rules/job-limits.js";
 import {
   givenMs,

@@ -7,7 +7,7 @@
  */
 import { ClosedError } from "../../errors/errors.js";
 import type { LockerCore } from "../../locker/core.js";
-import { sleep, type Interruption } from "../../locker/time/waiting.js";
+import { sleep, type Interruption } from "../../locker/time/interruption.js";
 import { elapsedMs } from "../../protocol/time.js";
 
 /** In order of precedence. A job that holds its lock goes first, so that it can release the lock soon. */

@@ -1,6 +1,6 @@
 /** Restores the job records on a member that has lost data. It works in the background, so no lock waits for it. */
 import type { Endpoint } from "../../locker/endpoint/endpoint.js";
-import { orTimeout } from "../../locker/time/waiting.js";
+import { orTimeout } from "../../locker/time/interruption.js";
 import { copyJobs } from "./copy-jobs.js";
 import type { JobCore } from "./job-core.js";
 

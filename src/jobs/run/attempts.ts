@@ -5,7 +5,7 @@ import { hasSucceeded } from "../rules/run-request.js";
 import { AbortedError, ClosedError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
 import { lossOf } from "../../locker/hold/run-under.js";
-import { sleep } from "../../locker/time/waiting.js";
+import { sleep } from "../../locker/time/interruption.js";
 import type { NotRun } from "./run-outcome.js";
 import { RunTracker } from "./run-tracker.js";
 import { claimRun, stoppingOf, type Run } from "./start.js";

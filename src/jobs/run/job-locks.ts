@@ -16,9 +16,9 @@ import {
   sleep,
   throwIfInterrupted,
   type InterruptionSource,
-} from "../../locker/time/waiting.js";
+} from "../../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
-import type { Wait } from "../../locker/time/wait.js";
+import type { Wait } from "../../locker/time/wait-budget.js";
 
 export type Acquire = (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
 

@@ -1,6 +1,6 @@
 /** `runOnce`: tries to start a run for as long as the caller waits (`start.ts`), and then runs its attempts. */
 import { describeError } from "../../errors/errors.js";
-import { sleep } from "../../locker/time/waiting.js";
+import { sleep } from "../../locker/time/interruption.js";
 import { mergeJobs, NO_JOB, withoutActivePause } from "../rules/job-record.js";
 import { attemptRun, retryOf, warnIfNotRetried, type PendingRetry } from "./attempts.js";
 import { cronHooks } from "./cron-hooks.js";

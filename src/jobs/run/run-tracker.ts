@@ -2,7 +2,7 @@
 import { describeError, TimeoutError } from "../../errors/errors.js";
 import type { HeldLease } from "../../locker/hold/held-lease.js";
 import { lossOf } from "../../locker/hold/run-under.js";
-import { sleep, type Interruption } from "../../locker/time/waiting.js";
+import { sleep, type Interruption } from "../../locker/time/interruption.js";
 import {
   attemptsStarted,
   isJob,

@@ -31,8 +31,8 @@ import {
 import type { HeldLease } from "../../locker/hold/held-lease.js";
 import { lossOf } from "../../locker/hold/run-under.js";
 import { onCalendar } from "../../locker/time/system.js";
-import { createInterruption, either, sleep, type Interruption } from "../../locker/time/waiting.js";
-import { hasStarted } from "../rules/catch-up.js";
+import { createInterruption, either, sleep, type Interruption } from "../../locker/time/interruption.js";
+import { hasStarted } from "../rules/start-precheck.js";
 import { attemptsStarted, isPaused, runFor, type JobRecord } from "../rules/job-record.js";
 import { mayStartAgain, periodClaimMs, type RunIdentity } from "../rules/last-run.js";
 import {
@@ -45,7 +45,7 @@ import {
 } from "../rules/start-rules.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import { trustedTtlMs } from "../../protocol/validity.js";
-import type { Wait } from "../../locker/time/wait.js";
+import type { Wait } from "../../locker/time/wait-budget.js";
 import type { JobLocks } from "./job-locks.js";
 import type { Slot } from "../records/job-queue.js";
 import { readJob, writeBack, type JobSnapshot } from "../records/job-store.js";

@@ -1,6 +1,6 @@
 /** Takes operators' requests to run one scheduled job; see `jobs/rules/run-request.ts`. */
 import { LeaseLostError } from "../../errors/errors.js";
-import { sleep } from "../../locker/time/waiting.js";
+import { sleep } from "../../locker/time/interruption.js";
 import type { RunRequest } from "../rules/job-record.js";
 import { isSameRequest, openRequest, queryFor } from "../rules/run-request.js";
 import { attemptManually, type Attempts } from "../run/attempts.js";

@@ -3,15 +3,22 @@
  * `start.ts` lets only one of them succeed.
  *
  * One rule covers restarts, overlaps and outages: the latest scheduled time may start until the next one is due or the
- * catch-up window closes. A run that has started may be retried, by any host, until the next one is due.
+ * catch-up window closes, as with `startingDeadlineSeconds` of a Kubernetes CronJob. A run that has started may be
+ * retried, by any host, until the next one is due.
  */
 import { ClosedError, describeError, LeaseLostError } from "../../errors/errors.js";
 import { shortHash } from "../../locker/report/events.js";
 import type { JobReport } from "../records/job-report.js";
 import type { WarningCode } from "../../locker/report/warning.js";
 import { calendarOf } from "../../locker/time/system.js";
-import { anyOf, createInterruption, either, sleep, type Interruption } from "../../locker/time/waiting.js";
-import { decideStart, hasStarted, isPausedAt } from "../rules/catch-up.js";
+import {
+  anyOf,
+  createInterruption,
+  either,
+  sleep,
+  type Interruption,
+} from "../../locker/time/interruption.js";
+import { decideStart, hasStarted, isPausedAt } from "../rules/start-precheck.js";
 import { isPaused, latestStarted, type JobRecord, type RunEntry } from "../rules/job-record.js";
 import { mayHoldLock } from "../rules/job-status.js";
 import { mayStartAgain } from "../rules/last-run.js";
@@ -316,7 +323,7 @@ export class Schedule implements ScheduledJob {
     }
   }
 
-  /** Turns the decision of `jobs/rules/catch-up.ts` into a step, and reports what needs reporting. */
+  /** Turns the decision of `jobs/rules/start-precheck.ts` into a step, and reports what needs reporting. */
   #stepWithoutLock(
     run: Run,
     snapshot: JobSnapshot,

@@ -6,7 +6,7 @@
  * have arrived without having been read. Two timers later they have been.
  */
 import { elapsedMs, type System, type Timer } from "../../protocol/time.js";
-import { READ_MS } from "../time/waiting.js";
+import { READ_MS } from "../time/interruption.js";
 
 /** The limit on pending requests once the backend has been silent for a whole deadline. */
 const MAX_OPEN_PENDING = 32;

@@ -16,7 +16,7 @@ import { bootstrapPauseMs } from "../../protocol/bootstrap-pause.js";
 import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
 import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import { shortHash } from "../report/events.js";
-import { orTimeout, sleep } from "../time/waiting.js";
+import { orTimeout, sleep } from "../time/interruption.js";
 import type { LockerParts } from "./parts.js";
 import type { MembershipView } from "./view.js";
 

@@ -6,7 +6,7 @@ import { LIMITS } from "../../options/limits.js";
 import { elapsedMs } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
-import { anyOf, createInterruption, either, sleep, type Interruption } from "../time/waiting.js";
+import { anyOf, createInterruption, either, sleep, type Interruption } from "../time/interruption.js";
 import { availabilityOf } from "./condition.js";
 import { causesText } from "../../errors/messages.js";
 

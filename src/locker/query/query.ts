@@ -4,7 +4,7 @@ import { elapsedMs } from "../../protocol/time.js";
 import { BackendError, ClosedError } from "../../errors/errors.js";
 import { answersDeadlineMs, optionalRequest, type Endpoint } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
-import { Deadline } from "../time/waiting.js";
+import { Deadline } from "../time/interruption.js";
 
 /** A backend's reply, or the fault that occurred instead. */
 export type Answer<T> =

@@ -7,7 +7,7 @@ import { failureReason, type Tally, type VoteState } from "../../protocol/tally.
 import type { Instant, Timer } from "../../protocol/time.js";
 import { BackendError } from "../../errors/errors.js";
 import type { LockerCore } from "../core.js";
-import { READ_MS } from "../time/waiting.js";
+import { READ_MS } from "../time/interruption.js";
 
 /** An attempt that is waiting for a timer. */
 export interface Undecided {

@@ -1,6 +1,6 @@
 /** Queues the calls of one locker that wait for the same key. Only the first of them sends requests. */
 import type { System } from "../../protocol/time.js";
-import type { Interruption } from "../time/waiting.js";
+import type { Interruption } from "../time/interruption.js";
 
 /** One queue per key. `Shown` is the first waiter's latest result, which the others use for their errors. */
 export class LocalQueue<Shown> {

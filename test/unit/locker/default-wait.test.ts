@@ -1,4 +1,4 @@
-/** A default wait outlasts a quarantine (`src/locker/time/wait.ts`). */
+/** A default wait outlasts a quarantine (`src/locker/time/wait-budget.ts`). */
 import { expect, it } from "vitest";
 import type { Locker } from "../../../src/index.js";
 import { createStage, startedStage } from "./stage.js";

@@ -2,8 +2,7 @@
  * Decides whether a host should try to start a scheduled run, from a read of the job record without the lock.
  *
  * These rules only save work and explain skipped runs. The decision that keeps a run from starting twice is made again
- * under the lock, in `last-run.ts`. Like a Kubernetes CronJob with `startingDeadlineSeconds`, a schedule catches up on
- * the latest missed time only, and only within a window.
+ * under the lock, in `last-run.ts`. `jobs/schedule/schedule.ts` chooses the time to try, and its catch-up window.
  */
 import { attemptsStarted, isPaused, runFor, type JobRecord } from "./job-record.js";
 

@@ -11,7 +11,7 @@ import type { ResolvedAcquire } from "../../options/calls.js";
 import { defaultWaitMs, LIMITS } from "../../options/limits.js";
 import type { Instant, System } from "../../protocol/time.js";
 import type { Deployment } from "../../store/backend.js";
-import type { Interruption } from "./waiting.js";
+import type { Interruption } from "./interruption.js";
 
 /** The time between two instants, without the bootstrap pause. */
 type CountedMs = (since: Instant, until: Instant) => number;

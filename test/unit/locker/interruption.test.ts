@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { createInterruption, Deadline, sleep } from "../../../src/locker/time/waiting.js";
+import { createInterruption, Deadline, sleep } from "../../../src/locker/time/interruption.js";
 import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../src/testing/index.js";
 import { drain } from "./stage.js";
 
