@@ -1,5 +1,5 @@
 /**
- * Formulas for the pauses between tries. `locker/wait/attempt-delay.ts` chooses among them for a waiting call. All
+ * Formulas for the pauses between tries. `locker/wait/acquire-backoff.ts` chooses among them for a waiting call. All
  * durations are in milliseconds.
  *
  * Retries use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { retryDelayMs } from "../../../src/protocol/retry-delay.js";
+import { retryDelayMs } from "../../../src/protocol/delay-formulas.js";
 
 const BOUNDS = { minDelayMs: 10, maxDelayMs: 250 };
 

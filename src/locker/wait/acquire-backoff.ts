@@ -1,6 +1,6 @@
 /** The delays between the attempts of a waiting call. */
 import { freeInMs, type Tally } from "../../protocol/tally.js";
-import { courtesyPauseMs, retryDelayMs, SLOWEST_POLL_MS } from "../../protocol/retry-delay.js";
+import { courtesyPauseMs, retryDelayMs, SLOWEST_POLL_MS } from "../../protocol/delay-formulas.js";
 import { MAX_WAKEABLE_MS } from "../../options/limits.js";
 import type { LockerCore } from "../core.js";
 
