@@ -18,7 +18,7 @@ import {
   type Interruption,
 } from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
-import { retryDelayMs } from "../protocol/delay-formulas.js";
+import { retryDelayMs } from "../protocol/backoff.js";
 import type { Wait } from "../locker/time/wait-budget.js";
 
 interface FailedExtension {

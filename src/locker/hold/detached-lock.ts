@@ -3,7 +3,7 @@ import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
 import { checkKey } from "../../keys.js";
 import { longestExtensionMs } from "../../protocol/owner.js";
 import { after, elapsedMs } from "../../protocol/time.js";
-import { retryDelayMs } from "../../protocol/delay-formulas.js";
+import { retryDelayMs } from "../../protocol/backoff.js";
 import type { LockerCore } from "../core.js";
 import { answersDeadlineMs } from "../endpoint/endpoint.js";
 import { awaitConnections } from "../query/await-connections.js";

@@ -6,7 +6,7 @@
  * anyway loses nothing. Mutual exclusion doesn't depend on any of this.
  */
 import { after, elapsedMs, type Instant, type System } from "../../protocol/time.js";
-import { courtesyPauseMs } from "../../protocol/delay-formulas.js";
+import { courtesyPauseMs } from "../../protocol/backoff.js";
 
 /** The slice is short while other hosts are known to want the key, and doubles with each pause. */
 const MIN_SLICE_MS = 60;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { retryDelayMs } from "../../../src/protocol/delay-formulas.js";
+import { retryDelayMs } from "../../../src/protocol/backoff.js";
 
 const BOUNDS = { minDelayMs: 10, maxDelayMs: 250 };
 

@@ -1,0 +1,93 @@
+/**
+ * The delays between the attempts of a waiting call. All durations are in milliseconds.
+ *
+ * Retries use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).
+ */
+import { freeInMs, type Tally } from "./tally.js";
+
+/** The bounds of the delay between two attempts. */
+export interface RetryBounds {
+  readonly minDelayMs: number;
+  readonly maxDelayMs: number;
+}
+
+export interface BackoffBounds extends RetryBounds {
+  /** The longest delay while a wake-up is expected, or one holder keeps the key. */
+  readonly maxSlowPollMs: number;
+}
+
+export interface WaitState {
+  readonly attempts: number;
+  readonly expectsWakeUp: boolean;
+  /** How long the call has seen the same holder. */
+  readonly holderAgeMs: number;
+  /** See `ResolvedAcquire`. */
+  readonly isStandby: boolean;
+}
+
+/**
+ * The longest delay between attempts for a waiter that expects a wake-up. It still has to poll, because a wake-up
+ * can get lost, and a lock that expires wakes nobody.
+ */
+export const MAX_WAKEABLE_MS = 1_250;
+/** The longest delay of a waiter that can't be woken, and so the longest that a released key goes unnoticed. */
+const SLOWEST_POLL_MS = 980;
+const MIN_COURTESY_PAUSE_MS = 50;
+/** What the pauses cost a host that locks a key in a loop. */
+const COURTESY_FRACTION = 1 / 20;
+/** The fraction by which the delay varies while a wake-up is expected, so that waiters don't all poll at once. */
+const JITTER = 0.4;
+/** Other waiters have already spread out while they polled quickly. */
+const SLOW_POLL_JITTER = 0.1;
+/** The lifetime of a ticket, as a multiple of the longest delay. A waiter that hasn't retried by then is presumed dead. */
+const TICKET_LIFETIME = 1.2;
+/** A candidate that has seen the same leader for this long expects a long wait. */
+const SETTLED_LEADER_MS = 1_000;
+
+/**
+ * The delay before a waiting call's next attempt. If a wake-up is expected, polling only covers expired locks and lost
+ * wake-ups. `random` is uniform in [0, 1).
+ */
+export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, random: number): number {
+  const slowMs = Math.min(slowPollMs(wait), retry.maxSlowPollMs);
+  const isSlow = wait.expectsWakeUp || slowMs > retry.maxDelayMs;
+  const jitter = wait.expectsWakeUp ? JITTER : SLOW_POLL_JITTER;
+  const usualMs = isSlow ? slowMs * (1 - jitter * random) : retryDelayMs(wait.attempts, retry, random);
+
+  // If the holder's lock expires soon, don't sleep much past that.
+  const freeMs = freeInMs(tally);
+  const delayMs = freeMs === undefined ? usualMs : Math.min(usualMs, freeMs + random * retry.minDelayMs);
+  return Math.max(delayMs, 1);
+}
+
+/**
+ * The usual delay, which other retries use too. It is uniform between the minimum and a ceiling that doubles each time,
+ * so that contenders who have split the votes don't keep colliding. `random` is uniform in [0, 1).
+ */
+export function retryDelayMs(attempts: number, bounds: RetryBounds, random: number): number {
+  const doublings = Math.min(attempts, 30);
+  const ceiling = Math.min(bounds.maxDelayMs, bounds.minDelayMs * 2 ** doublings);
+  return bounds.minDelayMs + random * Math.max(0, ceiling - bounds.minDelayMs);
+}
+
+/**
+ * The longest delay that doesn't cost the waiter its turn. It depends on the holder's age, and not on the waiter's. If the
+ * key keeps changing hands, the call that has waited longest would otherwise have the worst chance.
+ */
+function slowPollMs({ expectsWakeUp, holderAgeMs, isStandby }: WaitState): number {
+  if (expectsWakeUp) return MAX_WAKEABLE_MS;
+  return isStandby && holderAgeMs >= SETTLED_LEADER_MS ? SLOWEST_POLL_MS : courtesyPauseMs(holderAgeMs);
+}
+
+/**
+ * How long a host leaves a key alone after holding it for `heldMs`, where waiters can only poll. A waiter that has seen
+ * the same holder for `heldMs` may therefore sleep this long without missing its turn.
+ */
+export function courtesyPauseMs(heldMs: number): number {
+  return Math.min(Math.max(MIN_COURTESY_PAUSE_MS, COURTESY_FRACTION * heldMs), SLOWEST_POLL_MS);
+}
+
+/** How long the backends keep a waiter's ticket. */
+export function ticketMs({ maxDelayMs }: RetryBounds): number {
+  return TICKET_LIFETIME * Math.max(MAX_WAKEABLE_MS, maxDelayMs);
+}
