@@ -14,7 +14,8 @@ await describeWithServer("redis-7", "the README", () => {
     const readme = await readmeFor(clone);
     const blocks = [...readme.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code = ""]) => code);
     const [inClone = "", install = "", servers, lock = "", schedule = "", backup, ...unread] = blocks;
-    const [runLock, installCron] = [...readme.matchAll(/\brun `(.*?)`/gi)].map(([, command]) => command);
+    const inline = [...readme.matchAll(/\b(?:run|server with) `(.*?)`/gi)].map(([, command]) => command);
+    const [runLock, stopThird, check, installCron] = inline;
     expect(unread).toEqual([]);
 
     // The second line runs the core tests, as CI does.
@@ -33,8 +34,10 @@ await describeWithServer("redis-7", "the README", () => {
       ${runLock}
       ${backup}
       ${backup}
-      kill $! && wait $! # the third server
+      ${check} > healthy.txt
+      ${stopThird} && wait $!
       ${runLock}
+      ${check} > degraded.txt || true
       ${installCron}
       mkfifo reports
       node schedule.mjs > reports &
@@ -45,6 +48,8 @@ await describeWithServer("redis-7", "the README", () => {
     expect(second).toBeGreaterThan(Number(first));
     expect(output.match(/backed up/g)).toHaveLength(1);
     expect(output).toContain("report for");
+    expect(readFileSync(join(project, "healthy.txt"), "utf8")).not.toContain("ECONNREFUSED");
+    expect(readFileSync(join(project, "degraded.txt"), "utf8")).toContain("ECONNREFUSED");
   });
 });
 

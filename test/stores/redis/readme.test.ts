@@ -23,12 +23,9 @@ await describeWithServer("redis-7", "the README's examples over Redis", () => {
 
   test("the lock example writes through its guard, and exits", async () => {
     const [, code = ""] = /^```js\n(.*?)^```$/ms.exec(readFileSync(`${root}README.md`, "utf8")) ?? [];
-    await project.write("lock.mjs", code);
+    await project.write("lock.mjs", code.replace("7001", String(servers[0]?.port)));
     const urls = servers.map(({ url }) => url);
-    await project.run(process.execPath, ["lock.mjs"], {
-      QUORUM_LOCK_BACKENDS: urls.join(),
-      REDIS_URL: urls[0],
-    });
+    await project.run(process.execPath, ["lock.mjs"], { QUORUM_LOCK_BACKENDS: urls.join() });
     expect(await servers[0]?.cli("GET", "invoice:42:status")).toBe("paid");
   });
 
