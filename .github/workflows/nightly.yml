@@ -61,7 +61,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     env:
-      QUORUM_LOCK_SERVERS: docker,installed
+      QUORUM_LOCK_SERVER_SOURCES: docker,installed
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4

@@ -69,7 +69,7 @@ await describeWithAllServers([...coreServers.keys()], "npm run demo", () => {
   });
 
   test("reports a download, and stops it after Ctrl-C", async () => {
-    const demo = startDemo(await builtClone(), { QUORUM_LOCK_SERVERS: "download" });
+    const demo = startDemo(await builtClone(), { QUORUM_LOCK_SERVER_SOURCES: "download" });
     await expect.poll(demo.output, SOON).toContain("Downloading redis-7");
     signal(-demo.pid, "SIGINT");
     await expect.poll(demo.processes, AT_ONCE).toEqual([]);
@@ -77,7 +77,7 @@ await describeWithAllServers([...coreServers.keys()], "npm run demo", () => {
 });
 
 test("npm run demo says how to install a missing server", async () => {
-  const demo = startDemo(root, { QUORUM_LOCK_SERVERS: "installed", PATH: "" });
+  const demo = startDemo(root, { QUORUM_LOCK_SERVER_SOURCES: "installed", PATH: "" });
   expect(await demo.exited).toBe(1);
   expect(demo.output()).toContain("brew install etcd");
 });

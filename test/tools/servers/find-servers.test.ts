@@ -44,8 +44,8 @@ test("says how to install a missing server, and why each source has failed", () 
   );
 });
 
-test("tries only the sources in QUORUM_LOCK_SERVERS", () => {
-  expect(findRedis("7.2.0", { QUORUM_LOCK_SERVERS: "docker" }).stdout).toMatch(
+test("tries only the sources in QUORUM_LOCK_SERVER_SOURCES", () => {
+  expect(findRedis("7.2.0", { QUORUM_LOCK_SERVER_SOURCES: "docker" }).stdout).toMatch(
     /is missing.*\n +docker: .*\n$/,
   );
 });
