@@ -9,11 +9,11 @@ import { createWriteStream } from "node:fs";
 import { GenericContainer } from "testcontainers";
 import { isServerName, recipes } from "../../../scripts/servers/recipes.mjs";
 import { runBounded } from "../../../scripts/servers/run-bounded.mjs";
-import { logOf, type Body, type Launch } from "./server-body.ts";
+import { logOf, type Controls, type Launch } from "./server-body.ts";
 
 const dockerTimeoutMs = 20_000;
 
-export async function startContainer(launch: Launch): Promise<Body> {
+export async function startContainer(launch: Launch): Promise<Controls> {
   const { server, dir } = launch;
   if (server.image === undefined || !isServerName(server.name))
     throw new Error(`${server.name} has no image`);
