@@ -1,4 +1,7 @@
 /** Adds each failure to the summary as soon as it happens. */
+import { relative } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+import type { TestError } from "vitest";
 import type { Reporter, TestCase, TestModule } from "vitest/node";
 import { addToSummary } from "../summary.ts";
 
@@ -6,8 +9,10 @@ export default class FailureReporter implements Reporter {
   onTestCaseResult(test: TestCase): void {
     const { state, errors = [] } = test.result();
     if (state !== "failed") return;
-    const messages = errors.flatMap(({ message, cause }) => [message, ...(cause ? [cause.message] : [])]);
-    const reason = messages.map((text) => `\n    ${text.split("\n").slice(0, 4).join("\n    ")}`).join("");
+    const reason = errors
+      .flatMap(linesOf)
+      .map((line) => `\n    ${line}`)
+      .join("");
     addToSummary("failed", `${test.module.relativeModuleId} > ${test.fullName}${reason}`);
   }
 
@@ -18,4 +23,15 @@ export default class FailureReporter implements Reporter {
     }
     for (const { message } of unhandled) addToSummary("failed", `outside of a test: ${message}`);
   }
+}
+
+/** Enough to find the cause of a rare failure, when only the end of a log was kept. */
+function linesOf({ message, cause, diff = "", stacks = [] }: TestError): string[] {
+  const changed = stripVTControlCharacters(diff).match(/^[-+] .*/gm) ?? [];
+  const frames = stacks.filter(({ file }) => !file.includes("node_modules"));
+  return [
+    ...[message, cause?.message].flatMap((text) => text?.split("\n").slice(0, 4) ?? []),
+    ...changed.slice(0, 12),
+    ...frames.slice(0, 2).map(({ file, line }) => `at ${relative(".", file)}:${line}`),
+  ];
 }
