@@ -2,16 +2,24 @@
 import type { VoteReport } from "../../errors/errors.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
+import type { LostAttempt } from "../vote/outcome.js";
 
 /**
  * The members whose connections are worth another attempt. Each is still being dialed, or was connected only during
- * the attempt, which left it too little time. Empty if a quorum has answered without them, or can't be reached with
- * them either.
+ * the attempt, which left it too little time. Empty if a quorum has answered in time without them, or can't be reached
+ * with them either.
  */
 export function lateConnections(
   { endpoints, membership }: LockerCore,
-  { votes, tookMs }: { readonly votes: readonly VoteReport[]; readonly tookMs: number },
+  { votes, tooLateMs }: LostAttempt,
+  tookMs: number,
 ): readonly Endpoint[] {
+  const isNew = (endpoint: Endpoint): boolean => endpoint.connectedForMs <= tookMs;
+  if (tooLateMs !== undefined) {
+    const cutShort = endpoints.filter((each) => votes[each.index]?.vote === "granted" && isNew(each));
+    if (cutShort.length > 0) return cutShort;
+  }
+
   const count = (...wanted: readonly VoteReport["vote"][]): number =>
     votes.filter(({ vote }) => wanted.includes(vote)).length;
   if (count("granted", "held") >= membership.quorum) return [];
@@ -21,9 +29,7 @@ export function lateConnections(
     return vote === "no-answer" || code === "BACKEND_NOT_CONNECTED" || code === "BACKEND_TIMEOUT";
   };
   const silent = endpoints.filter(isSilent);
-  const late = silent.filter(
-    (endpoint) => endpoint.pendingDial() !== undefined || endpoint.connectedForMs <= tookMs,
-  );
+  const late = silent.filter((endpoint) => endpoint.pendingDial() !== undefined || isNew(endpoint));
   const stillOpen = silent.filter(
     (endpoint) => late.includes(endpoint) || votes[endpoint.index]?.vote === "no-answer",
   );

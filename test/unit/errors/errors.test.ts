@@ -114,11 +114,17 @@ it("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
   );
 });
 
-it("an attempt whose grants came too late doesn't claim that the backends were silent", async () => {
-  const { stage, locker, process } = await startedStage();
-  const acquiring = locker.acquire("invoice:42", { ttlMs: 1_000, waitMs: 0 });
-  process.stall(2_000);
+it.for([
+  ["any attempt may take", 10_000, 2_100],
+  ["the lease would have lasted", 500, 600],
+] as const)(
+  "an attempt that took longer than %s says why its grants don't count",
+  async ([, ttlMs, stallMs]) => {
+    const { stage, locker, process } = await startedStage();
+    const acquiring = locker.acquire("invoice:42", { ttlMs, waitMs: 0 });
+    process.stall(stallMs);
 
-  const error = await stage.error(acquiring);
-  expect(error.message).toMatch(/^no quorum for lock "invoice:42".* too late to count.* b1 granted/);
-});
+    const error = await stage.error(acquiring);
+    expect(error.message).toMatch(/^no quorum for lock "invoice:42".* too late to count.* b1 granted/);
+  },
+);
