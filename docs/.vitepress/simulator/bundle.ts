@@ -11,8 +11,12 @@ import { SIMULATOR_EDITS } from "./edits.ts";
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
 /** Methods of the locker refer to these modules, so the bundler can't tell that they are unused. */
-const UNUSED =
-  /\/src\/(admin\/[\w-]+|recipes\/(leader|read-write|semaphore)|jobs\/(admin\/[\w-]+|run\/run-once|schedule\/schedule))\.ts$/;
+const UNUSED = [
+  /\/src\/(jobs\/)?admin\/[\w-]+\.ts$/,
+  /\/src\/recipes\/(leader|read-write|semaphore|several-keys)\.ts$/,
+  /\/src\/jobs\/(run\/cron|run\/run-once|schedule\/schedule)\.ts$/,
+  /\/src\/locker\/hold\/detached-lock\.ts$/,
+];
 
 export function simulatorBundle(): Plugin {
   return {
@@ -26,7 +30,7 @@ export function simulatorBundle(): Plugin {
       return source.endsWith("/time/system.js") ? NODE : undefined;
     },
     transform(code, id) {
-      if (UNUSED.test(id)) return withoutImplementation(code);
+      if (UNUSED.some((pattern) => pattern.test(id))) return withoutImplementation(code);
       if (id === `${ROOT}src/store/batcher.ts`) return `import process from "node:process";\n${code}`;
 
       const edits = SIMULATOR_EDITS.filter(({ file }) => id === `${ROOT}${file}.ts`);
