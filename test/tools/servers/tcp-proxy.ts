@@ -197,7 +197,7 @@ function openLink(
       upstream = connect({ port: targetPort, host: "127.0.0.1", allowHalfOpen: true, noDelay: true });
       listenTo(upstream, toClient);
     } else if (upstream !== undefined) deliver(item, upstream);
-    if (item.kind === "bytes") ({ onReply } = item);
+    if (item.kind === "bytes") onReply = item.onReply ?? onReply;
   });
   const destroy = (): void => {
     toClient.discard();
@@ -207,9 +207,10 @@ function openLink(
     around.closed();
   };
   const listenTo = (source: Socket, lane: Lane): void => {
-    source.on("data", (bytes) =>
-      lane.push({ kind: "bytes", bytes, onReply: source === client ? extending(network.chain) : onReply }),
-    );
+    source.on("data", (bytes) => {
+      const counted = source === client ? extending(network.chain) : onReply;
+      lane.push({ kind: "bytes", bytes, onReply: isFlowControl(bytes) ? undefined : counted });
+    });
     source.on("end", () => lane.push({ kind: "end" }));
     source.on("error", () => {
       if (network.cuts.has(lane.direction)) lane.discard();
@@ -239,6 +240,19 @@ function openLink(
 function extending(chain: Network["chain"]): () => void {
   const length = chain.length + 1;
   return () => (chain.length = Math.max(chain.length, length));
+}
+
+/** The length and type that begin an HTTP/2 PING or WINDOW_UPDATE frame (RFC 9113, sections 6.7 and 6.9). */
+const FLOW_CONTROL_FRAMES = new Set([0x000008_06, 0x000004_08]);
+const FRAME_HEADER_BYTES = 9;
+
+/** While etcd works on a request, it pings the client. That exchange is no part of the request's chain. */
+function isFlowControl(bytes: Buffer): boolean {
+  let at = 0;
+  while (at + FRAME_HEADER_BYTES <= bytes.length && FLOW_CONTROL_FRAMES.has(bytes.readUInt32BE(at))) {
+    at += FRAME_HEADER_BYTES + bytes.readUIntBE(at, 3);
+  }
+  return at === bytes.length;
 }
 
 type Item =
