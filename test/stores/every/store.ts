@@ -131,7 +131,7 @@ export function start(
 ): Promise<Running> {
   if (own !== undefined) return own();
   if (server === undefined) throw new Error("a store without a server needs `start`");
-  return startServer(server, { ...(args.length > 0 && { args }), tables });
+  return startServer(server, { ...(args.length > 0 && { args }), tables, hasPriority: true });
 }
 
 let made = 0;
