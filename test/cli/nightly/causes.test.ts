@@ -82,6 +82,8 @@ interface Cause<Server> {
   readonly allowsReads?: true;
   /** The server still extends the locks that it has. */
   readonly allowsRenewals?: true;
+  /** A client only learns of it by reconnecting. Until then, all it can report is the lost connection. */
+  readonly showsAtLogin?: true;
   readonly make: (server: Server) => Promise<unknown>;
 }
 
@@ -89,6 +91,7 @@ const ON_REDIS: readonly Cause<RunningRedis>[] = [
   {
     name: "a wrong password",
     says: /wrong username or password/,
+    showsAtLogin: true,
     async make(redis) {
       await redis.cli("ACL", "SETUSER", "default", "resetpass", ">rotated");
       await redis.cli("CLIENT", "KILL", "USER", "default");
@@ -193,7 +196,15 @@ async function expectEverywhere<Server>(
     await (await locker.schedule("report", NEVER, () => undefined)).trigger();
     const lease = await locker.acquire("held", { ttlMs: 4_000 });
     const lost = once(lease.signal, "abort");
+    const refused = new Set<string>();
+    locker.on("backendError", ({ backend, error }) => cause.says.test(error.message) && refused.add(backend));
     await Promise.all(victims.map(cause.make));
+    if (cause.showsAtLogin) {
+      await waitUntil({ what: "the logins are rejected", timeoutMs: 20_000 }, async () => {
+        await locker.admin.inspect("held").catch(() => undefined);
+        return refused.size === victims.length;
+      });
+    }
 
     if (!cause.allowsRenewals) {
       expectCause("extend", await lease.extend().then(() => "no error", String));
