@@ -1,7 +1,9 @@
 /** Dials a server again and again while it is silent, until one of the dials gets a response. */
+import { Alarm, type Clock } from "./clock.js";
 import { STALL_MS, type Link } from "./link.js";
 
 export interface RaceOptions<Client> {
+  readonly clock: Clock;
   /** The number of servers that can serve the backend, such as the members of an etcd cluster. */
   readonly servers: number;
   /** The index of the server to dial first. */
@@ -20,7 +22,6 @@ export interface Winner<Client> {
   readonly link: Link;
   readonly client: Client;
   readonly server: number;
-  /** By `performance.now()`. */
   readonly dialedAt: number;
 }
 
@@ -48,7 +49,7 @@ const TICK_MS = STALL_MS / 4;
 export class Race<Client> {
   readonly #options: RaceOptions<Client>;
   readonly #pending = new Set<Dial>();
-  readonly #ticker: NodeJS.Timeout;
+  readonly #ticker: Alarm;
   #dials = 0;
   #refusals = 0;
   /** Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time. */
@@ -57,7 +58,8 @@ export class Race<Client> {
 
   constructor(options: RaceOptions<Client>) {
     this.#options = options;
-    this.#ticker = setInterval(() => this.#tick(), TICK_MS);
+    this.#ticker = new Alarm(options.clock);
+    this.#ticker.set("work", TICK_MS, () => this.#tick());
     this.#dial();
   }
 
@@ -85,11 +87,12 @@ export class Race<Client> {
   }
 
   stop(): void {
-    clearInterval(this.#ticker);
+    this.#ticker.clear();
     for (const dial of this.#pending) this.#cancel(dial);
   }
 
   #tick(): void {
+    this.#ticker.set("work", TICK_MS, () => this.#tick());
     this.#elapsedMs += TICK_MS;
     if (this.#elapsedMs >= this.#options.connectTimeoutMs()) {
       return this.#end({ kind: "timed-out", waitingFor: this.waitingFor, remedy: this.remedy });
@@ -116,7 +119,7 @@ export class Race<Client> {
 
     const link = newLink();
     const dial = { link, replacedBy: number + servers * roundsOf(round), bytesRead: 0 };
-    const dialedAt = performance.now();
+    const dialedAt = this.#options.clock.now();
     this.#pending.add(dial);
 
     const opened = new Promise<Client>((resolve, reject) => {

@@ -1,5 +1,6 @@
 /** The pause between two dials to a server that is down. Without it, every request of every host would dial. */
 import type { BackendError } from "../../errors/errors.js";
+import { Alarm, type Clock } from "./clock.js";
 
 export interface RedialPauseOptions {
   /** The pause starts at 50 ms, and doubles up to this. */
@@ -15,13 +16,15 @@ const FIRST_PAUSE_MS = 50;
 
 export class RedialPause {
   readonly #options: RedialPauseOptions;
+  readonly #clock: Clock;
+  readonly #alarm: Alarm;
   readonly #onEnd: () => void;
   #failures = 0;
-  #running:
-    | { readonly timer: NodeJS.Timeout; readonly endsAt: number; readonly fault: BackendError }
-    | undefined;
+  #running: { readonly endsAt: number; readonly fault: BackendError } | undefined;
 
-  constructor(options: RedialPauseOptions, onEnd: () => void) {
+  constructor(clock: Clock, options: RedialPauseOptions, onEnd: () => void) {
+    this.#clock = clock;
+    this.#alarm = new Alarm(clock);
     this.#options = options;
     this.#onEnd = onEnd;
   }
@@ -33,23 +36,22 @@ export class RedialPause {
   /** The error for a request that arrives now, unless it may wait for the next dial. */
   get fault(): BackendError | undefined {
     if (this.#running === undefined) return undefined;
-    const leftMs = Math.max(1, this.#running.endsAt - performance.now());
+    const leftMs = Math.max(1, this.#running.endsAt - this.#clock.now());
     return leftMs > this.#options.maxWaitMs ? this.#running.fault : undefined;
   }
 
   startAfter(fault: BackendError): void {
     const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** this.#failures++, this.#options.maxPauseMs);
-    clearTimeout(this.#running?.timer);
-    const timer = setTimeout(() => {
+    this.#alarm.set("work", pauseMs, () => {
       this.#running = undefined;
       this.#onEnd();
-    }, pauseMs);
-    this.#running = { timer, endsAt: performance.now() + pauseMs, fault };
+    });
+    this.#running = { endsAt: this.#clock.now() + pauseMs, fault };
   }
 
   /** Cancels the pause. The next one is short again. */
   reset(): void {
-    clearTimeout(this.#running?.timer);
+    this.#alarm.clear();
     this.#running = undefined;
     this.#failures = 0;
   }
