@@ -6,6 +6,7 @@
  * executes the acquire, and the key is locked for an hour that nobody ever held. The same goes for a process that is
  * killed while it holds the first of several keys, and waits for the second.
  */
+import { requestDeadlineMs } from "../protocol/deadlines.js";
 import { NoQuorumError, type VoteReport } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
 import { leasesIn, type HeldLease } from "../locker/hold/held-lease.js";
@@ -59,7 +60,10 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
     const held = await acquire();
     const leases = leasesIn(held);
 
-    const withinMs = Math.max(wait.leftMs(), MIN_PATIENCE_IN_ATTEMPTS * core.maxAttemptMs);
+    const withinMs = Math.max(
+      wait.leftMs(),
+      MIN_PATIENCE_IN_ATTEMPTS * requestDeadlineMs(core.clockBounds.maxValidityMs),
+    );
     const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(refusal, signal) });
     if (failure === undefined) {
       for (const lease of leases) lease.adoptTtl(ttlMs);

@@ -1,34 +1,409 @@
-/** One bug for each rule against overload. `simulation/nightly/overload-rules.test.ts` must find them all. */
+/**
+ * Every mechanism that deals with time and load, as an edit that removes it, and the test that must then fail.
+ * `simulation/nightly/overload-rules.test.ts` runs them. If no test fails without a mechanism, delete the mechanism.
+ */
 import type { Edit } from "./edit.ts";
 
-const LIMIT = "src/locker/wait/attempt-limit";
+export interface Removal extends Edit {
+  /** A test file, and part of the name of the tests that need the mechanism. */
+  readonly needs: readonly [file: string, name?: string];
+}
 
-export const OVERLOAD_BUGS: Readonly<Record<string, readonly Edit[]>> = {
-  "slow replies lower the limit": [{ file: LIMIT, find: "if (backlog > SLOW_PART)", put: "if (false)" }],
-  "the unused part of the limit is given up early": [
-    { file: LIMIT, find: "backlog > NOTICEABLE_PART &&", put: "false &&" },
-  ],
-  "a lasting backlog is not taken for distance": [{ file: LIMIT, find: "hasQueue ? 0 :", put: "" }],
-  "a delay that remains at the lowest limit is distance": [
-    { file: LIMIT, find: "isUnavoidable ? tookMs :", put: "" },
-  ],
-  "a limit below one means a pause": [
-    { file: "src/locker/wait/attempt-queue", find: "this.#limit.value < 1 &&", put: "false &&" },
-  ],
-  "only the quickest quorum counts towards the limit": [
-    {
-      file: "src/locker/vote/attempt",
-      find: "this.#replyCount === this.#tally.quorum",
-      put: "this.#replyCount === this.#core.endpoints.length",
-    },
-  ],
-  "a call that has timed out doesn't look up a holder": [
-    { file: "src/locker/wait/acquire", find: 'if (reasonOf(this.#shown) === "no-quorum") return;', put: "" },
-  ],
-  "a queued call needs time for a whole attempt": [
-    { file: "src/locker/wait/acquire", find: "attemptQueue.isOverloaded ?", put: "false ?" },
-  ],
-  "a release in flight is not sent again": [
-    { file: "src/locker/endpoint/retry-queue", find: "if (this.#inFlight.has(delivery)) return;", put: "" },
-  ],
+const OVERLOAD = "test/simulation/slow/overload.test.ts";
+const WEATHER = "test/simulation/slow/weather.test.ts";
+
+const ACQUIRE = "src/locker/wait/acquire";
+const LIMIT = "src/locker/wait/attempt-limit";
+const QUEUE = "src/locker/wait/attempt-queue";
+const PATIENCE = "src/locker/wait/patience";
+const LANE = "src/store/lane";
+const POOL = "src/backends/connection/pool";
+const LINK = "src/backends/connection/link";
+const LATENCY = "src/backends/connection/latency";
+
+export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
+  // How long a call waits
+  "a wait ends": {
+    file: "src/locker/time/wait-budget",
+    find: "Math.max(0, this.limitMs - this.waitedMs(at))",
+    put: "this.limitMs",
+    needs: ["test/unit/locker/acquire.test.ts", "waits no longer than waitMs = 3456"],
+  },
+  "a call with one chance outlasts a pause": {
+    file: ACQUIRE,
+    find: "Math.max(core.outageMs, answersDeadlineMs(core, this.#options.ttlMs))",
+    put: "answersDeadlineMs(core, this.#options.ttlMs)",
+    needs: [WEATHER, "pauses of three"],
+  },
+  "a known outage fails calls within a second": {
+    file: PATIENCE,
+    find: "Math.min(untilUnanswered, untilOutage)",
+    put: "untilUnanswered",
+    needs: [WEATHER, "in an outage"],
+  },
+  "calls don't pile up while commits stall": {
+    file: PATIENCE,
+    find: "Math.min(untilUnanswered, untilOutage)",
+    put: "untilOutage",
+    needs: [WEATHER, "while commits stall"],
+  },
+  "a blocked process isn't taken for a silent server": {
+    file: PATIENCE,
+    find: "now > this.#dueAt + BLOCKED_MS &&",
+    put: "false &&",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "a call whose votes were late tries again": {
+    file: ACQUIRE,
+    find: "wasOnlySlow(core, outcome)",
+    put: "false",
+    needs: [WEATHER, "pauses of three"],
+  },
+  "a call with one chance waits for a dial": {
+    file: ACQUIRE,
+    find: "mayWait ? undefined : this.#nextConnection(outcome, at)",
+    put: "undefined",
+    needs: ["test/unit/locker/slow-connections.test.ts"],
+  },
+  "retries back off": {
+    file: "src/protocol/backoff",
+    find: "Math.max(delayMs, 1)",
+    put: "1",
+    needs: ["test/unit/locker/turns.test.ts", "a long wait"],
+  },
+  "a busy host pauses between its turns": {
+    file: "src/locker/time/courtesy",
+    find: "leftMs >= 1 &&",
+    put: "false &&",
+    needs: ["test/unit/locker/turns.test.ts"],
+  },
+  "retries without a quorum are paced": {
+    file: QUEUE,
+    find: "RETRY_GAP_MS * this.#retrying++",
+    put: "0 * this.#retrying++",
+    needs: ["test/unit/locker/attempt-queue.test.ts", "bounded rate"],
+  },
+
+  // How long a vote counts
+  "a late vote counts on one durable server": {
+    file: "src/protocol/deadlines",
+    find: "isRenewed ? ttlMs / 2 : ttlMs / 5",
+    put: "0",
+    needs: [WEATHER, "postgres"],
+  },
+  "a late vote leaves most of a lease that nobody renews": {
+    file: "src/protocol/deadlines",
+    find: "isRenewed ? ttlMs / 2 : ttlMs / 5",
+    put: "ttlMs / 2",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "a renewal that can't be repeated gets the rest of its deadline": {
+    file: "src/protocol/deadlines",
+    find: "Math.max(lateMs, deadlineMs)",
+    put: "lateMs",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "a holder hears of an overdue renewal": {
+    file: "src/locker/vote/extend",
+    find: "leftMs >= 1 && !this.#isOverdue",
+    put: "false",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "deadlines follow the distance": {
+    file: "src/protocol/deadlines",
+    find: "2 * slowMs",
+    put: "0",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "a query waits while the backend answers others": {
+    file: "src/locker/query/query",
+    find: "longestMs - elapsedMs(sentAt, now)",
+    put: "0",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "an attempt doesn't wait for a hung backend": {
+    file: "src/locker/vote/straggler-wait",
+    find: "lateInMs !== undefined &&",
+    put: "false &&",
+    needs: ["test/unit/locker/yield.test.ts"],
+  },
+  "only a quorum is asked first": {
+    file: "src/locker/membership/hedging",
+    find: "deferrable === 0 ||",
+    put: "true ||",
+    needs: ["test/unit/locker/slow/hedging.test.ts"],
+  },
+
+  // How many attempts are in flight
+  "slow replies lower the limit": {
+    file: LIMIT,
+    find: "if (backlog > SLOW_PART)",
+    put: "if (false)",
+    needs: [OVERLOAD],
+  },
+  "the unused part of the limit is given up early": {
+    file: LIMIT,
+    find: "Math.min(this.value, inFlight)",
+    put: "this.value",
+    needs: [OVERLOAD],
+  },
+  "the part of the limit that is in use stays": {
+    file: LIMIT,
+    find: "Math.min(this.value, inFlight)",
+    put: "Math.min(this.value, load)",
+    needs: ["test/unit/locker/attempt-limit.test.ts"],
+  },
+  "slow commits are not taken for a backlog": {
+    file: LIMIT,
+    find: "ONSET_FACTOR * this.#onsetMs",
+    put: "0",
+    needs: [WEATHER, "700 ms"],
+  },
+  "a backlog is kept short even if late votes count": {
+    file: LIMIT,
+    find: "if (wanted < load)",
+    put: "if (false)",
+    needs: ["test/unit/locker/attempt-limit.test.ts"],
+  },
+  "a standing queue lowers the limit": {
+    file: LIMIT,
+    find: "serverDelayMs() > STANDING_QUEUE_MS",
+    put: "false",
+    needs: [OVERLOAD],
+  },
+  "without a standing queue, the limit stays modest": {
+    file: LIMIT,
+    find: "hasStandingQueue ? 1 : MODEST_LIMIT",
+    put: "1",
+    needs: [WEATHER],
+  },
+  "silence lowers the limit": {
+    file: QUEUE,
+    find: "if (metSilence)",
+    put: "if (false)",
+    needs: [OVERLOAD, "is too many"],
+  },
+  "a lasting backlog is not taken for distance": {
+    file: LIMIT,
+    find: "hasQueue ? 0 :",
+    put: "",
+    needs: [OVERLOAD],
+  },
+  "a delay that remains at the lowest limit is distance": {
+    file: LIMIT,
+    find: "|| load === MIN_LIMIT",
+    put: "",
+    needs: [WEATHER, "nor does a move"],
+  },
+  "a sudden delay is distance": { file: LIMIT, find: "isSudden ||", put: "", needs: [WEATHER, "far away"] },
+  "a limit below one means a pause": {
+    file: QUEUE,
+    find: "this.#limit.value < 1 &&",
+    put: "false &&",
+    needs: [OVERLOAD],
+  },
+  "only the quickest quorum counts towards the limit": {
+    file: "src/locker/vote/attempt",
+    find: "this.#replyCount === this.#tally.quorum",
+    put: "this.#replyCount === this.#core.endpoints.length",
+    needs: [OVERLOAD, "one slow server"],
+  },
+  "a call that has timed out doesn't look up a holder": {
+    file: ACQUIRE,
+    find: 'if (reasonOf(this.#shown) === "no-quorum") return;',
+    put: "",
+    needs: [OVERLOAD],
+  },
+  "a queued call needs time for a whole attempt": {
+    file: ACQUIRE,
+    find: "attemptQueue.isOverloaded ?",
+    put: "false ?",
+    needs: [OVERLOAD, "is blamed"],
+  },
+  "a queued call needs as much time as the last attempts": {
+    file: ACQUIRE,
+    find: "2 * attemptQueue.expectedMs",
+    put: "0",
+    needs: ["test/unit/locker/attempt-queue.test.ts"],
+  },
+
+  // What else is in flight
+  "jobs take turns": {
+    file: "src/jobs/records/job-queue",
+    find: "if (this.#freeSlots > 0)",
+    put: "if (true)",
+    needs: [WEATHER, "1,500 jobs"],
+  },
+  "renewals have a window": {
+    file: "src/locker/hold/renewer",
+    find: "#maxUnanswered = UNANSWERED.min;",
+    put: "#maxUnanswered = Infinity;",
+    needs: ["test/unit/locker/many-leases.test.ts", "bounds the number"],
+  },
+  "a silent backend gets a bounded number of requests": {
+    file: "src/locker/endpoint/circuit-breaker",
+    find: "pending < MAX_IF_SILENT ||",
+    put: "true ||",
+    needs: ["test/unit/locker/membership.test.ts", "a silent backend"],
+  },
+  "a failed release is repeated": {
+    file: "src/locker/endpoint/retry-queue",
+    find: "this.#deliveries.set(delivery.id, delivery);",
+    put: "",
+    needs: ["test/unit/locker/late-grants.test.ts"],
+  },
+  "a release in flight is not sent again": {
+    file: "src/locker/endpoint/retry-queue",
+    find: "if (this.#inFlight.has(delivery)) return;",
+    put: "",
+    needs: ["test/unit/locker/retry-queue.test.ts"],
+  },
+  "a holder probes its backends": {
+    file: "src/locker/recovery/heartbeat",
+    find: "if (!isBusy &&",
+    put: "if (false &&",
+    needs: ["test/unit/locker/heartbeat.test.ts"],
+  },
+  "a busy durable backend gets no heartbeat": {
+    file: "src/locker/recovery/heartbeat",
+    find: "if (!isBusy &&",
+    put: "if (",
+    needs: [OVERLOAD],
+  },
+
+  // Lanes
+  "a lane drops a request that nobody wants": {
+    file: "src/store/batcher",
+    find: "caller?.hasGivenUp() !== true",
+    put: "true",
+    needs: ["test/unit/backends/batcher.test.ts"],
+  },
+  "a session doesn't write for a caller who has given up": {
+    file: "src/store/session",
+    find: "if (decided?.next !== undefined) throwIfGivenUp(this.name, caller);",
+    put: "",
+    needs: ["test/unit/locker/patience.test.ts"],
+  },
+  "renewals have batches of their own": {
+    file: LANE,
+    find: "caller?.isUrgent === true ? urgent : ordinary",
+    put: "ordinary",
+    needs: [WEATHER],
+  },
+  "the lanes of a pool share their turns": {
+    file: "src/store/batches",
+    find: "batches?.connections && createTurns(batches.connections)",
+    put: "undefined",
+    needs: [WEATHER, "mysql"],
+  },
+  "a slow lane has more requests in flight": {
+    file: LANE,
+    find: "> SLOW_MS ? MAX_IF_SLOW",
+    put: "> SLOW_MS ? MAX_IN_FLIGHT",
+    needs: ["test/unit/backends/lane-backlog.test.ts"],
+  },
+  "the writes of a split batch don't hold up the next one": {
+    file: LANE,
+    find: "few(() => use(request))",
+    put: "use(request)",
+    needs: ["test/unit/backends/lane-backlog.test.ts"],
+  },
+  "a key whose write has timed out is kept apart": {
+    file: LANE,
+    find: "oneAtATime === undefined",
+    put: "true",
+    needs: ["test/unit/backends/lane-backlog.test.ts"],
+  },
+  "Redis holds a batch back in a backlog": {
+    file: "src/backends/redis/fast-path",
+    find: "!hasBacklog ||",
+    put: "true ||",
+    needs: ["test/stores/redis/held-back.test.ts"],
+  },
+
+  // Connections
+  "a pool drops a request that nobody wants": {
+    file: POOL,
+    find: "throwIfGivenUp(this.#options.server, caller);",
+    put: "",
+    needs: ["test/unit/backends/connection/pool.test.ts"],
+  },
+  "renewals get a spare connection": {
+    file: POOL,
+    find: "this.#wantsSpare = true;",
+    put: "",
+    needs: [WEATHER],
+  },
+  "renewals only get every other turn": {
+    file: POOL,
+    find: "this.#wasUrgent ? (ordinary ?? urgent) : (urgent ?? ordinary)",
+    put: "urgent ?? ordinary",
+    needs: ["test/unit/backends/connection/pool.test.ts"],
+  },
+  "a distant server gets more connections": {
+    file: POOL,
+    find: "? MAX_IF_DISTANT : 1",
+    put: "? 1 : 1",
+    needs: ["test/unit/backends/connection/pool.test.ts"],
+  },
+  "a silent connection gets a rival": {
+    file: LINK,
+    find: "this.#options.onStall();",
+    put: "",
+    needs: [WEATHER, "a dropped connection"],
+  },
+  "a connection is kept while the server works for it": {
+    file: "src/backends/connection/dialer",
+    find: "stalled.link.keepWaiting();",
+    put: ";",
+    needs: [WEATHER, "while commits stall"],
+  },
+  "one stuck server process doesn't stop a host": {
+    file: "src/backends/connection/dialer",
+    find: "!hasTried && link.owedMs",
+    put: "false && link.owedMs",
+    needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "patience follows slow replies": {
+    file: LATENCY,
+    find: "this.#waited(tookMs - excusedMs);",
+    put: "",
+    needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "patience grows when it runs out": {
+    file: LATENCY,
+    find: "this.#waited(this.patienceMs);",
+    put: "",
+    needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "a volatile server gets little patience": {
+    file: LATENCY,
+    find: "if (!this.#isVolatile)",
+    put: "if (true)",
+    needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "a volatile server gets more if its patience keeps running out": {
+    file: LATENCY,
+    find: "keepsRunningOut ?",
+    put: "false ?",
+    needs: [WEATHER, "late replies"],
+  },
+  "a blocked process adds no patience": {
+    file: LINK,
+    find: "serverMs + blockedMs",
+    put: "serverMs",
+    needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "a refused dial is followed by a pause": {
+    file: "src/backends/connection/redial-pause",
+    find: "FIRST_PAUSE_MS * 2 ** this.#failures++",
+    put: "1",
+    needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "writes check for locked rows after one has waited in vain": {
+    file: "src/backends/shared/locked-rows",
+    find: "performance.now() < this.#checksUntilMs",
+    put: "false",
+    needs: ["test/stores/postgres/one-connection.test.ts"],
+  },
 };

@@ -32,11 +32,11 @@ export const ALL_BUGS: readonly PlantedBug[] = [
     ...REQUEST_BUGS,
     ...ADDRESS_BUGS,
     ...MAINTENANCE_BUGS,
-    ...OVERLOAD_BUGS,
   }).map(([name, edits]) => ({
     name,
     edits,
   })),
+  ...Object.entries(OVERLOAD_BUGS).map(([name, edit]) => ({ name, edits: [edit] })),
   ...RETENTION_BUGS.map(({ rule, edit }) => ({ name: rule, edits: [edit] })),
   ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },

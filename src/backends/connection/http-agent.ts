@@ -4,7 +4,8 @@ import type { Socket, TcpNetConnectOpts } from "node:net";
 import { BackendError } from "../../errors/errors.js";
 import { notConnectedFault } from "../../store/backend-errors.js";
 import { reasonOf, unanswered } from "../shared/http.js";
-import { STALL_MS, type Link } from "./link.js";
+import { STALL_MS } from "./latency.js";
+import type { Link } from "./link.js";
 import { closedByServer, KEEP_ALIVE_MS } from "./sockets.js";
 
 type CreateConnection = (target: TcpNetConnectOpts, ...rest: readonly unknown[]) => Socket;

@@ -1,6 +1,7 @@
 /** Dials a server again and again while it is silent, until one of the dials gets a response. */
 import { Alarm, type Clock } from "./clock.js";
-import { STALL_MS, type Link } from "./link.js";
+import { STALL_MS } from "./latency.js";
+import type { Link } from "./link.js";
 
 export interface RaceOptions<Client> {
   readonly clock: Clock;

@@ -46,7 +46,12 @@ export function connectFaultOf(backend: string, error: unknown): BackendError {
 
 /** True if the connection is broken, or the member has lost its cluster. Another member may work. */
 export function isMemberDown(error: unknown): boolean {
-  return messageOf(error).includes("14 UNAVAILABLE");
+  return messageOf(error).includes("14 UNAVAILABLE") && !isBehind(error);
+}
+
+/** True if etcd has refused to look up a lease, because it took more than a second to apply its latest commits. */
+export function isBehind(error: unknown): boolean {
+  return messageOf(error).includes("waiting for the applied index");
 }
 
 /** True if the call changed nothing and the client has to log in again. */

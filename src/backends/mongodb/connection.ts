@@ -43,6 +43,9 @@ const NEVER_MS = 2 ** 31 - 1;
 /** A read sends two commands at once. */
 const SOCKETS_PER_READ = 2;
 
+/** A request that the server is working on has spent at least this part of its time there. */
+const SERVER_PART = 3 / 4;
+
 /** These override the user's settings. `connection/link.ts` and the dialer decide when to give up. */
 const SAFE = {
   connectTimeoutMS: 0,
@@ -57,14 +60,49 @@ const SAFE = {
   encrypter: undefined,
 };
 
-export function dialOptions(template: MongoLike, name: string): DialOptions<MongoLike> {
+interface Place {
+  readonly name: string;
+  readonly database: string;
+  readonly collection: string;
+}
+
+export function dialOptions(template: MongoLike, place: Place): DialOptions<MongoLike> {
+  const { name } = place;
   return {
     name,
+    isStillWorking: (rival, { link }) => hasWriteRunningFor(rival, place, SERVER_PART * link.owedMs),
     dial: (link) => dial(template, link),
     faultOf: (error) => notConnected(name, error),
     connectTimeout: () => connectTimeoutOf(template),
     isInOrder: false,
   };
+}
+
+/**
+ * True if a write to the collection has been running for `ms`. The server doesn't know which sockets are ours, but a write
+ * from another host that is as old as ours shows just as well that a new connection wouldn't help.
+ */
+async function hasWriteRunningFor(
+  client: MongoLike,
+  { database, collection }: Place,
+  ms: number,
+): Promise<boolean> {
+  const isOurs = [
+    { "command.update": collection },
+    { "command.insert": collection },
+    { op: "update", ns: `${database}.${collection}` },
+  ];
+  const filter = {
+    $ownOps: true,
+    active: true,
+    microsecs_running: { $gte: Math.floor(1_000 * ms) },
+    // Such a write is waiting for another transaction's document. It would keep a place from the writes of other keys.
+    writeConflicts: { $not: { $gt: 0 } },
+    prepareReadConflicts: { $not: { $gt: 0 } },
+    $or: isOurs,
+  };
+  const reply = await (client.db("admin") as Database).command({ currentOp: 1, ...filter }, {});
+  return Number(fieldOf(reply, "inprog", "length")) > 0;
 }
 
 async function dial(template: MongoLike, link: Link): Promise<MongoLike> {

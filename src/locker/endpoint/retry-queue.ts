@@ -4,7 +4,7 @@ import type { Instant, System, Timer } from "../../protocol/time.js";
 import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
 
 /** Sends one request to the backend. */
-export interface Caller {
+export interface Recipient {
   call(
     request: Delivery["request"],
     onReply: (reply: unknown) => void,
@@ -33,7 +33,7 @@ export const SINGLE_KEY_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
 
 export class RetryQueue {
   readonly #system: System;
-  readonly #endpoint: Caller;
+  readonly #endpoint: Recipient;
   readonly #deliveries = new Map<string, Delivery>();
   readonly #inFlight = new WeakSet<Delivery>();
   readonly #postponed = new Set<Timer>();
@@ -41,7 +41,7 @@ export class RetryQueue {
   #delayMs = MIN_RETRY_DELAY_MS;
   #closed = false;
 
-  constructor(system: System, endpoint: Caller) {
+  constructor(system: System, endpoint: Recipient) {
     this.#system = system;
     this.#endpoint = endpoint;
   }

@@ -1,4 +1,5 @@
 /** A lock that has no holder. It lasts until its TTL ends, or until a process that knows its owner releases it. */
+import { requestDeadlineMs } from "../../protocol/deadlines.js";
 import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
 import { checkKey } from "../../keys.js";
 import { longestExtensionMs } from "../../protocol/owner.js";
@@ -60,8 +61,9 @@ export async function confirmEverywhere(
   { core, remainingMs }: { readonly core: LockerCore; readonly remainingMs: number },
   confirm: () => Promise<ExtensionOutcome>,
 ): Promise<ExtensionOutcome> {
-  const { system, resolved, closing, maxAttemptMs } = core;
-  const untilAt = after(system.now(), Math.min(PATIENCE_IN_ATTEMPTS * maxAttemptMs, remainingMs / 3));
+  const { system, resolved, closing, clockBounds } = core;
+  const deadlineMs = requestDeadlineMs(clockBounds.maxValidityMs);
+  const untilAt = after(system.now(), Math.min(PATIENCE_IN_ATTEMPTS * deadlineMs, remainingMs / 3));
   const leftMs = (): number => Math.max(0, elapsedMs(system.now(), untilAt));
 
   for (let tries = 1; ; tries++) {
@@ -70,7 +72,7 @@ export async function confirmEverywhere(
 
     const answered = createInterruption();
     void outcome.allAnswered().then(() => answered.interrupt());
-    await sleep(system, Math.min(maxAttemptMs / 2, leftMs()), anyOf(answered, closing));
+    await sleep(system, Math.min(deadlineMs / 2, leftMs()), anyOf(answered, closing));
 
     // Such a member has just restarted, or has voted for a rival that is about to release that vote.
     const mayAcceptSoon = outcome.votes().some(({ vote }) => vote === "denied" || vote === "quarantined");

@@ -1,7 +1,7 @@
 /** Waits that can end early: at a deadline, on the caller's signal, or when the locker closes. */
 import { setMaxListeners } from "node:events";
 import { AbortedError, ClosedError } from "../../errors/errors.js";
-import { elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
+import { after, elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
 
 /** A lightweight `AbortSignal`. A locker has one for closing, and a caller's signal is wrapped in another. */
 export interface Interruption {
@@ -183,36 +183,50 @@ export const READ_MS = 1;
 /** A timer that fires later than this shows that the process was stalled, so there may be unread replies. */
 const MIN_STALL_MS = 5;
 
+export interface DeadlineOptions {
+  readonly since: Instant;
+  readonly deadlineMs: number;
+  /** Asked whenever the deadline is reached. A result of 1 or more postpones it by that many milliseconds. */
+  readonly moreMs?: (() => number) | undefined;
+}
+
 /**
  * Calls `onOver` when the deadline has passed. After a stall it first lets the process read its sockets, so that
  * healthy backends aren't blamed for our own delay.
  */
 export class Deadline {
   readonly #system: System;
-  readonly #since: Instant;
-  readonly #deadlineMs: number;
+  readonly #moreMs: DeadlineOptions["moreMs"];
   readonly #onOver: () => void;
+  #dueAt: Instant;
   #timer: Timer;
+  #isCancelled = false;
 
-  constructor(
-    system: System,
-    { since, deadlineMs }: { readonly since: Instant; readonly deadlineMs: number },
-    onOver: () => void,
-  ) {
+  constructor(system: System, { since, deadlineMs, moreMs }: DeadlineOptions, onOver: () => void) {
     this.#system = system;
-    this.#since = since;
-    this.#deadlineMs = deadlineMs;
+    this.#moreMs = moreMs;
     this.#onOver = onOver;
-    this.#timer = system.startTimer("work", deadlineMs, () => this.#pass());
+    this.#dueAt = after(since, deadlineMs);
+    this.#timer = system.startTimer("work", deadlineMs, () => this.#onTimer());
   }
 
   cancel(): void {
+    this.#isCancelled = true;
     this.#system.cancelTimer(this.#timer);
   }
 
-  #pass(): void {
-    const wasStalled = elapsedMs(this.#since, this.#system.now()) > this.#deadlineMs + MIN_STALL_MS;
-    if (wasStalled) this.#timer = this.#system.startTimer("work", READ_MS, this.#onOver);
-    else this.#onOver();
+  #onTimer(): void {
+    const wasStalled = elapsedMs(this.#dueAt, this.#system.now()) > MIN_STALL_MS;
+    if (wasStalled) this.#timer = this.#system.startTimer("work", READ_MS, () => this.#endOrPostpone());
+    else this.#endOrPostpone();
+  }
+
+  #endOrPostpone(): void {
+    const moreMs = this.#moreMs?.() ?? 0;
+    if (this.#isCancelled) return;
+    if (moreMs < 1) return this.#onOver();
+
+    this.#dueAt = after(this.#system.now(), moreMs);
+    this.#timer = this.#system.startTimer("work", moreMs, () => this.#onTimer());
   }
 }

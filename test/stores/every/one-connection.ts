@@ -36,3 +36,20 @@ export async function expectRenewalsBesideLockedRows(
   }
   for (const { error } of await blocked) checkFault(error, "BACKEND_BUSY", /locked the row/);
 }
+
+/** `stall` makes the server hold up writes, and resolves to a function that lets them go on. */
+export async function expectStalledWriteIsKept(
+  session: BackendSession,
+  proxy: TcpProxy,
+  stall: () => Promise<() => Promise<unknown>>,
+): Promise<void> {
+  await grant(session, "before");
+  const resume = await stall();
+  const before = { dials: proxy.dials, connections: proxy.connections };
+  const stalled = timed(grant(session, "stalled", { ttlMs: 15_000 }));
+
+  await eventually("a rival has connected", async () => proxy.dials > before.dials);
+  await eventually("the rival has left", async () => proxy.connections <= before.connections);
+  await resume();
+  expect((await stalled).error).toBeUndefined();
+}

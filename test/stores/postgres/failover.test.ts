@@ -1,6 +1,6 @@
 /** A server that is read-only for a while, as hosting providers do when its disk is full. */
 import { expect } from "vitest";
-import { acquire, ALICE, eventualFault, expectFault, grant, proposal } from "../../tools/kit.ts";
+import { acquire, ALICE, eventualFault, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { test } from "./kit.ts";
 
@@ -24,6 +24,7 @@ await describeWithServer("postgres", "a PostgreSQL that was read-only", () => {
     // Uses several connections, and statements with several operations.
     await Promise.all(KEYS.map((key) => expectFault(acquire(session, key), "BACKEND_READONLY")));
     await operator.query("ALTER DATABASE postgres RESET default_transaction_read_only");
+    await eventually("the pause between dials is over", () => session.peek());
     await Promise.all(KEYS.map((key) => grant(session, key)));
     const extended = { key: "held", owner: ALICE, ttlMs: 15_000, token: proposal(), mayHeal: false };
     expect((await session.extend(extended)).kind).toBe("extended");

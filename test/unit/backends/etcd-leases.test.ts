@@ -1,6 +1,7 @@
 /** The lease that etcd's counters share. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { EtcdConnection } from "../../../src/backends/etcd/connection.ts";
+import { isMemberDown } from "../../../src/backends/etcd/faults.ts";
 import { Leases } from "../../../src/backends/etcd/leases.ts";
 
 const HOUR_MS = 3_600_000;
@@ -38,4 +39,14 @@ test("callers share a request for a lease's TTL, but only until it has been sent
     await new Promise((resolve) => setImmediate(resolve));
     expect(call).toHaveBeenCalledTimes(requests);
   }
+});
+
+test("a lookup that etcd refuses because its disk is slow is repeated, and isn't taken for a broken connection", async () => {
+  const behind = new Error(
+    "14 UNAVAILABLE: etcdserver: request timed out, waiting for the applied index took too long",
+  );
+  const call = vi.fn(async () => ({ TTL: "9" })).mockRejectedValueOnce(behind);
+  const leases = new Leases({ call } as unknown as EtcdConnection, HOUR_MS);
+  expect(await leases.secondsLeft("1")).toBe(9);
+  expect(isMemberDown(behind)).toBe(false);
 });

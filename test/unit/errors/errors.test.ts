@@ -121,7 +121,7 @@ it.for([
   "an attempt that took longer than %s says why its grants don't count",
   async ([, ttlMs, stallMs]) => {
     const { stage, locker, process } = await startedStage();
-    const acquiring = locker.acquire("invoice:42", { ttlMs, waitMs: 0 });
+    const acquiring = locker.acquire("invoice:42", { ttlMs, waitMs: 1 });
     process.stall(stallMs);
 
     const error = await stage.error(acquiring);

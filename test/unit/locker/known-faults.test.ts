@@ -51,11 +51,11 @@ it.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and rel
 it("a majority that answers after the validity is refused, and what it granted is released", async () => {
   const { stage, locker, links, process } = await startedStage();
   for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
-  const trying = tryWithDetails(locker, "key", { ttlMs: 200 });
+  const acquiring = locker.acquire("key", { ttlMs: 200, waitMs: 1 });
   await stage.time.advance(6);
   // The replies arrive before the deadline's timer fires, but the process reads them too late.
   process.stall(198);
-  expect((await stage.wait(trying)).acquired).toBe(false);
+  expect(await stage.error(acquiring)).toMatchObject({ code: "NO_QUORUM" });
   await stage.time.advance(20);
   expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
 });

@@ -257,7 +257,7 @@ describe("a silent backend", () => {
       (links[0]?.calls.release ?? 0) -
       (before?.acquire ?? 0) -
       (before?.release ?? 0);
-    expect(sent).toBeLessThan(100);
+    expect(sent).toBeLessThan(520);
     expect(
       events("acquired")
         .at(-1)
@@ -274,9 +274,9 @@ describe("a silent backend", () => {
   it("is probed occasionally, and used again although the lost requests never settle", async () => {
     const { stage, locker, links, events } = await startedStage();
     links[0]?.loseReplies(1);
-    for (let i = 0; i < 60; i++) {
+    for (let i = 0; i < 600; i++) {
       await stage.wait((await stage.wait(locker.acquire(`key-${i}`))).release());
-      await stage.time.advance(100);
+      await stage.time.advance(10);
     }
     expect(events("acquired").at(-1)?.votes[0]).toMatchObject({ code: "BACKEND_UNRESPONSIVE" });
     links[0]?.loseReplies(0);

@@ -2,7 +2,11 @@ import { expect } from "vitest";
 import { acquire, expectFault, grant } from "../../../tools/kit.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { startTcpProxy } from "../../../tools/servers/tcp-proxy.ts";
-import { expectOneConnection, expectRenewalsBesideLockedRows } from "../../every/one-connection.ts";
+import {
+  expectOneConnection,
+  expectRenewalsBesideLockedRows,
+  expectStalledWriteIsKept,
+} from "../../every/one-connection.ts";
 import { test } from "./kit.ts";
 
 for (const product of ["mariadb", "mysql-8.4"] as const) {
@@ -24,6 +28,22 @@ for (const product of ["mariadb", "mysql-8.4"] as const) {
       await expectRenewalsBesideLockedRows(await ready(server), async (keys) => {
         await other.query("BEGIN");
         for (const key of keys) await other.query("SELECT 1 FROM quorum_lock WHERE k = ? FOR UPDATE", [key]);
+      });
+    });
+
+    test("keeps a connection whose write has stalled", async ({ mysqlServer, ready, pool, after }) => {
+      const server = await mysqlServer(product);
+      const proxy = await startTcpProxy({ targetPort: server.port });
+      after(() => proxy.close());
+      const session = await ready({ url: server.url.replace(`:${server.port}`, `:${proxy.port}`) });
+      const other = await pool(server).getConnection();
+      await other.query(
+        "CREATE TRIGGER stall BEFORE INSERT ON quorum_lock FOR EACH ROW DO IF(GET_LOCK('stall', 60), RELEASE_LOCK('stall'), 0)",
+      );
+
+      await expectStalledWriteIsKept(session, proxy, async () => {
+        await other.query("DO GET_LOCK('stall', 0)");
+        return () => other.query("DO RELEASE_LOCK('stall')");
       });
     });
 

@@ -1,0 +1,137 @@
+/** A server that can be busy, distant, slow to commit or paused. Hosts reach it through the real connection layer. */
+import type { Link } from "../../src/backends/connection/link.js";
+import type { PooledConnection } from "../../src/backends/connection/pool.js";
+import { memory } from "../../src/backends/memory.js";
+import type { Backend } from "../../src/store/backend.js";
+import type { VirtualTime } from "../../src/testing/index.js";
+
+/** In milliseconds. */
+export interface Weather {
+  /** How long the server works on each key of a request. Meanwhile, all other requests wait. */
+  readonly workMs?: number;
+  /** Delays each request without keeping the server busy. Default 1. */
+  readonly roundTripMs?: number;
+  /** How long a commit takes on average. Commits share a flush, and reads don't wait for it. */
+  readonly commitMs?: number;
+  /** One packet of replies in twenty is this much later. */
+  readonly lateMs?: number;
+  /** The server stands still for this long, in every ten seconds. */
+  readonly pauseMs?: number;
+}
+
+export interface Statement<T> {
+  readonly keys: number;
+  readonly commits: boolean;
+  readonly run: () => Promise<T>;
+}
+
+export interface ServerConnection extends PooledConnection {
+  request<T>(statement: Statement<T>): Promise<T>;
+  /** The server's name for this connection. */
+  readonly sessionId: string;
+  /** Asks the server whether it is working on a statement of that connection. */
+  isWorkingFor(sessionId: string): Promise<boolean>;
+}
+
+/** A commit waits for the flush that is under way, and then for its own. */
+const FLUSHES_PER_COMMIT = 1.7;
+const PAUSE_EVERY_MS = 10_000;
+const LOGIN_ROUND_TRIPS = 3;
+/** How soon a request notices that a stall has ended. */
+const RECHECK_MS = 250;
+
+/** Works on one request at a time, in the order of arrival, even if its sender has long given up. */
+export class LimitedServer {
+  readonly backend: Backend;
+  dials = 0;
+  /** The most connections that the server has had at once. It keeps an abandoned one until its statement has ended. */
+  mostConnections = 0;
+  readonly #time: VirtualTime;
+  readonly #sessions = new Map<string, { isOpen: boolean; running: number }>();
+  #weather: Weather = {};
+  #changedAtMs = 0;
+  #droppedBefore = 0;
+  #backlog: Promise<unknown> = Promise.resolve();
+
+  constructor(time: VirtualTime, name: string) {
+    this.#time = time;
+    this.backend = memory({ name, clock: time.backendClock(), newIncarnation: () => name });
+  }
+
+  setWeather(weather: Weather): void {
+    this.#weather = weather;
+    this.#changedAtMs = this.#time.trueMs();
+  }
+
+  /** Like a firewall that has forgotten the open connections: nothing that is sent on them arrives any more. */
+  dropConnections(): void {
+    this.#droppedBefore = this.dials;
+  }
+
+  async dial(link: Link, { isInOrder }: { readonly isInOrder: boolean }): Promise<ServerConnection> {
+    const number = this.dials++;
+    await this.#unpaused();
+    await this.#backlog;
+    await this.#time.sleep(LOGIN_ROUND_TRIPS * this.#roundTripMs);
+
+    const sessionId = String(number);
+    const session = { isOpen: true, running: 0 };
+    const endIfUnused = (): unknown =>
+      session.isOpen || session.running > 0 || this.#sessions.delete(sessionId);
+    this.#sessions.set(sessionId, session);
+    link.onClose(() => ((session.isOpen = false), endIfUnused()));
+    this.mostConnections = Math.max(this.mostConnections, this.#sessions.size);
+
+    let packet = { sentAtMs: -1, arrivesAtMs: 0 };
+    const send = async <T>(statement: Statement<T>): Promise<T> => {
+      if (number < this.#droppedBefore) return new Promise(() => undefined);
+      session.running++;
+      const reply = await this.#execute(statement);
+      session.running--;
+      endIfUnused();
+
+      const nowMs = this.#time.trueMs();
+      if (packet.sentAtMs !== nowMs) {
+        const lateMs = this.#time.random() < 1 / 20 ? (this.#weather.lateMs ?? 0) : 0;
+        const arrivesAtMs = Math.max(nowMs + this.#roundTripMs + lateMs, isInOrder ? packet.arrivesAtMs : 0);
+        packet = { sentAtMs: nowMs, arrivesAtMs };
+      }
+      await this.#time.sleep(packet.arrivesAtMs - nowMs);
+      return reply;
+    };
+    const request = <T>(statement: Statement<T>): Promise<T> => link.request(() => send(statement));
+    const isWorkingFor = (other: string): Promise<boolean> =>
+      request({ keys: 0, commits: false, run: async () => (this.#sessions.get(other)?.running ?? 0) > 0 });
+    return { request, sessionId, isWorkingFor };
+  }
+
+  get #roundTripMs(): number {
+    return this.#weather.roundTripMs ?? 1;
+  }
+
+  async #execute<T>({ keys, commits, run }: Statement<T>): Promise<T> {
+    await this.#unpaused();
+    if (keys > 0) {
+      this.#backlog = this.#backlog.then(() => {
+        const { workMs = 0 } = this.#weather;
+        return workMs > 0 ? this.#time.sleep(keys * workMs) : undefined;
+      });
+      await this.#backlog;
+    }
+    if (commits) await this.#flushed();
+    return run();
+  }
+
+  async #flushed(): Promise<void> {
+    while (this.#weather.commitMs === Infinity) await this.#time.sleep(RECHECK_MS);
+    const flushMs = (this.#weather.commitMs ?? 0) / FLUSHES_PER_COMMIT;
+    if (flushMs > 0) await this.#time.sleep(2 * flushMs - (this.#time.trueMs() % flushMs));
+  }
+
+  async #unpaused(): Promise<void> {
+    while (this.#weather.pauseMs === Infinity) await this.#time.sleep(RECHECK_MS);
+    const leftMs =
+      (this.#weather.pauseMs ?? 0) - ((this.#time.trueMs() - this.#changedAtMs) % PAUSE_EVERY_MS);
+    if (leftMs > 0) await this.#time.sleep(leftMs);
+  }
+}

@@ -1,0 +1,147 @@
+/** The servers are slow, but not overloaded. `nightly/overload-rules.test.ts` expects planted bugs to fail here. */
+import { describe, expect, test } from "vitest";
+import type { Weather } from "../limited-server.js";
+import type { StoreKind } from "../limited-stores.js";
+import { runOverloadWorld, type OverloadPlan } from "../overload-world.js";
+
+const DURABLE = ["postgres", "mysql", "mongodb"] as const;
+const DEPLOYMENTS: readonly { readonly store: StoreKind; readonly count: number }[] = [
+  ...DURABLE.map((store) => ({ store, count: 1 })),
+  { store: "redis", count: 1 },
+  { store: "redis", count: 3 },
+];
+/** Four calls a second, none of which waits, beside three leases of ten seconds. */
+const LIGHT: Omit<OverloadPlan, "store" | "servers"> = {
+  seed: 1,
+  hosts: 1,
+  callsPerSecond: 4,
+  waitMs: 0,
+  holderTtlMs: 10_000,
+  adaptMs: 6_000,
+  slowMs: 30_000,
+};
+const BUSY = { callsPerSecond: 40, waitMs: undefined };
+/** What a lease row would grant through a pool of ten connections, with one commit each for taking and releasing it. */
+const plainRate = (commitMs: number): number => 10 / ((2 * commitMs) / 1_000);
+
+async function run(
+  store: StoreKind,
+  weather: Weather,
+  changes: Partial<OverloadPlan> & { count?: number } = {},
+) {
+  const plan = {
+    ...LIGHT,
+    store,
+    servers: Array.from({ length: changes.count ?? 1 }, () => weather),
+    ...changes,
+  };
+  const outcome = await runOverloadWorld(plan);
+  expect(outcome.recoveredRate).toBeGreaterThan(0.9 * plan.callsPerSecond);
+  return outcome;
+}
+
+describe.each(DURABLE)("on %s", (store) => {
+  test.each<Weather>([{ commitMs: 400 }, { commitMs: 1_500 }, { roundTripMs: 150 }])(
+    "%o fails no call, and costs no lease",
+    async (weather) => {
+      const { slowRate, ...outcome } = await run(store, weather);
+      expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+      expect(slowRate).toBeGreaterThan(0.9 * LIGHT.callsPerSecond);
+    },
+  );
+
+  test.each([400, 1_500])("a busy host outdoes a plain lock while commits take %i ms", async (commitMs) => {
+    const { slowRate, lostLeases } = await run(store, { commitMs }, BUSY);
+    expect(slowRate).toBeGreaterThan(2 * plainRate(commitMs));
+    expect(lostLeases).toBe(0);
+  });
+
+  test("default leases and calls outlast commits of three seconds", async () => {
+    const { slowRate, lostLeases } = await run(
+      store,
+      { commitMs: 3_000 },
+      { ...BUSY, holderTtlMs: undefined },
+    );
+    expect(slowRate).toBeGreaterThan(plainRate(3_000));
+    expect(lostLeases).toBe(0);
+  });
+
+  test("commits of two seconds fail no call, and commits of four cost no default lease", async () => {
+    const changes = { holderTtlMs: undefined, slowMs: 90_000 };
+    expect(await run(store, { commitMs: 2_000 }, changes)).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+    expect((await run(store, { commitMs: 4_000 }, changes)).lostLeases).toBe(0);
+  });
+
+  test.each<Weather>([{ commitMs: 400 }, { roundTripMs: 150 }])(
+    "300 jobs start within 30 seconds of %o, and other calls are served",
+    async (weather) => {
+      const { jobDelaysMs, failedCalls, longestFirstWaitMs } = await run(store, weather, { jobs: 300 });
+      expect(jobDelaysMs.filter((ms) => ms < 30_000)).toHaveLength(300);
+      expect(failedCalls).toBe(0);
+      expect(longestFirstWaitMs).toBeLessThan(8_000);
+    },
+  );
+
+  test("while commits stall, a host leaves one connection behind at most, and no calls pile up", async () => {
+    const changes = { hosts: 10, callsPerSecond: 10, slowMs: 120_000 };
+    const { mostConnections, longestWaitMs } = await run(store, { commitMs: Infinity }, changes);
+    expect(mostConnections).toBeLessThanOrEqual(3 * changes.hosts);
+    // The calls on a connection that is replaced try once more.
+    expect(longestWaitMs).toBeLessThan(8_000);
+  });
+
+  test("a connection that is dropped while commits are slow is replaced before it costs a lease", async () => {
+    const outcome = await run(store, { commitMs: 1_500 }, { dropsConnections: true, holderTtlMs: undefined });
+    expect(outcome.lostLeases).toBe(0);
+    expect(outcome.slowRate).toBeGreaterThan(0.5 * LIGHT.callsPerSecond);
+  });
+});
+
+describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
+  test.each([1, 2, 3])("late replies fail no call, and cost no lease (seed %i)", async (seed) => {
+    const outcome = await run(store, { lateMs: 1_500 }, { count, seed, slowMs: 60_000 });
+    expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+  });
+
+  test("pauses of three seconds fail no call, and cost no lease", async () => {
+    expect(await run(store, { pauseMs: 3_000 }, { count })).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+  });
+
+  test("in an outage, a call without a wait fails after five seconds, and later ones after one", async () => {
+    const outcome = await run(store, { pauseMs: Infinity }, { count, callsPerSecond: 50, slowMs: 10_000 });
+    expect(outcome.longestFirstWaitMs).toBeCloseTo(5_000, -2);
+    expect(outcome.longestWaitMs).toBeLessThan(1_100);
+  });
+
+  test("in an outage, a short wait ends within two seconds", async () => {
+    const changes = { count, callsPerSecond: 100, waitMs: 500, slowMs: 5_000 };
+    const outcome = await run(store, { pauseMs: Infinity }, changes);
+    expect(Math.max(outcome.longestFirstWaitMs, outcome.longestWaitMs)).toBeLessThan(2_100);
+  });
+
+  test("a dropped connection is replaced within about a second", async () => {
+    const outcome = await run(store, {}, { count, dropsConnections: true, slowMs: 5_000 });
+    expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+    expect(outcome.longestWaitMs).toBeLessThan(1_100);
+  });
+});
+
+test("a Redis that moves far away is not taken for overloaded", async () => {
+  const { slowRate } = await run("redis", { roundTripMs: 1_500 }, BUSY);
+  expect(slowRate).toBeGreaterThan(0.9 * BUSY.callsPerSecond);
+});
+
+test("a route that grows to 700 ms doesn't throttle a host on MySQL", async () => {
+  const { slowRate } = await run("mysql", { roundTripMs: 700 }, { ...BUSY, waitMs: 10_000, slowMs: 20_000 });
+  expect(slowRate).toBeGreaterThan(0.5 * BUSY.callsPerSecond);
+});
+
+test("nor does a move stop a host that has more calls than its limit allows", async () => {
+  const changes = { callsPerSecond: 100, waitMs: 10_000, adaptMs: 40_000, slowMs: 60_000 };
+  expect((await run("redis", { roundTripMs: 1_500 }, changes)).slowRate).toBeGreaterThan(40);
+});
+
+test("1,500 jobs on a distant MySQL cost no lease", async () => {
+  const changes = { jobs: 1_500, waitMs: undefined, slowMs: 60_000 };
+  expect(await run("mysql", { roundTripMs: 150 }, changes)).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+});
