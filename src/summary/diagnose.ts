@@ -12,7 +12,7 @@ import {
 import { isAfterEviction } from "../protocol/metadata.js";
 import { wasInterrupted } from "../protocol/reconfiguration.js";
 import { canOutlastFailover } from "../protocol/renewal-delay.js";
-import { maxAttemptMs } from "../protocol/deadlines.js";
+import { isOneDurableServer, lateVoteMs, maxAttemptMs, outageMs } from "../protocol/deadlines.js";
 import { reconnectAllowanceMs } from "../protocol/bootstrap-pause.js";
 import { trustedTtlMs } from "../protocol/validity.js";
 import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
@@ -75,8 +75,15 @@ export interface CheckReport {
 /** `ttlMs` is the default TTL of a lock. */
 export type CheckedDeployment = Deployment & { readonly ttlMs?: number };
 
-/** The error of each backend's test lock, by backend name. */
-export type TestLockErrors = ReadonlyMap<string, BackendError | undefined>;
+export interface TestLock {
+  /** Why the backend cannot grant a lock. */
+  readonly error?: BackendError;
+  /** How long it took to write the lock, including the commit. */
+  readonly writeMs?: number;
+}
+
+/** By backend name. */
+export type TestLocks = ReadonlyMap<string, TestLock>;
 
 /** What is true of all backends together. The findings about a single backend depend on it too. */
 interface Overview {
@@ -96,18 +103,21 @@ interface Overview {
 }
 
 const SLOW_MS = 100;
+/** Only one write is timed, and it may have to wait for a checkpoint. */
+const SLOW_WRITE_MS = 1_000;
 /** A new process can take this long for its first connection, even to a server on the same host. */
 const SLOW_CONNECT_MS = 500;
 /** The fraction of a limit at which `check` warns. */
 const CLOSE_TO_LIMIT = 0.5;
+const CHECK_COMMITS = "check its disk, and any replica that its commits wait for";
 
 export function diagnose(
   examined: readonly BackendHealth[],
   deployment: CheckedDeployment,
-  testLockErrors: TestLockErrors,
+  testLocks: TestLocks,
 ): CheckReport {
-  const overview = overviewOf(examined, deployment, testLockErrors);
-  const backends = examined.map((each) => diagnoseBackend(each, testLockErrors.get(each.backend), overview));
+  const overview = overviewOf(examined, deployment, testLocks);
+  const backends = examined.map((each) => diagnoseBackend(each, testLocks.get(each.backend) ?? {}, overview));
   const availability = quorumFinding(overview);
   const overall = bySeverity([availability, ...diagnoseDeployment(backends, overview)]);
   return { backends, overall, availability, votes: overview.votes, quorum: overview.quorum };
@@ -128,7 +138,7 @@ export function findingsOf(
 function overviewOf(
   examined: readonly BackendHealth[],
   deployment: CheckedDeployment,
-  testLockErrors: TestLockErrors,
+  testLocks: TestLocks,
 ): Overview {
   const membership = followedMembership(examined);
   const quorum = membership === undefined ? deployment.quorum : quorumOf(membership);
@@ -137,7 +147,7 @@ function overviewOf(
   // A member that failed its test lock cannot contribute to a quorum.
   const states = examined.map((each) => stateOf(each, examined, membership));
   const votes = examined.filter(
-    (each, i) => states[i] === "voting" && canGrant(each, testLockErrors.get(each.backend)),
+    (each, i) => states[i] === "voting" && canGrant(each, testLocks.get(each.backend)?.error),
   ).length;
 
   const clocks = examined
@@ -162,7 +172,7 @@ function canGrant({ health }: BackendHealth, testLockError: BackendError | undef
 
 function diagnoseBackend(
   each: BackendHealth,
-  testLockError: BackendError | undefined,
+  { error: testLockError, writeMs }: TestLock,
   overview: Overview,
 ): BackendReport {
   const { examined, deployment, membership, states, votes, quorum, hostOffsetMs } = overview;
@@ -177,7 +187,7 @@ function diagnoseBackend(
     findings.push(...stateFindings(each, state, isInUse));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
-  findings.push(...latencyFindings(each, deployment), ...connectFindings(each, deployment));
+  findings.push(...latencyFindings(each, writeMs, deployment), ...connectFindings(each, deployment));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
   if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
@@ -210,22 +220,40 @@ function isWorthShowing({ level, topic }: Finding, testLockError: BackendError |
   return !(topic === "access" && testLockError?.code === "BACKEND_NO_PERMISSION");
 }
 
-/** An attempt that takes longer than `maxAttemptMs` can't win, whatever the TTL. */
 function latencyFindings(
-  { latencyMs, capabilities }: BackendHealth,
-  deployment: Deployment,
+  { latencyMs = 0, capabilities }: BackendHealth,
+  writeMs: number | undefined = 0,
+  deployment: CheckedDeployment,
 ): readonly CheckFinding[] {
-  if (latencyMs === undefined || latencyMs < SLOW_MS) return [];
+  const isWriteSlow = writeMs >= SLOW_WRITE_MS + latencyMs;
+  if (latencyMs < SLOW_MS && !isWriteSlow) return [];
 
-  const text = `takes ${formatMs(latencyMs)} to respond`;
-  const limitMs = maxAttemptMs(deployment.maxValidityMs);
-  const voteMs = latencyMs * Math.max(1, capabilities.acquireRoundTrips);
+  const text = isWriteSlow
+    ? `takes ${formatMs(writeMs)} to write`
+    : `takes ${formatMs(latencyMs)} to respond`;
+  const readsMs = latencyMs * Math.max(0, capabilities.acquireRoundTrips - 1);
+  const voteMs = readsMs + (isWriteSlow ? writeMs : latencyMs);
+  const { limitMs, rule } = voteLimit(capabilities, deployment);
   if (voteMs < CLOSE_TO_LIMIT * limitMs)
-    return [warning("connection", text, "check its load and the network")];
+    return [warning("connection", text, isWriteSlow ? CHECK_COMMITS : "check its load and the network")];
 
-  const consequence = `${text}, so a vote takes about ${formatMs(voteMs)}, and only counts if it arrives within ${formatMs(limitMs)}`;
-  const remedy = "use a closer or less busy server, or bypass the queue of a connection pooler";
+  const consequence = `${text}, so a vote takes about ${formatMs(voteMs)}, and ${rule} ${formatMs(limitMs)}`;
+  const remedy = isWriteSlow
+    ? CHECK_COMMITS
+    : "use a closer or less busy server, or bypass the queue of a connection pooler";
   return [(voteMs < limitMs ? warning : problem)("connection", consequence, remedy)];
+}
+
+/** On one durable server, a vote counts for longer than a call without a wait allows for it. */
+function voteLimit(
+  capabilities: BackendHealth["capabilities"],
+  { backends, maxValidityMs, ttlMs = maxValidityMs }: CheckedDeployment,
+): { readonly limitMs: number; readonly rule: string } {
+  const listed = Array.from({ length: backends }, () => ({ capabilities }));
+  const lateMs = lateVoteMs(listed, { ttlMs, isRenewed: true });
+  const limitMs = Math.max(maxAttemptMs(maxValidityMs), Math.min(lateMs, outageMs(maxValidityMs)));
+  const rule = isOneDurableServer(listed) ? "locking stops at about" : "only counts if it arrives within";
+  return { limitMs, rule };
 }
 
 function connectFindings(
