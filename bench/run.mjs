@@ -21,6 +21,7 @@ import { peers, peersOverNetwork } from "./cases/peers.mjs";
 import { protocol } from "./cases/protocol.mjs";
 import { stores, storesOverNetwork } from "./cases/stores.mjs";
 import { waiting } from "./cases/waiting.mjs";
+import { weather } from "./cases/weather.mjs";
 import { createTools } from "./tools.mjs";
 
 const CASES = {
@@ -31,6 +32,7 @@ const CASES = {
   stores,
   storesOverNetwork,
   overload,
+  weather,
   operations,
   leases,
   jobs,

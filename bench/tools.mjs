@@ -19,6 +19,7 @@ export async function createTools({ quick }) {
   const harness = compile("test/tools/servers");
   const { startServer } = await import(new URL("start-server.js", harness).href);
   const { startRedises } = await import(new URL("start-redis.js", harness).href);
+  const { startPgbouncer } = await import(new URL("start-pgbouncer.js", harness).href);
   const { startTcpProxy } = await import(new URL("tcp-proxy.js", harness).href);
   /** @type {(() => unknown)[]} */
   const closes = [];
@@ -44,6 +45,13 @@ export async function createTools({ quick }) {
       closes.push(() => server.stop());
       versions.add(`${name.replace(/-[\d.]+$/, "")} ${server.version}`);
       return server;
+    },
+
+    /** PgBouncer, in transaction mode. */
+    async startPgbouncer({ port }, options) {
+      const pooler = await startPgbouncer(port, options);
+      closes.push(() => pooler.stop());
+      return pooler;
     },
 
     /** A proxy that adds latency to a server. */

@@ -29,6 +29,7 @@ const PATTERNS = {
   // The first keeps both cores busy, and the second measures rates.
   volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
+  weather: /^test\/stores\/nightly\/slow-commits\./,
   adapters: /^test\/stores\/nightly\//,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,

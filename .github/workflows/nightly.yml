@@ -15,6 +15,7 @@ jobs:
           - faults
           - volume
           - fleet
+          - weather
           - adapters
           - stores
           - patroni

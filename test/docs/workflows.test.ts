@@ -35,6 +35,7 @@ const PROGRAMS: Readonly<Record<string, Source>> = {
   cp: "image",
   dpkg: "image",
   find: "image",
+  cc: "image",
   git: "image",
   npm: "image",
   nsenter: "image",

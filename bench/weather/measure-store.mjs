@@ -1,0 +1,157 @@
+/**
+ * Runs the same application on quorum-lock and on a plain lock, at the same time, in each condition. Each lock has a server
+ * of its own, since on some stores one client's flushes hold up all others. See `on-slow-disk.mjs`, which starts this.
+ */
+import { renameSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { openLocker } from "../../dist/lib/config/index.js";
+import { createTools } from "../tools.mjs";
+import { CONDITIONS, STORES } from "./catalog.mjs";
+import { startRoute } from "./route.mjs";
+
+const CALLERS = 50;
+/** Each caller pauses for about this long between its locks. */
+const THINK_MS = 1_000;
+const TRY_EVERY_MS = 500;
+const LEASES = 3;
+const RIVALS = 3;
+/** The default size of a pool in pg and mysql2. */
+const PLAIN_CONNECTIONS = 10;
+const CALM_MS = 2_000;
+/** The rates are those of the last part of a condition, once both locks have had time to adapt. */
+const MEASURED_PART = 2 / 3;
+const PAUSE_EVERY_MS = 8_000;
+
+const { store: storeName, conditions, forMs, leaseMs, delayFile } = JSON.parse(process.argv[2]);
+const store = STORES[storeName];
+const tools = await createTools({ quick: false });
+let keys = 0;
+// Servers don't keep a process alive, so it could end while it waits for one to stop.
+setInterval(() => undefined, 1_000);
+
+try {
+  const servers = await Promise.all([startServer(), startServer()]);
+  const outcomes = [];
+  for (const name of conditions) outcomes.push(await tools.scope(() => measure(servers, CONDITIONS[name])));
+  console.log(JSON.stringify({ outcomes, versions: [...tools.versions] }));
+} finally {
+  await tools.close();
+}
+process.exit();
+
+async function startServer() {
+  if (store.server === undefined) return (await tools.startRedises(1))[0];
+  const server = await tools.startServer(store.server);
+  if (store.isPooled !== true) return server;
+
+  const { url } = await tools.startPgbouncer(server, { poolSize: 2 * PLAIN_CONNECTIONS });
+  return { url, freeze: () => server.freeze(), thaw: () => server.thaw() };
+}
+
+async function measure(servers, condition) {
+  const routes = await Promise.all(servers.map(({ url }) => startRoute(url, tools)));
+  const [locker, ...rivals] = await openLockers(routes[0].url, 1 + RIVALS);
+  const [plainCycle] = Object.values(
+    await store.plain(routes[1].url, { after: tools.after, atOnce: PLAIN_CONNECTIONS }),
+  );
+  const hold = () => locker.acquire(newKey(), { ttlMs: leaseMs, keepAlive: true });
+  const leases = await Promise.all(Array.from({ length: LEASES }, hold));
+
+  const run = { isOver: false, ours: 0, plain: 0, failedCalls: 0, handOvers: 0, overlaps: 0 };
+  const ourCycle = (key, options = {}) => locker.withLock(key, options, () => undefined);
+  const countFailure = () => run.failedCalls++;
+  for (let i = 0; i < CALLERS; i++) {
+    void repeat(run, THINK_MS, () => ourCycle(newKey()).then(() => run.ours++, countFailure));
+    // A plain lock that fails shows in its rate.
+    void repeat(run, THINK_MS, () =>
+      plainCycle(newKey()).then(
+        () => run.plain++,
+        () => undefined,
+      ),
+    );
+  }
+  void repeat(run, TRY_EVERY_MS, () => void ourCycle(newKey(), { waitMs: 0 }).catch(countFailure));
+  compete(run, rivals);
+
+  await sleep(CALM_MS);
+  const weather = endure(condition, { servers, routes });
+  await sleep((1 - MEASURED_PART) * forMs);
+  Object.assign(run, { ours: 0, plain: 0, handOvers: 0 });
+  await sleep(MEASURED_PART * forMs);
+
+  const { isOver: _, ours, plain, ...counts } = run;
+  const lostLeases = leases.filter(({ signal }) => signal.aborted).length;
+  run.isOver = true;
+  await weather;
+  // The calls in flight end quickly now, and would otherwise fail with their clients.
+  await sleep(CALM_MS);
+  const seconds = (MEASURED_PART * forMs) / 1_000;
+  return { ours: ours / seconds, plain: plain / seconds, ...counts, lostLeases };
+}
+
+async function openLockers(url, count) {
+  const lockers = [];
+  while (lockers.length < count) {
+    // These hosts share a process, and each could otherwise start a renewal thread in it.
+    const locker = await openLocker({
+      backends: [url.href + (store.query ?? "")],
+      file: false,
+      maxBlockMs: 0,
+    });
+    tools.after(() => locker.close());
+    // Failed calls and lost leases are counted instead.
+    locker.on("warning", () => undefined);
+    await locker.withLock(newKey(), () => undefined);
+    lockers.push(locker);
+  }
+  return lockers;
+}
+
+/** Each host asks for the same key again as soon as it has released it. */
+function compete(run, hosts) {
+  const key = newKey();
+  let holders = 0;
+  const job = async () => {
+    run.handOvers++;
+    if (++holders > 1) run.overlaps++;
+    await sleep(100);
+    holders--;
+  };
+  // A host that doesn't get its turn shows in the hand-overs.
+  for (const host of hosts) void repeat(run, 10, () => host.withLock(key, job).catch(() => undefined));
+}
+
+async function repeat(run, aboutEveryMs, step) {
+  for (;;) {
+    await sleep(aboutEveryMs * (0.5 + Math.random()));
+    if (run.isOver) return;
+    await step();
+  }
+}
+
+/** Applies the condition for its time, and then ends it. */
+async function endure({ commitMs = 0, roundTripMs = 0, lateMs = 0, pauseMs = 0 }, { servers, routes }) {
+  const ended = sleep(forMs);
+  setFlushMs(commitMs / (store.flushes ?? 1));
+  for (const route of routes) Object.assign(route, { roundTripMs, lateMs });
+
+  for (let leftMs = pauseMs > 0 ? forMs : 0; leftMs >= PAUSE_EVERY_MS; leftMs -= PAUSE_EVERY_MS) {
+    await Promise.all(servers.map((server) => server.freeze()));
+    await sleep(pauseMs);
+    await Promise.all(servers.map((server) => server.thaw()));
+    await sleep(PAUSE_EVERY_MS - pauseMs);
+  }
+
+  await ended;
+  setFlushMs(0);
+  for (const route of routes) Object.assign(route, { roundTripMs: 0, lateMs: 0 });
+}
+
+function setFlushMs(ms) {
+  writeFileSync(`${delayFile}.new`, String(Math.round(ms)));
+  renameSync(`${delayFile}.new`, delayFile);
+}
+
+function newKey() {
+  return `order-${keys++}`;
+}

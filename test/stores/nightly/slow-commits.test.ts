@@ -1,0 +1,25 @@
+/** Every store with a disk keeps locking while its commits are slow. `bench/weather` describes the load. */
+import { expect, test } from "vitest";
+import { STORES } from "../../../bench/weather/catalog.mjs";
+import { measureOnSlowDisk } from "../../../bench/weather/on-slow-disk.mjs";
+import { hasPrograms } from "../../tools/servers/has-programs.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+
+for (const [store, how] of Object.entries(STORES)) {
+  if (!("server" in how)) continue;
+  // etcd stops serving while it flushes each deletion. With commits of 1.5 s, no lock works on it for long.
+  const condition = store === "etcd" ? "commits of 400 ms" : "commits of 1.5 s";
+  await describeWithServer(how.server, store, () => {
+    test.runIf(hasPrograms("cc"))(`keeps up with a plain lock under ${condition}`, async () => {
+      const { outcomes } = await measureOnSlowDisk({
+        store,
+        conditions: [condition],
+        forMs: 36_000,
+      });
+      const [{ ours, plain, lostLeases, handOvers, overlaps } = expect.fail()] = outcomes;
+      expect(ours).toBeGreaterThan(0.4 * plain);
+      expect(handOvers).toBeGreaterThan(0);
+      expect({ lostLeases, overlaps }).toEqual({ lostLeases: 0, overlaps: 0 });
+    });
+  });
+}
