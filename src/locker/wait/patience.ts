@@ -10,9 +10,9 @@ import type { AttemptQueue } from "./attempt-queue.js";
 
 /**
  * During an outage, a call still gets this long, since the backends may just have returned. It is a little longer than a
- * request waits for a dial, because that error says more than a timeout.
+ * request waits for the redial pause and the dial, because the dial's error says more than a timeout.
  */
-const DURING_OUTAGE_MS = 1_050;
+const DURING_OUTAGE_MS = 1_200;
 /** A timer that is this late shows that the process was blocked, so the silence may have been its own. */
 const BLOCKED_MS = 250;
 

@@ -83,11 +83,16 @@ describe.each(DURABLE)("on %s", (store) => {
   );
 
   test("while commits stall, a host leaves one connection behind at most, and no calls pile up", async () => {
-    const changes = { hosts: 10, callsPerSecond: 10, slowMs: 120_000 };
-    const { mostConnections, longestWaitMs } = await run(store, { commitMs: Infinity }, changes);
+    const changes = { hosts: 10, callsPerSecond: 10, adaptMs: 20_000, slowMs: 120_000 };
+    const { mostConnections, longestFirstWaitMs, longestWaitMs } = await run(
+      store,
+      { commitMs: Infinity },
+      changes,
+    );
     expect(mostConnections).toBeLessThanOrEqual(3 * changes.hosts);
-    // The calls on a connection that is replaced try once more.
-    expect(longestWaitMs).toBeLessThan(8_000);
+    expect(longestFirstWaitMs).toBeLessThan(5_500);
+    // When the stall ends, the calls that are waiting stay for their turn.
+    expect(longestWaitMs).toBeLessThan(15_000);
   });
 
   test("a connection that is dropped while commits are slow is replaced before it costs a lease", async () => {
@@ -110,7 +115,7 @@ describe.each(DEPLOYMENTS)("on $count of $store", ({ store, count }) => {
   test("in an outage, a call without a wait fails after five seconds, and later ones after one", async () => {
     const outcome = await run(store, { pauseMs: Infinity }, { count, callsPerSecond: 50, slowMs: 10_000 });
     expect(outcome.longestFirstWaitMs).toBeCloseTo(5_000, -2);
-    expect(outcome.longestWaitMs).toBeLessThan(1_100);
+    expect(outcome.longestWaitMs).toBeLessThan(1_250);
   });
 
   test("in an outage, a short wait ends within two seconds", async () => {
