@@ -30,6 +30,9 @@ export function messageOf(error: unknown): string {
 }
 
 const MAX_CAUSES = 8;
+/** How many errors of an `AggregateError` are shown, and how many levels of them. */
+const MAX_AGGREGATED = 3;
+const MAX_NESTING = 2;
 /** Keeps the cost of redacting bounded. */
 const MAX_MESSAGE_LENGTH = 4_000;
 
@@ -50,10 +53,33 @@ export function causeChainOf(error: unknown): readonly unknown[] {
 
 /** The messages of a user's error and its causes, without credentials: "fetch failed: connect ECONNREFUSED". */
 export function describeError(error: unknown): string {
-  const text = causeChainOf(error)
-    .map((each, _, chain) => withoutQuotedInputs(messageOf(each), chain))
+  return textWithoutPasswords(chainText(error, MAX_NESTING).slice(0, MAX_MESSAGE_LENGTH));
+}
+
+function chainText(error: unknown, nesting: number): string {
+  return causeChainOf(error)
+    .map(
+      (each, _, chain) => aggregateText(each, chain, nesting) ?? withoutQuotedInputs(messageOf(each), chain),
+    )
     .reduce((described, message) => (described.includes(message) ? described : `${described}: ${message}`));
-  return textWithoutPasswords(text.slice(0, MAX_MESSAGE_LENGTH));
+}
+
+/** Such as "5 charges failed: 503; card declined; ECONNRESET; and 1 more". Undefined for any other kind of error. */
+function aggregateText(error: unknown, chain: readonly unknown[], nesting: number): string | undefined {
+  try {
+    if (!(error instanceof AggregateError)) return undefined;
+    const own = withoutQuotedInputs(error.message.trim(), chain);
+    const first: readonly unknown[] = nesting === 0 ? [] : error.errors.slice(0, MAX_AGGREGATED);
+    if (first.length === 0) return own || error.name;
+
+    const texts = new Set(first.map((each) => chainText(each, nesting - 1)));
+    const more = error.errors.length - first.length;
+    const causes = [...texts, ...(more > 0 ? [`and ${more} more`] : [])].join("; ");
+    return own === "" ? causes : `${own}: ${causes}`;
+  } catch {
+    // `errors` is not a list, or a getter threw. The error's own message is still worth reporting.
+    return undefined;
+  }
 }
 
 /** The stack traces of a user's error and its causes, without credentials. Undefined if it has none. */
@@ -64,7 +90,7 @@ export function describeStack(error: unknown): string | undefined {
       .map((each, _, chain) => {
         const message = messageOf(each);
         const stack = each instanceof Error ? String(each.stack) : message;
-        const shown = withoutQuotedInputs(message, chain);
+        const shown = aggregateText(each, chain, MAX_NESTING) ?? withoutQuotedInputs(message, chain);
         // An AggregateError has its details outside of its stack, and Knex rewrites a message after the stack was captured.
         const text = stack.includes(message)
           ? stack.replace(message, () => shown)

@@ -2,7 +2,7 @@
 import { exec, execFile, execFileSync, execSync } from "node:child_process";
 import { promisify } from "node:util";
 import { DrizzleQueryError } from "drizzle-orm/errors";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { describeError, describeStack } from "../../../src/errors/errors.js";
 import { startedStage } from "../locker/stage.js";
 
@@ -115,4 +115,31 @@ it.each([
   const before = process.cpuUsage();
   describeError(error);
   expect(process.cpuUsage(before).user / 1_000).toBeLessThan(1_000);
+});
+
+describe("an AggregateError", () => {
+  const errorsOf = (...messages: string[]): Error[] => messages.map((message) => new Error(message));
+
+  it("shows its first causes, each of them once", () => {
+    const error = new AggregateError(errorsOf("503", "503", "card declined", "a", "b"), "5 charges failed");
+    expect(describeError(error)).toBe("5 charges failed: 503; card declined; and 2 more");
+    expect(describeStack(error)).toMatch(
+      /^AggregateError: 5 charges failed: 503; card declined; and 2 more\n +at /,
+    );
+  });
+
+  it("shows them as the cause of another error, with their own causes", () => {
+    const refused = new AggregateError(errorsOf("ECONNREFUSED ::1", "ECONNREFUSED 127.0.0.1"));
+    const error = new AggregateError([new Error("fetch failed", { cause: refused })], "billing failed");
+    expect(describeError(error)).toBe(
+      "billing failed: fetch failed: ECONNREFUSED ::1; ECONNREFUSED 127.0.0.1",
+    );
+  });
+
+  it("hides their secrets, and may contain itself", () => {
+    const error = new AggregateError(errorsOf("cannot reach postgres://app:hunter2@db/app"), "failed");
+    error.errors.push(error);
+    expect(describeError(error)).toContain("cannot reach");
+    expect(describeError(error)).not.toContain("hunter2");
+  });
 });
