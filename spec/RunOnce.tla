@@ -5,49 +5,51 @@
 
    Due, retried and requested attempts take the same steps, and differ only in what they claim.  A "time" below stands
    for any of these claims, each of which only grows: a scheduled time with the number of its attempt, or the revision
-   of a request.  Withdrawals, periods, pauses and membership changes are left to the simulation.                  *)
+   of a request.  Withdrawals, periods, pauses and membership changes are left to the simulation.
+
+   A read may be stale.  A write is a compare-and-swap, so it sees what the server really has.                     *)
 EXTENDS Protocol, TLC
 CONSTANTS Server, Host,
           Scheduled,    \* scheduled times, all above 1, which is the run before them
           IfUnknown,    \* "run" or "skip"
-          LosesData       \* TRUE: servers lose data at any time
+          ReadsStale,   \* TRUE: any read may be stale
+          LosesData     \* TRUE: servers lose data at any time
 VARIABLES claim,        \* the claim in each server's copy of the job record; 0 for none
           intact,       \* the servers that have lost nothing
           holder,
           at, step,     \* hosts: the scheduled time, and how far they are
-          keeps,        \* TRUE if the holder has kept the lock since its previous attempt
           answers,
-          acks,         \* hosts: the servers that have merged their claim
-          merges,       \* writes in flight: claim and server
+          acks,         \* hosts: the servers that have accepted their claim
+          merges,       \* writes in flight: claim, host and server
           starts        \* how often each time has started
-vars == <<claim, intact, holder, at, step, answers, acks, merges, starts, keeps>>
+vars == <<claim, intact, holder, at, step, answers, acks, merges, starts>>
 
 Nothing == [s \in Server |-> "none"]
 Init == /\ claim = [s \in Server |-> 1] /\ intact = Server /\ holder = Nobody /\ at \in [Host -> Scheduled]
         /\ step = [h \in Host |-> "waits"] /\ answers = [h \in Host |-> Nothing]
-        /\ acks = [h \in Host |-> {}] /\ merges = {} /\ starts = [t \in Scheduled |-> 0] /\ keeps = FALSE
+        /\ acks = [h \in Host |-> {}] /\ merges = {} /\ starts = [t \in Scheduled |-> 0]
 
 \* World: a host wins the lock.
 Win(h) == /\ holder = Nobody /\ step[h] = "waits" /\ holder' = h /\ step' = [step EXCEPT ![h] = "reads"]
-          /\ answers' = IF Rule("the last run is read under the lock") THEN [answers EXCEPT ![h] = Nothing] ELSE answers
+          /\ answers' = [answers EXCEPT ![h] = Nothing]
           /\ UNCHANGED <<claim, intact, at, acks, merges, starts>>
 \* World: the lock expires, is released, or is deleted by an operator.
-LockEnds == holder # Nobody /\ holder' = Nobody
-            /\ keeps' = (keeps /\ ~Rule("only a host that kept its lock knows what has run"))
-            /\ UNCHANGED <<claim, intact, at, step, answers, acks, merges, starts>>
+LockEnds == holder # Nobody /\ holder' = Nobody /\ UNCHANGED <<claim, intact, at, step, answers, acks, merges, starts>>
 
 \* src/jobs/rules/last-run.ts lastRunAnswer
-LastRunAnswer(s, time) == IF claim[s] >= time THEN "done"
-                          ELSE IF s \in intact \/ ~Rule("a data loss is dated") THEN "due" ELSE "unknown"
+LastRunAnswer(s, shown, time) == IF shown >= time THEN "done"
+                                 ELSE IF s \in intact \/ ~Rule("a data loss is dated") THEN "due" ELSE "unknown"
 
+(* A stale read shows the claim of the run before. *)
 \* src/jobs/records/job-store.ts readJob
 ReadJob(h, s) ==
-  /\ step[h] = "reads" \/ (step[h] = "waits" /\ ~Rule("the last run is read under the lock"))
-  /\ answers[h][s] = "none" /\ answers' = [answers EXCEPT ![h][s] = LastRunAnswer(s, at[h])]
+  /\ step[h] = "reads" /\ answers[h][s] = "none"
+  /\ \E shown \in {claim[s]} \cup (IF ReadsStale THEN {1} ELSE {}) :
+       answers' = [answers EXCEPT ![h][s] = LastRunAnswer(s, shown, at[h])]
   /\ UNCHANGED <<claim, intact, holder, at, step, acks, merges, starts>>
 
 \* src/jobs/records/job-store.ts writeJob
-WriteJob(time) == merges' = merges \cup {<<time, s>> : s \in Server}
+WriteJob(h) == merges' = merges \cup {<<at[h], h, s>> : s \in Server}
 
 (* A server that has not answered may turn out to be a fault. *)
 \* src/jobs/run/start.ts claimRun
@@ -57,16 +59,21 @@ ClaimRun(h) ==
        LET verdict == TallyLastRun(given, "scheduled", Majority(Server)) IN
        /\ verdict \in {"done", "due", "unknown", "inconclusive"}
        /\ IF holder # h THEN step' = [step EXCEPT ![h] = "waits"] /\ UNCHANGED merges
-          ELSE IF verdict = "done" \/ (verdict # "due" /\ IfUnknown = "skip" /\ ~keeps)
+          ELSE IF verdict = "done" \/ (verdict # "due" /\ IfUnknown = "skip")
                THEN step' = [step EXCEPT ![h] = "done"] /\ UNCHANGED merges
-          ELSE step' = [step EXCEPT ![h] = "claims"] /\ WriteJob(at[h])
+          ELSE step' = [step EXCEPT ![h] = "claims"] /\ WriteJob(h)
   /\ UNCHANGED <<claim, intact, holder, at, acks, starts>>
+
+(* The host's read showed no claim for its time.  The code also refuses a claim for lesser reasons, which only adds a
+   way to start over. *)
+\* src/jobs/rules/start-rules.ts refutesClaim
+RefutesClaim(s, time) == Rule("a server refuses a claim that missed another") /\ claim[s] >= time
 
 (* The host that waits for the write may or may not get the reply. *)
 \* src/jobs/rules/job-record.ts mergeJobs
-MergeJobs(time, s) ==
-  /\ <<time, s>> \in merges /\ claim' = [claim EXCEPT ![s] = Higher(@, time)]
-  /\ acks' = [h \in Host |-> IF step[h] = "claims" /\ at[h] = time THEN acks[h] \cup {s} ELSE acks[h]]
+MergeJobs(time, h, s) ==
+  /\ <<time, h, s>> \in merges /\ ~RefutesClaim(s, time) /\ claim' = [claim EXCEPT ![s] = Higher(@, time)]
+  /\ acks' = [acks EXCEPT ![h] = IF step[h] = "claims" /\ at[h] = time THEN @ \cup {s} ELSE @]
   /\ <<claim', acks'>> # <<claim, acks>> /\ UNCHANGED <<intact, holder, at, step, answers, merges, starts>>
 
 (* Any host may copy a claim to the other servers at any time, without the lock. *)
@@ -78,28 +85,24 @@ WriteBack(from, to) == /\ LosesData /\ claim[from] > claim[to] /\ claim' = [clai
 StartJob(h) == /\ step[h] = "claims" /\ Cardinality(acks[h]) >= Majority(Server)
                /\ step' = [step EXCEPT ![h] = IF holder = h THEN "runs" ELSE "done"]
                /\ acks' = [acks EXCEPT ![h] = {}]
-               /\ starts' = IF holder = h \/ ~Rule("the lease is checked after the record")
-                            THEN [starts EXCEPT ![at[h]] = @ + 1] ELSE starts
+               /\ starts' = IF holder = h THEN [starts EXCEPT ![at[h]] = @ + 1] ELSE starts
                /\ UNCHANGED <<claim, intact, holder, at, answers, merges>>
 
-(* The attempt has failed.  A host that has kept the lock knows that nobody else has run the job since, so it goes on
-   even if the servers can't tell.  Otherwise it competes for the retry like any other host. *)
-\* src/jobs/run/attempts.ts retryOf
+(* The attempt has failed.  Its host releases the lock, and competes for the retry like any other host. *)
+\* src/jobs/run/run-once.ts retryOf
 Retry(h) == /\ step[h] = "runs" /\ at[h] + 1 \in Scheduled /\ at' = [at EXCEPT ![h] = @ + 1]
-            /\ step' = [step EXCEPT ![h] = IF holder = h THEN "reads" ELSE "waits"]
-            /\ keeps' = (keeps \/ holder = h) /\ UNCHANGED <<claim, intact, holder, answers, acks, merges, starts>>
+            /\ step' = [step EXCEPT ![h] = "waits"] /\ holder' = IF holder = h THEN Nobody ELSE holder
+            /\ UNCHANGED <<claim, intact, answers, acks, merges, starts>>
 
 \* World: a server restarts empty, or from an old snapshot.
 LoseData(s) == /\ LosesData /\ (\E older \in {0, 1} : claim' = [claim EXCEPT ![s] = older]) /\ intact' = intact \ {s}
              /\ UNCHANGED <<holder, at, step, answers, acks, merges, starts>>
 
-Next == \/ /\ \/ \E h \in Host : Win(h) \/ ClaimRun(h) \/ StartJob(h)
-              \/ \E h \in Host, s \in Server : ReadJob(h, s)
-              \/ \E m \in merges : MergeJobs(m[1], m[2])
-              \/ \E s, other \in Server : WriteBack(s, other)
-              \/ \E s \in Server : LoseData(s)
-           /\ UNCHANGED keeps
-        \/ \E h \in Host : Retry(h)
+Next == \/ \E h \in Host : Win(h) \/ ClaimRun(h) \/ StartJob(h) \/ Retry(h)
+        \/ \E h \in Host, s \in Server : ReadJob(h, s)
+        \/ \E m \in merges : MergeJobs(m[1], m[2], m[3])
+        \/ \E s, other \in Server : WriteBack(s, other)
+        \/ \E s \in Server : LoseData(s)
         \/ LockEnds
 Spec == Init /\ [][Next]_vars
 

@@ -32,7 +32,7 @@ export const EXIT = {
     code: 75,
     brief: "held",
     meaning:
-      "the lock was still held when --wait ran out; the command was not started. For jobs --run: the job is running or already requested",
+      "the lock was still held, or the job's retry was not due yet, when --wait ran out; the command was not started. For jobs --run: the job is running or already requested",
   },
   lost: {
     code: 76,
@@ -57,7 +57,7 @@ export const EXIT_RULES: readonly { readonly codes: string; readonly meaning: st
   { codes: "0-255", meaning: "run: the exit code of the command" },
   {
     codes: "128+n",
-    meaning: "signal n terminated the command, or interrupted the wait for the lock (130: Ctrl-C)",
+    meaning: "signal n terminated the command, or interrupted a job or the wait for the lock (130: Ctrl-C)",
   },
 ];
 

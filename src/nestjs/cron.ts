@@ -45,6 +45,7 @@ const OPTIONS = optionNames<CronOptions>({
   waitForCompletion: true,
   catchUpMs: true,
   retries: true,
+  retryDelayMs: true,
   timeoutMs: true,
   ifUnknown: true,
   ttlMs: true,
@@ -69,7 +70,7 @@ const OPTIONS = optionNames<CronOptions>({
  *
  * @Injectable()
  * export class Reports {
- *   @Cron("0 3 * * *", { name: "nightly-report", timeZone: "Europe/Berlin", retries: 3 })
+ *   @Cron("0 3 * * *", { name: "nightly-report", timeZone: "Europe/Berlin" })
  *   write(run: ScheduledRun): void {
  *     console.log(`report for ${run.scheduledAt.toISOString()}`);
  *   }

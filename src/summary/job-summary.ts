@@ -3,7 +3,6 @@
  * dashboard all use this, so they agree. All strings are printable.
  */
 import { formatMs } from "../config/duration.js";
-import { INTERRUPTED_REASON } from "../jobs/run/run-tracker.js";
 import type { JobProblem, JobReport, RunReport } from "../jobs/records/job-report.js";
 import { MAX_RUNS } from "../jobs/rules/job-record.js";
 import { ageText, keyText, printable, roughMs, timeText } from "./text.js";
@@ -25,7 +24,7 @@ export interface JobRow {
   /** When the last run started, such as "7h ago". */
   readonly lastRun: string;
   readonly host: string;
-  /** Such as "in 16h", "3m late" or "paused 2d ago". */
+  /** Such as "in 16h", "retry in 5m", "3m late" or "paused 2d ago". */
   readonly nextRun: string;
   /** Oldest first. */
   readonly recentRuns: readonly Outcome[];
@@ -60,8 +59,8 @@ export const OUTCOMES: Readonly<Record<RunReport["outcome"], Outcome>> = {
   interrupted: { mark: "I", text: "interrupted", tone: "bad" },
   skipped: { mark: "S", text: "skipped", tone: "doubtful" },
   running: { mark: "R", text: "running", tone: "active" },
-  retrying: { mark: "R", text: "retrying", tone: "doubtful" },
 };
+const STATES = { ...OUTCOMES, retrying: { text: "retrying", tone: "doubtful" } } as const;
 
 /** The most serious first. The first three stop all later runs. */
 const PROBLEMS: readonly JobProblem[] = ["hung", "blocked", "overdue", "failed", "skipped", "corrupt"];
@@ -117,12 +116,13 @@ export function statusOfCounts({ total, unhealthy, paused }: JobCounts): Status 
 
 /** The labelled facts at the top of a job's details. */
 export function jobFacts(job: JobReport): readonly (readonly [label: string, text: string])[] {
-  const { cron, timeZone = "", nextRunAt, succeededAt, lastFailure } = job;
+  const { cron, timeZone = "", nextRunAt, retryAt, succeededAt, lastFailure } = job;
   const past = (moment: Date): string => `${timeText(moment)} (${ageText(moment)} ago)`;
   const schedule = cron === undefined ? "set by an external scheduler" : printable(`${cron} (${timeZone})`);
 
   const facts: (readonly [string, string])[] = [["Schedule", schedule]];
-  if (nextRunAt !== undefined) facts.push(["Next run", `${timeText(nextRunAt)} (${nextRunText(job)})`]);
+  if (retryAt !== undefined) facts.push(["Next retry", `${timeText(retryAt)} (${dueText(retryAt)})`]);
+  if (nextRunAt !== undefined) facts.push(["Next run", `${timeText(nextRunAt)} (${dueText(nextRunAt)})`]);
   facts.push(["Last success", succeededAt === undefined ? "none recorded" : past(succeededAt)]);
   if (lastFailure?.startedAt !== undefined && !job.problems.includes("failed")) {
     facts.push(["Last failure", `${past(lastFailure.startedAt)}, ${resultText(lastFailure)}`]);
@@ -136,6 +136,8 @@ export function summarizeRun(run: RunReport): RunSummary {
   const tookMs = startedAt === undefined || untilMs === undefined ? undefined : untilMs - startedAt.getTime();
   const details = [
     reasonText(run),
+    run.interrupted &&
+      `an earlier attempt was interrupted on ${keyText(run.interrupted.label)} (token ${run.interrupted.token})`,
     repeatOf === undefined ? undefined : `repeats the run of ${timeText(repeatOf)}`,
     requestedBy === undefined ? undefined : `requested by ${printable(requestedBy)}`,
     missed === 0 ? undefined : `${missed} missed before it`,
@@ -163,12 +165,12 @@ export function resultText(run: Pick<RunReport, "outcome" | "reason">): string {
 }
 
 function reasonText({ outcome, reason }: Pick<RunReport, "outcome" | "reason">): string | undefined {
-  if (outcome === "interrupted" && reason !== INTERRUPTED_REASON) return "its host died or lost the lock";
-  return reason === undefined ? undefined : printable(reason);
+  if (reason !== undefined) return printable(reason);
+  return outcome === "interrupted" ? "its host died or lost the lock" : undefined;
 }
 
 function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
-  const activity = job.state === "running" || job.state === "retrying" ? OUTCOMES[job.state] : undefined;
+  const activity = job.state === "running" || job.state === "retrying" ? STATES[job.state] : undefined;
   if (problem === "skipped" && job.state === "running")
     return { text: `running for ${runningFor(job)}`, tone: "bad" };
   if (problem !== undefined) {
@@ -179,7 +181,7 @@ function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
   if (job.pausedAt !== undefined) {
     return { text: activity === undefined ? "paused" : `paused, ${activity.text}`, tone: "doubtful" };
   }
-  return job.state === "scheduled" ? { text: "not run yet", tone: "neutral" } : OUTCOMES[job.state];
+  return job.state === "scheduled" ? { text: "not run yet", tone: "neutral" } : STATES[job.state];
 }
 
 function problemText(job: JobReport, problem: JobProblem): string {
@@ -190,8 +192,10 @@ function problemText(job: JobReport, problem: JobProblem): string {
       return `blocked until ${timeText(job.scheduledAt)} by an incorrect clock; fix the clock, then run jobs --forget NAME`;
     case "overdue":
       return `overdue: no host has started the run of ${timeText(job.nextRunAt)}`;
-    case "failed":
-      return resultText(job.lastFailure ?? { outcome: "failed", reason: job.lastRun?.reason });
+    case "failed": {
+      const result = resultText(job.lastFailure ?? { outcome: "failed", reason: job.lastRun?.reason });
+      return job.retryAt === undefined ? result : `${result}; next retry at ${timeText(job.retryAt)}`;
+    }
     case "skipped": {
       if (blockedRuns(job) > 0 && job.state === "running") return overrunText(job);
       const reason = job.runs.find(({ outcome }) => outcome === "skipped")?.reason ?? "";
@@ -234,13 +238,16 @@ function pauseText({ pausedAt, pausedBy = "", pausedUntil, pauseReason }: JobRep
   return `paused ${when}${why} (by ${printable(pausedBy)})`;
 }
 
-function nextRunText({ pausedAt, pausedUntil, nextRunAt }: JobReport): string {
+function nextRunText({ pausedAt, pausedUntil, retryAt, nextRunAt }: JobReport): string {
   if (pausedUntil !== undefined) return `resumes in ${roughMs(pausedUntil.getTime() - Date.now())}`;
   if (pausedAt !== undefined) return `paused ${ageText(pausedAt)} ago`;
-  if (nextRunAt === undefined) return NONE;
+  if (retryAt !== undefined) return `retry ${dueText(retryAt)}`;
+  return nextRunAt === undefined ? NONE : dueText(nextRunAt);
+}
 
+function dueText(dueAt: Date): string {
   // A run only counts as overdue after a grace period, but it must not look like a future one until then.
-  const inMs = nextRunAt.getTime() - Date.now();
+  const inMs = dueAt.getTime() - Date.now();
   if (Math.abs(inMs) < 1_000) return "now";
   return inMs > 0 ? `in ${roughMs(inMs)}` : `${roughMs(-inMs)} late`;
 }

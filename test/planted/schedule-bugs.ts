@@ -5,6 +5,7 @@ const PRECHECK = "src/jobs/rules/start-precheck";
 const SCHEDULE = "src/jobs/schedule/schedule";
 const START = "src/jobs/run/start";
 const RUN_OPTIONS = "src/jobs/run/run-options";
+const TRACKER = "src/jobs/run/run-tracker";
 const JOB_VIEW = "src/jobs/schedule/job-view";
 const JOB_RECORD = "src/jobs/rules/job-record";
 const LAST_RUN = "src/jobs/rules/last-run";
@@ -46,6 +47,19 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "retries are limited across hosts": [
     { file: LAST_RUN, find: "attemptsStarted(run) < maxAttempts", put: "true" },
   ],
+  "a run that returns without its lock has not succeeded": [
+    { file: "src/jobs/run/attempts", find: "resultIfHeld(lease, value)", put: "value" },
+  ],
+  "the time of a retry is recorded": [{ file: TRACKER, find: "retryInMs !== undefined &&", put: "false &&" }],
+  "a retry waits for its time": [
+    { file: "src/jobs/rules/retry", find: "nowMs < retry.retryMs", put: "false" },
+  ],
+  "a server refuses a claim that is based on a stale read": [
+    { file: TRACKER, find: "refutesClaim(stored, basis)", put: "false" },
+  ],
+  "a refuted claim gives way to the attempt that it had missed": [
+    { file: TRACKER, find: "missed.revision < revision", put: "false" },
+  ],
   "a rollout starts no job": [
     { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },
   ],
@@ -84,9 +98,7 @@ const REQUEST = "src/jobs/rules/run-request";
 
 /** One bug for each rule of run requests, for the worlds of `simulation/slow/requests.test.ts`. */
 export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
-  "a request is marked as taken": [
-    { file: "src/jobs/run/run-tracker", find: "{ ...request, isTaken: true }", put: "request" },
-  ],
+  "a request is marked as taken": [{ file: TRACKER, find: "{ ...request, isTaken: true }", put: "request" }],
   "a stale copy can't make a request untaken": [
     { file: JOB_RECORD, find: "a.isTaken || b.isTaken", put: "b.isTaken" },
   ],

@@ -78,14 +78,16 @@ export function judgeRuns(entries: readonly Entry[], job: JudgedJob): JudgedRuns
   return { scheduled, started: new Set(times).size, wrong };
 }
 
-/** The scheduled times that some warning names as skipped, missed or unfinished. */
+/** The scheduled times that some warning names as skipped, missed, failed or interrupted. */
 export function reportedTimes(entries: readonly Entry[], { name, everyMs }: JudgedJob): ReadonlySet<number> {
   const times = new Set<number>();
   for (const { warning } of entries) {
     if (warning?.startsWith(`job "${name}" `) !== true) continue;
 
     const [, named] =
-      /(?:skipped its|did not finish its|not catch up on the) run scheduled for (\S+Z)/.exec(warning) ?? [];
+      /(?:skipped its|no result for its|lock during its|failed in its|not catch up on the) run scheduled for (\S+Z)/.exec(
+        warning,
+      ) ?? [];
     if (named !== undefined) times.add(Date.parse(named));
 
     const [, count = "0", before = ""] = /missed (\d+) scheduled times? before (\S+Z)/.exec(warning) ?? [];

@@ -73,7 +73,7 @@ export function jobText(report: JobReport): string {
     ...(problems.length === 0 ? [painted(status)] : problems.map((text) => painted({ ...status, text }))),
     ...(report.lastRun === undefined ? [] : [`last run ${lastRun} on ${host}`]),
     ...(pause === undefined ? [] : [pause]),
-    ...(report.nextRunAt === undefined ? [] : [`next run ${nextRun}`]),
+    ...(report.nextRunAt === undefined || report.retryAt !== undefined ? [] : [`next run ${nextRun}`]),
   ].join("; ");
 }
 

@@ -49,6 +49,7 @@ const SKIP_STATUS: Readonly<Record<NotRun["reason"], 409 | 503>> = {
   superseded: 409,
   paused: 409,
   "still-running": 409,
+  "retry-pending": 409,
   "no-quorum": 503,
   unknown: 503,
   "clock-ahead": 503,

@@ -118,6 +118,8 @@ function fieldsOf(run: RunEntry): object {
     withdrawn: run.isWithdrawn,
     startedAt: isoOf(run.startedMs),
     endedAt: isoOf(run.endedMs),
+    retryAt: isoOf(run.retryMs),
+    interrupted: run.interrupted && { label: run.interrupted.label, token: run.interrupted.token },
     label: run.label,
     token: run.token,
     missed: run.missed,
@@ -190,6 +192,10 @@ function requesterIn(request: Fields): Pick<RunRequest, "label" | "revision"> {
   return { label: storedLabel(request.text("label")), revision: request.number("revision") };
 }
 
+function holderIn(attempt: Fields): Pick<RunEntry, "label" | "token"> {
+  return { label: storedLabel(attempt.text("label")), token: attempt.number("token") };
+}
+
 function runIn(run: Fields): RunEntry {
   return {
     scheduledMs: run.optionalTime("scheduledAt"),
@@ -201,6 +207,8 @@ function runIn(run: Fields): RunEntry {
     outcome: run.oneOf<Outcome>("outcome", OUTCOMES),
     startedMs: run.time("startedAt"),
     endedMs: run.optionalTime("endedAt"),
+    ...(run.has("retryAt") && { retryMs: run.time("retryAt") }),
+    ...(run.has("interrupted") && { interrupted: holderIn(run.object("interrupted")) }),
     label: storedLabel(run.text("label")),
     token: run.number("token"),
     missed: run.number("missed"),

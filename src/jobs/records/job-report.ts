@@ -21,11 +21,11 @@ export interface RunReport {
   readonly requestedBy: string | undefined;
   /**
    * - "running": it is running now.
-   * - "retrying": an attempt has failed, and the next one is about to start.
-   * - "succeeded", "failed": the job returned, or threw.
+   * - "succeeded": the job returned before its signal had aborted.
+   * - "failed": the job threw.
    * - "timed-out": it exceeded `timeoutMs`.
-   * - "interrupted": its host died or lost the lock before recording a result, or a client of `quorum-lock serve`
-   *   disconnected without reporting one.
+   * - "interrupted": it may have stopped halfway. Its host died or recorded no result, the job returned after it had been
+   *   told to stop, or a client of `quorum-lock serve` disconnected without reporting an outcome.
    * - "skipped": it was not started.
    */
   readonly outcome: Outcome;
@@ -37,21 +37,23 @@ export interface RunReport {
   /** The host that ran or skipped it. */
   readonly label: string;
   readonly token: number | undefined;
+  /** The host and the fencing token of the latest earlier attempt that was interrupted. Check it for half-finished work. */
+  readonly interrupted: { readonly label: string; readonly token: number } | undefined;
   /** The number of scheduled runs that were missed between the previous run and this one. */
   readonly missed: number;
-  /** The error message, truncated and with credentials redacted, or the reason why the run was skipped. For a success, it is only set if the job lost its lock before it returned. */
+  /** The error message, truncated and with credentials redacted, or the reason why the run was skipped. */
   readonly reason: string | undefined;
 }
 
 /** A job, as `quorum-lock jobs` shows it. */
 export interface JobReport {
   readonly name: string;
-  /** The outcome of the most recently started run, or "scheduled" if no run has started yet. */
-  readonly state: Outcome | "scheduled";
+  /** The outcome of the most recently started run; "retrying" while it waits for `retryAt`, and "scheduled" before the first run. */
+  readonly state: Outcome | "retrying" | "scheduled";
   /**
    * What needs attention. Empty for a healthy job.
    *
-   * - "failed": the last run (not counting one in progress) failed, timed out or was interrupted.
+   * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a retry is pending.
    * - "hung": the last run has timed out, but is ignoring its abort signal and still holds the lock.
    * - "skipped": a scheduled run has been skipped since the last run ended.
    * - "overdue": `nextRunAt` is more than two minutes in the past.
@@ -64,6 +66,8 @@ export interface JobReport {
   readonly timeZone: string | undefined;
   /** Undefined while the job is paused, and for a job started by an external scheduler. */
   readonly nextRunAt: Date | undefined;
+  /** When a failed run is due to be retried. Undefined while the job is paused, and if no host has started the retry two minutes later. */
+  readonly retryAt: Date | undefined;
   /** When the job was paused. The four fields about the pause are undefined unless the job is currently paused. */
   readonly pausedAt: Date | undefined;
   readonly pausedBy: string | undefined;
@@ -76,7 +80,7 @@ export interface JobReport {
   readonly lastRun: RunReport | undefined;
   /** When the last successful run ended. */
   readonly succeededAt: Date | undefined;
-  /** The last run that failed, timed out or was interrupted, however long ago. */
+  /** The last attempt that failed, timed out or was interrupted, however long ago. */
   readonly lastFailure: RunReport | undefined;
   /** The scheduled time of the skipped run, if `problems` includes "skipped". */
   readonly skippedAt: Date | undefined;
@@ -96,17 +100,19 @@ export interface JobObservation {
 /** @internal */
 export function jobReport(name: string, observed: JobObservation, nowMs: number): JobReport {
   const { isLocked, corruption } = observed;
-  const { record, lastStarted, skipped, problems } = jobStatus(observed.record, { isLocked, nowMs });
+  const { record, lastStarted, skipped, retryMs, problems } = jobStatus(observed.record, { isLocked, nowMs });
   const last = lastStarted && runReport(lastStarted);
+  const isWaitingForRetry = retryMs !== undefined && last?.outcome !== "running";
   const pause = isPaused(record) ? record.pause : undefined;
 
   return {
     name,
-    state: last?.outcome ?? "scheduled",
+    state: isWaitingForRetry ? "retrying" : (last?.outcome ?? "scheduled"),
     problems: corruption === undefined ? problems : [...problems, "corrupt"],
     cron: record.schedule?.cron,
     timeZone: record.schedule?.timeZone,
     nextRunAt: dateOf(nextRunMs(record)),
+    retryAt: dateOf(retryMs),
     pausedAt: dateOf(pause?.pausedMs),
     pausedBy: pause?.label,
     pausedUntil: dateOf(pause?.untilMs),
@@ -134,6 +140,7 @@ export function runReport(run: RunEntry): RunReport {
     endedAt: hasStarted ? dateOf(run.endedMs) : undefined,
     label: run.label,
     token: run.token === 0 ? undefined : run.token,
+    interrupted: run.interrupted,
     missed: run.missed,
     reason: run.reason,
   };

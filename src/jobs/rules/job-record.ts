@@ -85,21 +85,12 @@ export interface RunInputs {
 
 /**
  * - "running": no result has been recorded.
- * - "retrying": the attempt failed, and its host is about to start another.
- * - "interrupted": its host died or lost the lock.
+ * - "interrupted": its host died, or the job was told to stop. It may have done none, some or all of its work.
  * - "skipped": it never started.
  *
  * The order matters: if two copies disagree about the same attempt, the outcome that is listed later wins the merge.
  */
-export const OUTCOMES = [
-  "running",
-  "interrupted",
-  "retrying",
-  "skipped",
-  "timed-out",
-  "failed",
-  "succeeded",
-] as const;
+export const OUTCOMES = ["running", "interrupted", "skipped", "timed-out", "failed", "succeeded"] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
 /** The latest attempt of one run. */
@@ -117,18 +108,22 @@ export interface RunEntry {
   readonly request?: Pick<RunRequest, "label" | "revision"> | undefined;
   /** Counts from 1. It is 0 for a scheduled time that was skipped without being claimed. */
   readonly attempt: number;
-  /** This retry was recorded, but never started. The times and the reason are those of the attempt before it. */
+  /** This retry was recorded, but never started. The outcome, times, host and reason are those of the attempt before it. */
   readonly isWithdrawn?: true | undefined;
   readonly outcome: Outcome;
   readonly startedMs: number;
   /** Undefined until the job has returned, even after a timeout. */
   readonly endedMs: number | undefined;
+  /** When the next attempt is due. An attempt that has ended without this is the run's last. */
+  readonly retryMs?: number | undefined;
+  /** The latest earlier attempt of this run that was interrupted. */
+  readonly interrupted?: Pick<RunEntry, "label" | "token"> | undefined;
   readonly label: string;
   /** The fencing token; 0 without a lock. */
   readonly token: number;
   /** The number of scheduled times between the previous run and this one that never started. */
   readonly missed: number;
-  /** The error message, or the reason for a skip. A success only has one if the job lost its lock before it returned. */
+  /** The error message, or the reason for a skip. */
   readonly reason: string | undefined;
   readonly revision: number;
 }
@@ -234,7 +229,7 @@ export function withTombstone(record: JobRecord, nowMs: number, toleranceMs: num
 export function withAbandonedRuns(record: JobRecord, isAbandoned: (run: RunEntry) => boolean): JobRecord {
   return record.runs
     .filter((run) => isInProgress(run) && isAbandoned(run))
-    .map((run): RunEntry => ({ ...run, outcome: run.outcome === "running" ? "interrupted" : "failed" }))
+    .map((run): RunEntry => ({ ...run, outcome: "interrupted" }))
     .reduce(withRun, record);
 }
 
@@ -304,7 +299,7 @@ export function latestStarted(runs: readonly RunEntry[]): RunEntry | undefined {
 }
 
 export function isInProgress({ outcome }: RunEntry): boolean {
-  return outcome === "running" || outcome === "retrying";
+  return outcome === "running";
 }
 
 export function isFailure({ outcome }: RunEntry): boolean {
@@ -366,6 +361,8 @@ function compareAttempts(a: RunEntry, b: RunEntry): number {
     a.revision - b.revision ||
     a.token - b.token ||
     a.attempt - b.attempt ||
+    // Another host may have found a retry without its lock, and called it interrupted, before it was withdrawn.
+    Number(a.isWithdrawn ?? false) - Number(b.isWithdrawn ?? false) ||
     OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.outcome) ||
     (a.endedMs ?? 0) - (b.endedMs ?? 0) ||
     // The rest only breaks ties. Most merges get this far, because they compare two copies of the same entry.
@@ -377,7 +374,8 @@ function compareAttempts(a: RunEntry, b: RunEntry): number {
     compareOptional(a.forMs, b.forMs) ||
     compareOptional(a.previousMs, b.previousMs) ||
     compareOptional(a.request?.revision, b.request?.revision) ||
-    attemptsStarted(a) - attemptsStarted(b)
+    compareOptional(a.retryMs, b.retryMs) ||
+    compareOptional(a.interrupted?.token, b.interrupted?.token)
   );
 }
 

@@ -15,9 +15,10 @@ import {
   type JobRecord,
   type RunEntry,
 } from "./job-record.js";
+import { pendingRetry } from "./retry.js";
 
 /**
- * - "failed": the last run (not counting one in progress) failed, timed out or was interrupted.
+ * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a retry is pending.
  * - "hung": the last run has timed out, and still holds the lock.
  * - "skipped": a scheduled run has been skipped since the last run ended.
  * - "overdue": a scheduled time has passed, and no host has started or skipped the run.
@@ -34,6 +35,8 @@ export interface JobStatus {
   readonly lastFinished: RunEntry | undefined;
   /** The latest skip, unless a later run has finished. */
   readonly skipped: RunEntry | undefined;
+  /** When the next attempt of a failed run is expected. Undefined while the job is paused, and once no host has turned up for it. */
+  readonly retryMs: number | undefined;
   readonly problems: readonly JobProblem[];
 }
 
@@ -63,7 +66,13 @@ export function jobStatus(
   if (nowMs - nextRunMs(record) > OVERDUE_MS) problems.push("overdue");
   if ((record.claim?.scheduledMs ?? 0) - nowMs > OVERDUE_MS) problems.push("blocked");
 
-  return { record, lastStarted: latestStarted(runs), lastFinished, skipped, problems };
+  const retryMs = expectedRetryMs(record, nowMs);
+  return { record, lastStarted: latestStarted(runs), lastFinished, skipped, retryMs, problems };
+}
+
+function expectedRetryMs(record: JobRecord, nowMs: number): number | undefined {
+  const retryMs = pendingRetry(record)?.retryMs;
+  return retryMs === undefined || isPaused(record) || nowMs - retryMs > OVERDUE_MS ? undefined : retryMs;
 }
 
 /** Successfully repeating Monday's run doesn't make up for Tuesday's failure. */

@@ -17,6 +17,7 @@ import {
   repeatedMs,
   runFor,
   type JobRecord,
+  type RunEntry,
 } from "./job-record.js";
 
 /** A run is identified by its scheduled time, by an operator's request, or by a period that allows only one run. */
@@ -140,16 +141,20 @@ function isClaimed(
 export function mayStartAgain(record: JobRecord, scheduledMs: number, maxAttempts: number): boolean {
   // A host that was presumed dead may still succeed while another one is retrying.
   if (record.lastSuccess?.scheduledMs === scheduledMs) return false;
-  // An operator has taken over. A pending retry would repeat what has just been repaired.
-  const repeats = knownRuns(record).filter((run) => repeatedMs(run) === scheduledMs && !isPremature(run));
-  if (repeats.some((run) => attemptsStarted(run) > 0)) return false;
 
   const run = runFor(record, scheduledMs);
   // The attempt is no longer in the history, so it may have succeeded.
   if (run === undefined || run.attempt === 0) return false;
-  if (run.outcome === "succeeded") return false;
-  // A run that was recorded as failed has used up its retries, whatever `maxAttempts` is now.
-  if (run.outcome === "failed") return false;
+
+  // An operator's repeat stands in for a run that never started. But it only ends the retries if it succeeds. Otherwise
+  // somebody who tries a rerun while the payment provider is still down would cancel hours of retries.
+  const endsRun = (repeat: RunEntry): boolean =>
+    attemptsStarted(run) === 0 ? attemptsStarted(repeat) > 0 : repeat.outcome === "succeeded";
+  const repeats = knownRuns(record).filter((each) => repeatedMs(each) === scheduledMs && !isPremature(each));
+  if (repeats.some(endsRun)) return false;
+
+  // The attempt has succeeded, or its host has found it to be the last, whatever `maxAttempts` is now.
+  if (run.endedMs !== undefined && run.retryMs === undefined) return false;
   return attemptsStarted(run) < maxAttempts;
 }
 

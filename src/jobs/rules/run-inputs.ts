@@ -25,8 +25,6 @@ export function inputsFor(record: JobRecord, scheduledMs: number): RunInputs {
   return { scheduledMs, previousMs: earlier.length === 0 ? undefined : Math.max(...earlier) };
 }
 
-/** A job that stops early because it has lost its lock may return normally, without having processed everything. */
 function succeededForMs(run: RunEntry): number | undefined {
-  const isComplete = run.outcome === "succeeded" && run.reason === undefined && !isPremature(run);
-  return isComplete ? givenMs(run) : undefined;
+  return run.outcome === "succeeded" && !isPremature(run) ? givenMs(run) : undefined;
 }

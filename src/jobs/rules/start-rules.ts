@@ -1,5 +1,15 @@
 /** What stops an attempt of a job under its lock. `jobs/run/start.ts` asks once before the claim, and once after it. */
-import { isPaused, runFor, type JobRecord, type RunRequest } from "./job-record.js";
+import {
+  attemptsStarted,
+  isPaused,
+  knownRuns,
+  latestStarted,
+  mergeJobs,
+  runFor,
+  type JobRecord,
+  type RunEntry,
+  type RunRequest,
+} from "./job-record.js";
 import { mayHaveExpired } from "./job-retention.js";
 import type { RunIdentity, RunVerdict } from "./last-run.js";
 import { obstacleTo, type RequestObstacle } from "./run-request.js";
@@ -7,15 +17,13 @@ import type { Instant } from "../../protocol/time.js";
 
 /** Why a host wants to start an attempt. */
 export type StartCause =
-  /** Its time has come. If another host has begun this run and left it unfinished, the attempt is a retry too. */
+  /** Its time has come. If the record shows an earlier attempt of this run, this one is a retry too. */
   | { readonly kind: "due" }
-  /** The previous attempt has failed on this host. */
+  /** An earlier attempt has failed in the same call of `runOnce`. */
   | {
       readonly kind: "retry";
       /** When the run was first claimed. A period counts from there. */
       readonly claimedAt: Instant;
-      /** No other host can have run the job since then, so this host knows what has run even if the servers don't. */
-      readonly hasKeptLock: boolean;
     }
   | { readonly kind: "requested"; readonly request: RunRequest };
 
@@ -47,13 +55,48 @@ export function obstacleOf(
   if (verdict === "done") return "done";
   const veto = vetoOf(cause, record, clocks);
   if (veto !== undefined) return veto;
-  if (cause.kind === "retry" && cause.hasKeptLock) return undefined;
 
   // A retry claims no new time. The time of a period's run may well be ahead, since it must exceed the previous claim.
   if (cause.kind === "due" && isAhead(identity, clocks)) return "clock-ahead";
   if (mayHaveExpired(identity, record, clocks.timeOfDayMs)) return "unknown";
   if (verdict === "due" || ifUnknown === "run") return undefined;
   return verdict === "unknown" ? "unknown" : "no-quorum";
+}
+
+/**
+ * True if a server has an attempt or a result that was missing from the read on which a claim is based. The server must then
+ * refuse the claim. `revision` is the claim's own, which an earlier try of the same write may have stored.
+ *
+ * Host A runs the job and releases the lock. Host B takes the lock, and a cluster member that has fallen behind answers its
+ * read, so the run looks due. B's compare-and-swap is not fooled. But if B merely merged its claim into the record that it
+ * then finds, it would start the run again.
+ */
+export function refutesClaim(
+  stored: JobRecord,
+  { read, revision }: { readonly read: JobRecord; readonly revision: number },
+): boolean {
+  const merged = mergeJobs(read, stored);
+  const wasRead = (run: RunEntry): boolean =>
+    knownRuns(read).some((each) => each.revision === run.revision && each.endedMs === run.endedMs);
+  const isUnread = (run: RunEntry): boolean =>
+    run.revision !== revision && attemptsStarted(run) > 0 && !wasRead(run);
+
+  // A job that was forgotten has no runs, but it keeps its claim.
+  const hasUnreadClaim = ![revision, read.claim?.revision].includes(merged.claim?.revision);
+  return hasUnreadClaim || knownRuns(merged).some(isUnread);
+}
+
+/** The latest attempt for the time that a host has claimed, or for the period before that time. A request claims no time. */
+export function attemptInPlaceOf(
+  { runs }: JobRecord,
+  claimedMs: number | undefined,
+  identity: RunIdentity,
+): RunEntry | undefined {
+  if (claimedMs === undefined) return undefined;
+  const sinceMs = claimedMs - (identity.kind === "period" ? identity.apartMs : 0);
+  return latestStarted(
+    runs.filter(({ scheduledMs = Infinity }) => sinceMs <= scheduledMs && scheduledMs <= claimedMs),
+  );
 }
 
 /** Why an attempt that has been claimed must be withdrawn. `record` includes the servers' replies to the claim. */

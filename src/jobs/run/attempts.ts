@@ -1,14 +1,15 @@
-/** Calls a job, with its timeout and its retries, while this host holds the lock. */
+/** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
 import { trustedTtlMs } from "../../protocol/validity.js";
 import { attemptsStarted, runFor } from "../rules/job-record.js";
+import { delayAfter, msUntilRetry, pendingRetry, type PendingRetry } from "../rules/retry.js";
 import { hasSucceeded } from "../rules/run-request.js";
-import { AbortedError, ClosedError, type TimeoutError } from "../../errors/errors.js";
+import { LeaseLostError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
-import { lossOf } from "../../locker/hold/run-under.js";
-import { sleep } from "../../locker/time/interruption.js";
-import type { NotRun } from "./run-outcome.js";
-import { RunTracker } from "./run-tracker.js";
-import { claimRun, stoppingOf, type Run } from "./start.js";
+import { resultIfHeld } from "../../locker/hold/run-under.js";
+import { sleep, type Interruption } from "../../locker/time/interruption.js";
+import { calendarOf } from "../../locker/time/system.js";
+import type { RunTracker } from "./run-tracker.js";
+import { stoppingOf, type Run } from "./start.js";
 import type { RunPolicy, ScheduledRun } from "./run-options.js";
 import { formatTime, warnAboutJob } from "./warn.js";
 
@@ -18,99 +19,124 @@ export interface Attempts<T> extends Pick<RunPolicy, "timeoutMs"> {
 
 export type AttemptResult<T> =
   | { readonly hasFailed: false; readonly value: T }
-  | { readonly hasFailed: true; readonly error: unknown };
+  | { readonly hasFailed: true; readonly error: unknown; readonly willRetry: boolean };
 
-/** The result of this host's last attempt. */
-export type RunEnd<T> = AttemptResult<T> & { readonly pending?: PendingRetry };
-
-/** A run has retries left, but the next one couldn't start under the same lease. */
-export interface PendingRetry {
-  readonly failed: RunTracker;
-  /** Set if the job's record forbids the retry. Otherwise this host has lost the lock or the quorum, or is stopping. */
-  readonly refusal: NotRun | undefined;
+export interface AttemptOptions {
+  /** Somebody receives the last error, which then needs no warning. */
+  readonly hasCaller: boolean;
+  /** When the next run takes this one's place. No retry is announced for a later time. */
+  readonly supersededMs?: () => number;
 }
 
-interface AttemptOptions {
-  readonly willRetry: boolean;
-  readonly onFailure?: ((error: unknown) => void) | undefined;
+/** What happens if the attempt fails. */
+interface OnFailure {
+  /** The delay before the next attempt, counted from now. Undefined if there is none. */
+  readonly retryInMs: () => number | undefined;
+  readonly warn: (error: unknown, willRetry: boolean) => void;
 }
 
-const MIN_RETRY_DELAY_MS = 2_000;
-const MAX_RETRY_DELAY_MS = 60_000;
+const NO_RETRY: OnFailure = { retryInMs: () => undefined, warn: () => undefined };
+
+/** Makes the attempt that `tracker` has claimed, and releases the lock. Never rejects. */
+export function attemptRun<T>(
+  run: Run & Attempts<T>,
+  tracker: RunTracker,
+  { hasCaller, supersededMs }: AttemptOptions,
+): Promise<AttemptResult<T>> {
+  const { core, maxAttempts } = run;
+  const { attempt, inputs, lease } = tracker;
+  const delayMs = delayAfter(attempt, run);
+
+  const retryInMs = (): number | undefined => {
+    const isInTime = core.clockWatch.timeOfDayMs() + (delayMs ?? Infinity) < (supersededMs?.() ?? Infinity);
+    return isInTime ? delayMs : undefined;
+  };
+  const warn = (error: unknown, willRetry: boolean): void => {
+    if (hasCaller && !willRetry) return;
+    const last = delayMs !== undefined && !willRetry ? "; the next run is due before a retry would be" : "";
+    const which = maxAttempts > 1 ? ` (attempt ${attempt} of ${maxAttempts}${last})` : "";
+    warnOfFailure(run, `its run scheduled for ${formatTime(inputs.scheduledMs)}${which}`, error);
+  };
+
+  return run.locks.releaseAfter(lease, async () => {
+    const result = await attemptOnce(run, tracker, { retryInMs, warn });
+    if (!result.hasFailed)
+      await tracker.succeed(maxAttempts > 1 ? trustedTtlMs(run.lock.ttlMs, core.clockBounds) : 0);
+    return result;
+  });
+}
+
+/** A manual run has one attempt, because somebody is waiting for its result. Settles as `withLock` does. */
+export async function attemptManually<T>(attempts: Attempts<T>, tracker: RunTracker): Promise<T> {
+  const result = await attemptOnce(attempts, tracker, NO_RETRY);
+  if (result.hasFailed) throw result.error;
+  await tracker.succeed(0);
+  return result.value;
+}
 
 /**
- * Attempts a run until it succeeds, has no retries left, or can't go on under this lease. With `hasCaller`, somebody
- * receives the last error, which then needs no warning.
+ * Calls the job once, records a failure, and resolves when the job returns. The attempt only succeeds if the job returns
+ * before its signal has aborted. A billing job that leaves its loop after 7 of 40 customers also returns normally.
  */
-export async function attemptRun<T>(
-  run: Run & Attempts<T>,
-  first: RunTracker,
-  { hasCaller }: { readonly hasCaller: boolean },
-): Promise<RunEnd<T>> {
-  const { core, key } = first.lease;
-  const { scheduledMs } = first.inputs;
-  const { maxAttempts } = run;
+async function attemptOnce<T>(
+  { job, timeoutMs }: Attempts<T>,
+  tracker: RunTracker,
+  { retryInMs, warn }: OnFailure,
+): Promise<AttemptResult<T>> {
+  const { lease, attempt } = tracker;
+  const { scheduledMs, previousMs } = tracker.inputs;
+  const previousRunAt = previousMs === undefined ? undefined : new Date(previousMs);
 
-  for (let tracker = first; ;) {
-    const { attempt } = tracker;
-    const willRetry = attempt < maxAttempts;
-    const onFailure = (error: unknown): void => {
-      if (hasCaller && !willRetry) return;
-      const which = maxAttempts > 1 ? ` (attempt ${attempt} of ${maxAttempts})` : "";
-      const what = `failed in its run scheduled for ${formatTime(scheduledMs)}${which}`;
-      warnAboutJob(core, key, { code: "JOB_FAILED", what, error });
-    };
-
-    const result = await attemptOnce(run, tracker, { willRetry, onFailure });
-    const { hasFailed } = result;
-    if (!hasFailed)
-      await tracker.succeed(maxAttempts > 1 ? trustedTtlMs(run.lock.ttlMs, core.clockBounds) : 0);
-    if (!hasFailed || !willRetry) return result;
-
-    await sleep(
-      core.system,
-      Math.min(MIN_RETRY_DELAY_MS * 2 ** (attempt - 1), MAX_RETRY_DELAY_MS),
-      stoppingOf(run),
-    );
-    const next = await claimRetry(run, tracker);
-    if (!(next instanceof RunTracker)) return { ...result, pending: next };
-    tracker = next;
-  }
-}
-
-/** A retry is another claim on the time of the attempt that failed, even if the job has a period. */
-export function retryOf(
-  run: Run,
-  { inputs, claimedAt }: RunTracker,
-  { hasKeptLock }: { readonly hasKeptLock: boolean },
-): Run {
-  const identity = { kind: "scheduled", atMs: inputs.scheduledMs } as const;
-  return { ...run, identity, cause: { kind: "retry", claimedAt, hasKeptLock } };
-}
-
-async function claimRetry(run: Run, failed: RunTracker): Promise<RunTracker | PendingRetry> {
-  const { core } = run;
-  const { lease } = failed;
-  const blocked = { failed, refusal: undefined };
-  if (lossOf(lease) !== undefined) return blocked;
-  const slot = await core.jobQueue.enter("holder", stoppingOf(run));
-  if (slot === undefined) return blocked;
+  const report = (error: unknown, delayMs: number | undefined): void => {
+    const willRetry = delayMs !== undefined;
+    warn(error, willRetry);
+    tracker.noteFailure(error, { willRetry });
+  };
+  // The timeout is recorded at once. A job that hangs and ignores its signal would otherwise show as running forever.
+  let hasTimedOut = false;
+  const onTimeout = (error: TimeoutError): void => {
+    hasTimedOut = true;
+    report(error, retryInMs());
+    void tracker.recordTimeout();
+  };
 
   try {
-    const retry = retryOf(run, failed, { hasKeptLock: true });
-    const next = await claimRun(retry, lease, { slot, wait: core.waits.start(run.lock) });
-    if (next instanceof RunTracker) return next;
-    return next.reason === "no-quorum" || next.reason === "lock-lost" ? blocked : { failed, refusal: next };
+    const value = await new JobScope(lease, { key: lease.key, timeoutMs, onTimeout }).run((own) =>
+      job({ scheduledAt: new Date(scheduledMs), previousRunAt, attempt, lease: own, signal: own.signal }),
+    );
+    return { hasFailed: false, value: resultIfHeld(lease, value) };
   } catch (error) {
-    if (error instanceof AbortedError || error instanceof ClosedError) return blocked;
-    throw error;
-  } finally {
-    slot.leave();
+    const delayMs = retryInMs();
+    if (!hasTimedOut) report(error, delayMs);
+    await tracker.recordFailure(delayMs);
+    return { hasFailed: true, error, willRetry: delayMs !== undefined };
   }
+}
+
+/** `which` names the run, as in "the run that alice requested". */
+export function warnOfFailure(
+  { core, name }: Pick<Run, "core" | "name">,
+  which: string,
+  error: unknown,
+): void {
+  if (error instanceof LeaseLostError && error.key === name)
+    warnAboutJob(core, name, { code: "JOB_INTERRUPTED", what: `lost its lock during ${which}`, error });
+  else warnAboutJob(core, name, { code: "JOB_FAILED", what: `failed in ${which}`, error });
+}
+
+/** Sleeps until the pending retry that this host knows of is due. Returns that retry, for `Run.awaited`. */
+export async function awaitRetry(
+  { core, hooks }: Pick<Run, "core" | "hooks">,
+  interruption: Interruption,
+): Promise<PendingRetry | undefined> {
+  const retry = pendingRetry(hooks.known());
+  if (retry !== undefined)
+    await sleep(calendarOf(core.system), msUntilRetry(retry, core.clockWatch.timeOfDayMs()), interruption);
+  return retry;
 }
 
 /** `jobFailed` has announced a retry, so a host that gives it up must say so, unless it knows that another has taken over. */
-export function warnIfNotRetried(run: Run, { failed }: PendingRetry, reason: string): void {
+export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): void {
   const { core, name, hooks, maxAttempts } = run;
   const { scheduledMs } = failed.inputs;
   const record = hooks.known();
@@ -122,55 +148,4 @@ export function warnIfNotRetried(run: Run, { failed }: PendingRetry, reason: str
     `was not retried on this host after attempt ${failed.attempt} of ${maxAttempts} of its run scheduled for ` +
     `${formatTime(scheduledMs)}: ${why}`;
   warnAboutJob(core, name, { code: "JOB_NOT_RETRIED", what });
-}
-
-/** A manual run has one attempt, because somebody is waiting for its result. Settles as the job does. */
-export async function attemptManually<T>(attempts: Attempts<T>, tracker: RunTracker): Promise<T> {
-  const result = await attemptOnce(attempts, tracker, { willRetry: false });
-  if (result.hasFailed) throw result.error;
-  await tracker.succeed(0);
-  return result.value;
-}
-
-/**
- * Calls the job once, records a failure, and resolves when the job returns. An attempt that exceeds the timeout has
- * failed, even if it then returns normally.
- */
-async function attemptOnce<T>(
-  { job, timeoutMs }: Attempts<T>,
-  tracker: RunTracker,
-  { willRetry, onFailure }: AttemptOptions,
-): Promise<AttemptResult<T>> {
-  const { lease, attempt } = tracker;
-  const { scheduledMs, previousMs } = tracker.inputs;
-
-  // The timeout is recorded at once. A job that hangs and ignores its signal would otherwise show as running forever.
-  let hasTimedOut = false;
-  const onTimeout = (error: TimeoutError): void => {
-    hasTimedOut = true;
-    onFailure?.(error);
-    void tracker.fail(error, { willRetry, isStillRunning: true });
-  };
-
-  const previousRunAt = previousMs === undefined ? undefined : new Date(previousMs);
-  const result = await resultOf(() =>
-    new JobScope(lease, { key: lease.key, timeoutMs, onTimeout }).run((own) =>
-      job({ scheduledAt: new Date(scheduledMs), previousRunAt, attempt, lease: own, signal: own.signal }),
-    ),
-  );
-
-  if (hasTimedOut) await tracker.endAfterTimeout();
-  else if (result.hasFailed) {
-    onFailure?.(result.error);
-    await tracker.fail(result.error, { willRetry });
-  }
-  return result;
-}
-
-async function resultOf<T>(call: () => T | Promise<T>): Promise<AttemptResult<T>> {
-  try {
-    return { hasFailed: false, value: await call() };
-  } catch (error) {
-    return { hasFailed: true, error };
-  }
 }

@@ -7,7 +7,6 @@
 import { AbortedError, LockHeldError } from "../../errors/errors.js";
 import type { LockerCore } from "../../locker/core.js";
 import type { HeldLease } from "../../locker/hold/held-lease.js";
-import { releaseAfter } from "../../locker/hold/run-under.js";
 import {
   anyOf,
   createInterruption,
@@ -75,9 +74,12 @@ export class JobLocks {
     return lease.release();
   }
 
-  /** Settles as `withLock` does. */
-  releaseAfter<T>(lease: HeldLease, work: () => Promise<T>): Promise<T> {
-    return releaseAfter(lease, work, () => this.release(lease));
+  async releaseAfter<T>(lease: HeldLease, work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } finally {
+      await this.release(lease);
+    }
   }
 
   async #waitFor(

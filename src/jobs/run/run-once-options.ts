@@ -12,7 +12,8 @@ import { resolveRunOptions, type RunOptions, type RunPolicy } from "./run-option
 
 /**
  * Options for `runOnce`. Set one of `cron`, `scheduledAt` and `everyMs`. The options for `acquire` also apply, except
- * `keepAlive`. A retry waits out an outage for `waitMs`, and at least a minute plus one quarantine (92 seconds by default).
+ * `keepAlive`. A retry waits for unavailable backends as long as the remaining retries would have taken, and at least for
+ * `waitMs` and for a minute plus one quarantine (92 seconds by default).
  */
 export interface RunOnceOptions extends RunOptions, Omit<AcquireOptions, "keepAlive"> {
   /**
@@ -55,6 +56,7 @@ const OPTIONS = optionNames<RunOnceOptions>({
   scheduledAt: true,
   everyMs: true,
   retries: true,
+  retryDelayMs: true,
   timeoutMs: true,
   ifUnknown: true,
   ttlMs: true,

@@ -1,8 +1,11 @@
 /** `runOnce`: tries to start a run for as long as the caller waits (`start.ts`), and then runs its attempts. */
 import { describeError } from "../../errors/errors.js";
 import { sleep } from "../../locker/time/interruption.js";
+import { LIMITS } from "../../options/limits.js";
 import { mergeJobs, NO_JOB, withoutActivePause } from "../rules/job-record.js";
-import { attemptRun, retryOf, warnIfNotRetried, type PendingRetry } from "./attempts.js";
+import { msUntilRetry, pendingRetry, remainingDelaysMs } from "../rules/retry.js";
+import { hasSucceeded } from "../rules/run-request.js";
+import { attemptRun, awaitRetry, warnIfNotRetried } from "./attempts.js";
 import { cronHooks } from "./cron-hooks.js";
 import type { CronSchedule } from "./cron.js";
 import { checkJobName } from "../records/job-store.js";
@@ -47,7 +50,7 @@ export async function runOnce<T>(
   warnIfHostLocal(core, name);
 
   const started = await startOrWarn(run);
-  if (started instanceof RunTracker) return { ran: true, result: await runToEnd(run, started, job) };
+  if (started instanceof RunTracker) return runToEnd(run, started, job);
 
   core.reporter.emit("jobSkipped", () => ({ job: name, scheduledAt, reason: started.reason }));
   warnIfDropped(run, started);
@@ -65,43 +68,62 @@ function hooksOfOneCall(): RunHooks {
   };
 }
 
-/** Settles as the last attempt on this host does. */
-async function runToEnd<T>(run: Run, tracker: RunTracker, job: Job<T>): Promise<T> {
-  let pending: PendingRetry | undefined;
+/** Settles as the last attempt on this host does, unless another host has completed the run since. */
+async function runToEnd<T>(run: Run, tracker: RunTracker, job: Job<T>): Promise<RunOutcome<T>> {
+  const result = await attemptRun({ ...run, job }, tracker, { hasCaller: true });
+  if (!result.hasFailed) return { ran: true, result: result.value };
+  if (!result.willRetry) throw result.error;
+
+  const next = await competeForRetry(run, tracker);
+  if (next !== undefined) return runToEnd(run, next, job);
+
+  const { scheduledMs } = tracker.inputs;
+  if (!hasSucceeded(run.hooks.known(), scheduledMs)) throw result.error;
+  return { ran: false, reason: "already-ran", lastRunAt: new Date(scheduledMs) };
+}
+
+/**
+ * Waits until the retry is due, and competes for it like any other host. Never rejects, because the job's own error tells the
+ * caller more.
+ */
+async function competeForRetry(run: Run, failed: RunTracker): Promise<RunTracker | undefined> {
+  const retry = retryOf(run, failed);
   try {
-    return await run.locks.releaseAfter(tracker.lease, async () => {
-      const end = await attemptRun({ ...run, job }, tracker, { hasCaller: true });
-      pending = end.pending;
-      if (end.hasFailed) throw end.error;
-      return end.value;
-    });
+    for (;;) {
+      const awaited = await awaitRetry(run, stoppingOf(run));
+      const next = await startWithinWait({ ...retry, awaited });
+      if (next instanceof RunTracker) return next;
+      // Another host has made an attempt, which has failed too.
+      if (next.reason === "retry-pending") continue;
+
+      warnIfNotRetried(run, failed, notRunText(run.core, next.reason));
+      return undefined;
+    }
   } catch (error) {
-    const next = pending && (await competeForRetry(run, pending));
-    if (next === undefined) throw error;
-    return runToEnd(run, next, job);
+    warnIfNotRetried(run, failed, describeError(error));
+    return undefined;
   }
 }
 
 /**
- * After an outage, this host competes for the retry like any other. A short `waitMs` is meant for a lock that is held, so it
- * doesn't limit this wait. Never rejects, because the job's own error tells the caller more.
+ * A retry is another claim on the time of the attempt that failed, even if the job has a period.
+ *
+ * A short `waitMs` is meant for a lock that is held, so it doesn't limit the retry's wait. The job may well have failed
+ * because the database that has its lock is down, and then the wait must last as long as the retries would have.
  */
-async function competeForRetry(run: Run, pending: PendingRetry): Promise<RunTracker | undefined> {
+function retryOf(run: Run, { inputs, claimedAt, attempt }: RunTracker): Run {
   const { core, lock } = run;
-  const waitMs = Math.max(core.waits.start(lock).limitMs, outageWaitMs(core.resolved.deployment));
-  const retry = {
-    ...retryOf(run, pending.failed, { hasKeptLock: false }),
+  const waitMs = Math.max(
+    core.waits.start(lock).limitMs,
+    outageWaitMs(core.resolved.deployment),
+    Math.min(remainingDelaysMs(attempt + 1, run), LIMITS.maxWaitMs),
+  );
+  return {
+    ...run,
+    identity: { kind: "scheduled", atMs: inputs.scheduledMs },
+    cause: { kind: "retry", claimedAt },
     lock: { ...lock, waitMs },
   };
-
-  try {
-    const next = pending.refusal ?? (await startWithinWait(retry));
-    if (next instanceof RunTracker) return next;
-    warnIfNotRetried(run, pending, notRunText(core, next.reason));
-  } catch (error) {
-    warnIfNotRetried(run, pending, describeError(error));
-  }
-  return undefined;
 }
 
 /** Warns of a run that may start on no host. Most callers ignore the outcome, or assume that another host has the run. */
@@ -110,6 +132,7 @@ function warnIfDropped({ core, locks, name }: Run, outcome: NotRun): void {
     case "already-ran":
     case "superseded":
     case "paused":
+    case "retry-pending":
       return;
     case "still-running": {
       // `quorum-lock jobs` shows a run that holds the lock, but only this host knows of one that doesn't.
@@ -141,8 +164,8 @@ async function startOrWarn(run: Run): Promise<RunTracker | NotRun> {
   let hasUnusedClaim = false;
   try {
     const started = await startWithinWait({ ...run, onClaim: () => (hasUnusedClaim = true) });
-    if (started instanceof RunTracker || started.reason === "already-ran" || started.reason === "paused")
-      hasUnusedClaim = false;
+    const harmless = ["already-ran", "paused", "retry-pending"];
+    if (started instanceof RunTracker || harmless.includes(started.reason)) hasUnusedClaim = false;
     return started;
   } finally {
     if (hasUnusedClaim) {
@@ -160,12 +183,17 @@ async function startWithinWait(run: Run): Promise<RunTracker | NotRun> {
   const interruption = stoppingOf(run);
   const wait = core.waits.start(run.lock);
 
-  for (;;) {
+  for (let { awaited } = run; ;) {
     const slot = await wait.excluding(core.jobQueue.enter("start", interruption));
     if (slot === undefined) throw interruptionError(run);
 
-    const started = await tryStart(run, slot, wait);
+    const started = await tryStart({ ...run, awaited }, slot, wait);
     if (started instanceof RunTracker) return started;
+
+    if (started.reason === "retry-pending" && isRetryWithin(run, wait.leftMs())) {
+      awaited = await awaitRetry(run, interruption);
+      continue;
+    }
 
     // With an error, it was the wait for the lock that failed. Without one, the record couldn't be read or written.
     const lacksRecord = started.reason === "no-quorum" && started.error === undefined;
@@ -176,4 +204,9 @@ async function startWithinWait(run: Run): Promise<RunTracker | NotRun> {
     const mayLockAgain = started.reason === "lock-lost" && wait.leftMs() > 0;
     if (!mustPause && !mayLockAgain) return started;
   }
+}
+
+function isRetryWithin({ core, hooks }: Run, waitMs: number): boolean {
+  const retry = pendingRetry(hooks.known());
+  return retry !== undefined && msUntilRetry(retry, core.clockWatch.timeOfDayMs()) <= waitMs;
 }

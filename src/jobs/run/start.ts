@@ -3,16 +3,17 @@
  * would let hosts run the job one after another, so the servers also keep a claim: the scheduled time and the number of the
  * latest attempt, or a mark on the request. The order of the steps is what makes an attempt start at most once:
  *
- * 1. Acquire the job's lock, or keep it from the previous attempt.
+ * 1. Acquire the job's lock. Every attempt does, so each has a higher fencing token than the one before.
  * 2. Read the job's record from a quorum, and give up if it shows a claim for this attempt.
- * 3. Write the claim to a quorum.
+ * 3. Write the claim to a quorum. A server refuses it if it has an attempt that step 2 missed, and step 2 is then repeated.
  * 4. Check that the lock is still held, and that no operator has objected. Otherwise withdraw the claim.
  * 5. Start the job (`attempts.ts`).
  *
  * Suppose hosts A and B both passed step 4. Each held the lock from step 1 to step 4, so one of them, say A, had finished
- * step 3 before B began step 2. Any two quorums overlap, so B read A's claim, and gave up. Only a host that will not call the
- * job withdraws its claim, and a late withdrawal loses every merge against the claim of a later holder, whose revision is
- * higher. `forgetJob` leaves claims in place.
+ * step 3 before B began step 2. Any two quorums overlap, so B wrote to a server that had A's claim. Either B had read that claim
+ * and given up, or its read was stale and the server refused. Only a host that will not call the job withdraws its claim, and a
+ * late withdrawal loses every merge against the claim of a later holder, whose revision is higher.
+ * `forgetJob` leaves claims in place.
  *
  * The record numbers the attempts, not the host: step 2 takes the number after the last one that started, and gives up if
  * that one succeeded or was the last allowed. A job with `everyMs` has no scheduled time. Its claim stands for the period that
@@ -35,6 +36,7 @@ import { createInterruption, either, sleep, type Interruption } from "../../lock
 import { hasStarted } from "../rules/start-precheck.js";
 import { attemptsStarted, isPaused, runFor, type JobRecord } from "../rules/job-record.js";
 import { mayStartAgain, periodClaimMs, type RunIdentity } from "../rules/last-run.js";
+import { isTooEarly, type PendingRetry } from "../rules/retry.js";
 import {
   obstacleOf,
   vetoAfterClaim,
@@ -51,7 +53,7 @@ import type { Slot } from "../records/job-queue.js";
 import { readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
 import type { ResolvedRun } from "./run-once-options.js";
 import type { NotRun } from "./run-outcome.js";
-import { RunTracker, type RunHooks } from "./run-tracker.js";
+import { RunTracker, type RunHooks, type TrackerOptions } from "./run-tracker.js";
 import type { JobCore } from "../records/job-core.js";
 
 export interface JobContext {
@@ -64,6 +66,8 @@ export interface Run extends JobContext, ResolvedRun {
   readonly name: string;
   readonly cause: StartCause;
   readonly hooks: RunHooks;
+  /** The retry that this host has waited for. */
+  readonly awaited?: PendingRetry | undefined;
   /** Called after each read of the record. */
   readonly onRead?: (snapshot: JobSnapshot) => void;
   /** Called before a claim is sent. */
@@ -117,7 +121,7 @@ export async function tryStart(
 }
 
 /** Steps 2 to 4. Rejects with `ABORTED` or `CLOSED`. */
-export async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<RunTracker | NotRun> {
+async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<RunTracker | NotRun> {
   const { core, name, lock, hooks, cause } = run;
   const untilAt = after(core.system.now(), trustedTtlMs(lock.ttlMs, core.clockBounds));
 
@@ -135,9 +139,16 @@ export async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<
     return outcomeOf(obstacle, run, snapshot.record);
   }
 
-  const tracker = trackerFor(run, lease, snapshot);
+  const scheduledMs = cause.kind === "requested" ? undefined : timeToClaim(run, lease, snapshot);
+  const waited = { awaited: run.awaited, nowMs: core.clockWatch.timeOfDayMs() };
+  if (scheduledMs !== undefined && isTooEarly(snapshot.record, scheduledMs, waited))
+    return { ran: false, reason: "retry-pending" };
+
+  const tracker = new RunTracker({ core, lease, snapshot, hooks, scheduledMs, ...originOf(cause) });
   run.onClaim?.();
-  const isClaimed = await tracker.start(untilAt, interruptionOf(run));
+  const claim = await tracker.claim(run.identity, untilAt, interruptionOf(run));
+  // This host now knows what it had missed, so the same server can't refute it twice for the same reason.
+  if (claim === "refuted") return claimRun(run, lease, turn);
 
   // Suppose host A freezes while its claim is in flight, and its lock expires. Host B then reads before the claim
   // arrives, and starts the run. When A resumes, it sees its claim confirmed, and only this check stops it.
@@ -147,8 +158,9 @@ export async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<
   const veto = vetoAfterClaim(cause, tracker, clocksOf(lease));
   // A first attempt goes ahead during a drain, because other hosts may have seen its claim and given up.
   const isStopping = tracker.attempt > 1 && stoppingOf(run).interrupted();
-  if (isClaimed && loss === undefined && veto === undefined && !isStopping) {
+  if (claim === "claimed" && loss === undefined && veto === undefined && !isStopping) {
     run.locks.markStarted(lease);
+    tracker.warnOfTakeover();
     return tracker;
   }
 
@@ -251,26 +263,14 @@ function clocksOf({ core, token }: HeldLease): StartClocks {
 
 // Steps 3 and 4
 
-function trackerFor(run: Run, lease: HeldLease, snapshot: JobSnapshot): RunTracker {
-  const { core, cause, hooks } = run;
-  const common = { core, lease, snapshot, hooks };
+function originOf(cause: StartCause): Pick<TrackerOptions, "claimedAt" | "manual"> {
   switch (cause.kind) {
     case "due":
-      return new RunTracker({ ...common, scheduledMs: timeToClaim(run, lease, snapshot) });
+      return {};
     case "retry":
-      return new RunTracker({
-        ...common,
-        scheduledMs: timeToClaim(run, lease, snapshot),
-        claimedAt: cause.claimedAt,
-      });
-    case "requested": {
-      const { request } = cause;
-      return new RunTracker({
-        ...common,
-        scheduledMs: undefined,
-        manual: { repeat: request.repeat, request },
-      });
-    }
+      return { claimedAt: cause.claimedAt };
+    case "requested":
+      return { manual: { repeat: cause.request.repeat, request: cause.request } };
   }
 }
 

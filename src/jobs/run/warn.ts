@@ -68,6 +68,7 @@ const NOT_RUN_TEXTS: Readonly<Record<Exclude<SkipReason, "unknown" | "no-quorum"
   superseded: "a later run had already started",
   paused: "the job is paused",
   "still-running": "the previous run was still in progress, or another client held the job's lock",
+  "retry-pending": "an attempt has failed, and its retry is not due yet; see quorum-lock jobs",
   "lock-lost": "this host was frozen or lost the quorum just before the start",
   "clock-ahead": "this host's clock is ahead of the backends' clocks",
 };

@@ -1,9 +1,8 @@
 /** Takes operators' requests to run one scheduled job; see `jobs/rules/run-request.ts`. */
-import { LeaseLostError } from "../../errors/errors.js";
 import { sleep } from "../../locker/time/interruption.js";
 import type { RunRequest } from "../rules/job-record.js";
 import { isSameRequest, openRequest, queryFor } from "../rules/run-request.js";
-import { attemptManually, type Attempts } from "../run/attempts.js";
+import { attemptManually, warnOfFailure, type Attempts } from "../run/attempts.js";
 import type { Slot } from "../records/job-queue.js";
 import type { JobView } from "./job-view.js";
 import type { LocalRuns } from "./local-runs.js";
@@ -13,7 +12,7 @@ import { stoppingOf, tryStart, type Run } from "../run/start.js";
 import { warnAboutJob } from "../run/warn.js";
 
 /** What is the same for every request. */
-type Job = Omit<Run, "cause" | "identity" | "maxAttempts" | "ifUnknown"> & Attempts<unknown>;
+type Job = Omit<Run, "cause" | "identity" | "maxAttempts" | "retryDelayMs" | "ifUnknown"> & Attempts<unknown>;
 
 const RETRY_DELAY_MS = 1_000;
 
@@ -41,6 +40,7 @@ export class RequestedRuns {
       ...this.#job,
       ...queryFor(request),
       cause: { kind: "requested", request },
+      retryDelayMs: undefined,
       ifUnknown: "skip",
     };
     this.#pursued.add(request.revision);
@@ -79,13 +79,12 @@ export class RequestedRuns {
   }
 
   async #run(tracker: RunTracker, { label }: RunRequest): Promise<void> {
-    const { core, locks, name } = this.#job;
+    const { locks } = this.#job;
     const { lease } = tracker;
     try {
       await locks.releaseAfter(lease, () => attemptManually(this.#job, tracker));
     } catch (error) {
-      const code = error instanceof LeaseLostError ? "JOB_INTERRUPTED" : "JOB_FAILED";
-      warnAboutJob(core, name, { code, what: `failed in the run that ${label} requested`, error });
+      warnOfFailure(this.#job, `the run that ${label} requested`, error);
     } finally {
       this.#view.onLocalRunEnded(lease.token);
     }

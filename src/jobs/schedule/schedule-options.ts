@@ -61,6 +61,7 @@ const OPTIONS = optionNames<ScheduleOptions>({
   timeZone: true,
   catchUpMs: true,
   retries: true,
+  retryDelayMs: true,
   timeoutMs: true,
   ifUnknown: true,
   ttlMs: true,

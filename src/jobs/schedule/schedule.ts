@@ -6,7 +6,7 @@
  * catch-up window closes, as with `startingDeadlineSeconds` of a Kubernetes CronJob. A run that has started may be
  * retried, by any host, until the next one is due.
  */
-import { ClosedError, describeError, LeaseLostError } from "../../errors/errors.js";
+import { ClosedError, describeError } from "../../errors/errors.js";
 import { shortHash } from "../../locker/report/events.js";
 import type { JobReport } from "../records/job-report.js";
 import type { WarningCode } from "../../locker/report/warning.js";
@@ -22,15 +22,10 @@ import { decideStart, hasStarted, isPausedAt } from "../rules/start-precheck.js"
 import { isPaused, latestStarted, type JobRecord, type RunEntry } from "../rules/job-record.js";
 import { mayHoldLock } from "../rules/job-status.js";
 import { mayStartAgain } from "../rules/last-run.js";
+import { isTooEarly, pendingRetry, type PendingRetry } from "../rules/retry.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { availabilityAtFailure } from "../../locker/query/condition.js";
-import {
-  attemptManually,
-  attemptRun,
-  warnIfNotRetried,
-  type PendingRetry,
-  type RunEnd,
-} from "../run/attempts.js";
+import { attemptManually, attemptRun, awaitRetry, warnIfNotRetried } from "../run/attempts.js";
 import type { Slot } from "../records/job-queue.js";
 import { inboxSlotOf, type JobSnapshot } from "../records/job-store.js";
 import { JobView } from "./job-view.js";
@@ -63,10 +58,20 @@ type Step =
   /** This host's clock was ahead, and the time hasn't come yet. */
   | { readonly kind: "early" }
   | { readonly kind: "skipped"; readonly reason: string }
+  /** An attempt has failed, here or on another host, and the next one isn't due yet. */
+  | { readonly kind: "retry-pending"; readonly reason: string }
   /** Another try may succeed. */
   | { readonly kind: "blocked"; readonly reason: string };
 
+/** One try to start a run. */
+interface Try {
+  readonly slot: Slot;
+  readonly isLate: boolean;
+  readonly awaited: PendingRetry | undefined;
+}
+
 const SETTLED: Step = { kind: "settled" };
+const RETRY_PENDING: Step = { kind: "retry-pending", reason: "the next run was due first" };
 
 /** The wall clock may be set while a host sleeps. */
 const MAX_SLEEP_MS = 30_000;
@@ -106,8 +111,8 @@ export class Schedule implements ScheduledJob {
   #clockCorrected = createInterruption();
   #isRefreshing = false;
   readonly #requests: RequestedRuns;
-  /** By scheduled time, the retries that this host has announced and not yet started. */
-  readonly #pendingRetries = new Map<number, PendingRetry>();
+  /** By scheduled time, the attempts after which this host has announced a retry. */
+  readonly #failedAttempts = new Map<number, RunTracker>();
   #isOnHold = false;
   /** The revision of the last unfinished run that was reported. */
   #reportedRevision: number | undefined;
@@ -158,8 +163,7 @@ export class Schedule implements ScheduledJob {
    * backends awake anyway. @internal
    */
   get isUnsettled(): boolean {
-    const { state } = this.#view.report();
-    return this.#view.syncedAt === undefined || state === "running" || state === "retrying";
+    return this.#view.syncedAt === undefined || this.#view.report().state === "running";
   }
 
   /** Reads the record again if this host's view of it is older than `maxAgeMs`, or is likely to have changed. @internal */
@@ -183,7 +187,7 @@ export class Schedule implements ScheduledJob {
     // resume, it would write the old pause back.
     if (pausedAt !== undefined) return 0;
 
-    const mayChange = state === "running" || state === "retrying" || problems.length > 0;
+    const mayChange = state === "running" || problems.length > 0;
     if (!mayChange) return MAX_SYNC_INTERVAL_MS;
     return Math.min((this.#nowMs() - (lastRun?.startedAt?.getTime() ?? 0)) / 2, MAX_SYNC_INTERVAL_MS);
   }
@@ -248,7 +252,8 @@ export class Schedule implements ScheduledJob {
 
       // This time still counts as pursued, so the refresh cannot start the next round without a delay.
       const { record, syncedAt } = this.#view;
-      if (syncedAt === undefined || mayHoldLock(record)) await this.#refreshNow();
+      const isUnfinished = mayHoldLock(record) || pendingRetry(record) !== undefined;
+      if (syncedAt === undefined || isUnfinished) await this.#refreshNow();
     } finally {
       this.#pursued.delete(scheduledMs);
       // This time is still to come, so it doesn't count as handled. Nor can the sleep until the next one be trusted.
@@ -270,7 +275,9 @@ export class Schedule implements ScheduledJob {
     await sleep(this.#core.system, this.#jitterMs(windowMs), interruption);
 
     let step: Step = { kind: "blocked", reason: REASONS.queued };
-    let delayMs = Math.min(MIN_START_RETRY_DELAY_MS, windowMs / 4);
+    let awaited: PendingRetry | undefined;
+    const firstDelayMs = Math.min(MIN_START_RETRY_DELAY_MS, windowMs / 4);
+    let delayMs = firstDelayMs;
     for (let isFirstTry = true; ; isFirstTry = false) {
       // Decided before the queue, whose delay must not cost a run.
       const isLate = leftMs() <= 0 && !this.#hasStarted(scheduledMs);
@@ -278,7 +285,12 @@ export class Schedule implements ScheduledJob {
 
       const slot = await this.#core.jobQueue.enter("start", interruption);
       if (slot === undefined) return step;
-      step = await this.#localRuns.track(() => this.#tryOnce(scheduledMs, { slot, isLate }));
+      step = await this.#localRuns.track(() => this.#tryOnce(scheduledMs, { slot, isLate, awaited }));
+      if (step.kind === "retry-pending") {
+        awaited = await awaitRetry(this.#runFor(scheduledMs), interruption);
+        delayMs = firstDelayMs;
+        continue;
+      }
       if (step.kind !== "blocked") return step;
 
       const windowLeftMs = this.#hasStarted(scheduledMs) ? Infinity : Math.max(0, leftMs());
@@ -296,9 +308,9 @@ export class Schedule implements ScheduledJob {
     return fraction * Math.min(MAX_JITTER_MS, windowMs / 10);
   }
 
-  /** Resolves when the run has ended, if it starts here. */
-  async #tryOnce(scheduledMs: number, { slot, isLate }: { slot: Slot; isLate: boolean }): Promise<Step> {
-    const run = this.#runFor(scheduledMs);
+  /** Resolves when the attempt has ended, if it starts here. */
+  async #tryOnce(scheduledMs: number, { slot, isLate, awaited }: Try): Promise<Step> {
+    const run = { ...this.#runFor(scheduledMs), awaited };
     try {
       // Most hosts find that another one was faster, and a read is cheaper than a lock.
       const snapshot = await this.#view.sync(run);
@@ -308,13 +320,9 @@ export class Schedule implements ScheduledJob {
       if (step.kind !== "start") return step;
 
       const started = await tryStart(run, slot);
-      if (!(started instanceof RunTracker)) return this.#stepAfter(started, scheduledMs);
-
-      this.#pendingRetries.delete(scheduledMs);
-      const { pending } = await this.#runAttempts(run, started);
-      if (pending === undefined) return SETTLED;
-      this.#pendingRetries.set(scheduledMs, pending);
-      return { kind: "blocked", reason: notRunText(this.#core, pending.refusal?.reason ?? "lock-lost") };
+      return started instanceof RunTracker
+        ? await this.#attempt(run, started)
+        : this.#stepAfter(started, scheduledMs);
     } catch (error) {
       // For example, the settings differ from those stored on the backends. An operator may fix that in time.
       return { kind: "blocked", reason: describeError(error) };
@@ -342,7 +350,9 @@ export class Schedule implements ScheduledJob {
 
     switch (decision) {
       case "start":
-        return { kind: "start" };
+        return isTooEarly(record, scheduledMs, { awaited: run.awaited, nowMs: this.#nowMs() })
+          ? RETRY_PENDING
+          : { kind: "start" };
       case "not-yet":
         return { kind: "early" };
       case "no-quorum":
@@ -420,6 +430,8 @@ export class Schedule implements ScheduledJob {
           reason: cause === undefined ? notRunText(this.#core, reason) : describeError(cause),
         };
       }
+      case "retry-pending":
+        return RETRY_PENDING;
       case "still-running":
       case "lock-lost":
       case "clock-ahead":
@@ -447,17 +459,21 @@ export class Schedule implements ScheduledJob {
 
   /** Picks up a run that has retries left, even if it was started under another schedule. */
   #retryAbandonedRun(): void {
-    const { times, maxAttempts } = this.#options;
+    const { maxAttempts } = this.#options;
     const { record } = this.#view;
     if (maxAttempts === 1 || record.claim === undefined || isPaused(record)) return;
 
     const { scheduledMs } = record.claim;
     const nowMs = this.#nowMs();
-    const isCurrent =
-      scheduledMs <= nowMs && nowMs < times.next(Math.max(scheduledMs, record.schedule?.sinceMs ?? 0));
+    const isCurrent = scheduledMs <= nowMs && nowMs < this.#supersededMs(scheduledMs);
     if (isCurrent && this.#hasStarted(scheduledMs) && mayStartAgain(record, scheduledMs, maxAttempts)) {
       this.#inBackground(this.#pursue(scheduledMs));
     }
+  }
+
+  /** When the run after this one is due, which ends its retries. A new schedule has no times before it was stored. */
+  #supersededMs(scheduledMs: number): number {
+    return this.#options.times.next(Math.max(scheduledMs, this.#view.record.schedule?.sinceMs ?? 0));
   }
 
   async #reportSkip(scheduledMs: number, reason: string): Promise<void> {
@@ -475,21 +491,22 @@ export class Schedule implements ScheduledJob {
   }
 
   #reportPendingRetry(scheduledMs: number, last: Step): void {
-    const pending = this.#pendingRetries.get(scheduledMs);
-    if (pending === undefined) return;
-    this.#pendingRetries.delete(scheduledMs);
+    const failed = this.#failedAttempts.get(scheduledMs);
+    if (failed === undefined) return;
+    this.#failedAttempts.delete(scheduledMs);
 
     const whySettled = notRunText(this.#core, isPaused(this.#view.record) ? "paused" : "already-ran");
-    warnIfNotRetried(this.#runFor(scheduledMs), pending, "reason" in last ? last.reason : whySettled);
+    warnIfNotRetried(this.#runFor(scheduledMs), failed, "reason" in last ? last.reason : whySettled);
   }
 
   #runFor(scheduledMs: number): Run {
-    const { maxAttempts, ifUnknown } = this.#options;
+    const { maxAttempts, retryDelayMs, ifUnknown } = this.#options;
     return {
       ...this.#commonToRuns(),
       cause: { kind: "due" },
       identity: { kind: "scheduled", atMs: scheduledMs },
       maxAttempts,
+      retryDelayMs,
       ifUnknown,
       hooks: this.#hooks((record) => this.#reportGaps(record, scheduledMs)),
     };
@@ -533,27 +550,21 @@ export class Schedule implements ScheduledJob {
     this.#reportedRevision = run.revision;
     this.#warn(
       "JOB_INTERRUPTED",
-      `did not finish its run scheduled for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
+      `has no result for its run scheduled for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
     );
   }
 
-  async #runAttempts(run: Run, tracker: RunTracker): Promise<RunEnd<unknown>> {
+  async #attempt(run: Run, tracker: RunTracker): Promise<Step> {
     const { scheduledMs } = tracker.inputs;
-    const { lease } = tracker;
-    try {
-      return await run.locks.releaseAfter(lease, () =>
-        attemptRun({ ...run, job: this.#options.job }, tracker, { hasCaller: false }),
-      );
-    } catch (error) {
-      if (!(error instanceof LeaseLostError)) throw error;
-      const end = error.result as RunEnd<unknown>;
-      // The error says that the job has finished, and must not be repeated.
-      const what = `lost its lock during its run scheduled for ${formatTime(scheduledMs)}`;
-      this.#warn("JOB_INTERRUPTED", what, end.hasFailed ? undefined : error);
-      return end;
-    } finally {
-      this.#view.onLocalRunEnded(lease.token);
-    }
+    const options = { hasCaller: false, supersededMs: () => this.#supersededMs(scheduledMs) };
+    this.#failedAttempts.delete(scheduledMs);
+
+    const result = await attemptRun({ ...run, job: this.#options.job }, tracker, options);
+    this.#view.onLocalRunEnded(tracker.lease.token);
+    if (!result.hasFailed || !result.willRetry) return SETTLED;
+
+    this.#failedAttempts.set(scheduledMs, tracker);
+    return RETRY_PENDING;
   }
 
   async #runManually(scheduledMs: number | undefined): Promise<void> {

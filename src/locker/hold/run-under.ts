@@ -12,31 +12,26 @@ export interface RunUnderOptions extends ScopeOptions {
  * Runs `job` in a {@link JobScope}, and then releases the lease. Settles only after the job has: with its result, with
  * its own error, with `TIMEOUT`, or with `LEASE_LOST` if the lease was lost in the meantime.
  */
-export function runUnder<T, Held extends JobLease>(
+export async function runUnder<T, Held extends JobLease>(
   lease: Held,
   options: RunUnderOptions,
   job: (lease: Held) => T | Promise<T>,
 ): Promise<T> {
-  return releaseAfter(lease, () => new JobScope(lease, options).run(job), options.release);
+  const { release = () => lease.release() } = options;
+  try {
+    // If the job throws, its own error is more useful to the caller than a lost lease.
+    return resultIfHeld(lease, await new JobScope(lease, options).run(job));
+  } finally {
+    await release();
+  }
 }
 
-/** The second half of {@link runUnder}, for `work` that opens its own scopes, such as a run with retries. */
-export async function releaseAfter<T>(
-  lease: Pick<Lease, "assertHeld" | "release">,
-  work: () => Promise<T>,
-  release: () => Promise<unknown> = () => lease.release(),
-): Promise<T> {
-  let result: T;
-  try {
-    result = await work();
-  } catch (error) {
-    // The job's own error is more useful to the caller than a lost lease.
-    await release();
-    throw error;
-  }
-
+/**
+ * Call this as soon as a job has returned. Throws `LEASE_LOST` if its lease was lost first: the job's signal has then aborted,
+ * so it may have stopped halfway. A job that releases its own lease isn't told to stop.
+ */
+export function resultIfHeld<T>(lease: Pick<Lease, "assertHeld">, result: T): T {
   const loss = lossOf(lease);
-  await release();
   if (loss === undefined || loss.reason === "released") return result;
   throw new LeaseLostError(loss, loss.reason, {
     blockedMs: loss.blockedMs,

@@ -1,4 +1,5 @@
 /** `quorum-lock/nestjs` with the real NestJS. `test/docs/nightly/nestjs.test.ts` adds TypeORM, HTTP and SIGTERM. */
+import { once } from "node:events";
 import { Global, Logger, Module, Scope, type LoggerService, type ModuleMetadata } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -177,6 +178,23 @@ describe.concurrent("a running job", () => {
       /^error job "failing" failed: [^]*nestjs\.test\.ts[^]*LockModule$/,
     );
   });
+
+  test("that returns after it has lost its lock is retried after retryDelayMs", async () => {
+    const tokens: number[] = [];
+    const options = { name: "billing", retries: 1, retryDelayMs: 10, ttlMs: 1_000 };
+    const inTwoSeconds = `${new Date(Date.now() + 2_000).getUTCSeconds()} * * * * *`;
+    const Tasks = tasks(inTwoSeconds, options, async ({ attempt, lease, signal }) => {
+      tokens.push(lease.token);
+      if (attempt === 1) await Promise.all([once(signal, "abort"), locker.admin.forceRelease("billing")]);
+    });
+    const app = await start({ imports: [lockModule()], providers: [Tasks] });
+    const locker: Locker = app.get(LOCKER);
+
+    await vi.waitUntil(() => locker.status().jobs[0]?.state === "succeeded", 70_000);
+    await app.close();
+    expect(tokens).toHaveLength(2);
+    expect(tokens[1]).toBeGreaterThan(tokens[0] ?? Infinity);
+  }, 80_000);
 
   const cases = ["@Cron", "schedule", "runOnce"].flatMap((startedBy) =>
     ["first", "last"].map((position) => ({ startedBy, position })),

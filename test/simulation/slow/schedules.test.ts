@@ -5,11 +5,12 @@ import {
   JOB_NAMES,
   JOBS,
   PERIOD_MS,
+  RETRY_DELAY_MS,
   runWorld,
   type JobName,
   type World,
 } from "../schedule-world.js";
-import { attemptsOf, judgeRuns, reportedTimes } from "../scheduled-runs.js";
+import { attemptsOf, judgeRuns, reportedTimes, type Attempt } from "../scheduled-runs.js";
 
 const PERIODS_PER_WORLD = 25;
 /** With two jobs, the 80 worlds of a night have 4,000 scheduled times. */
@@ -45,10 +46,20 @@ function violationsOf({ entries, expectations }: World, name: JobName): readonly
     if (expected === "does-not-run" && isReportedByNextRun(dueMs))
       complain("was reported, although it was paused");
     if (expected === "retried" && retries > 0 && own.length < 2) complain("was not retried");
-    if (expected === "retried" && retries === 0 && !reported.has(dueMs)) complain("died unreported");
+    if (expected === "retried" && retries === 0 && !reported.has(dueMs)) complain("ended unreported");
 
     const isRepeated = own.slice(0, -1).some(({ end }) => end?.hasFailed === false && !end.hasLostLock);
     if (expected === "runs" && isRepeated) complain("started again after it had succeeded");
+
+    for (const [i, retry] of own.slice(1).entries()) {
+      const { token, end } = own[i] as Attempt;
+      if (expected !== "runs" && expected !== "retried") continue;
+      if (Number.parseInt(retry.token) <= Number.parseInt(token))
+        complain("was retried without a higher token");
+      // The hosts' clocks differ a little.
+      const isRecorded = end?.hasFailed === true && !end.hasLostLock;
+      if (isRecorded && retry.startMs - end.atMs < RETRY_DELAY_MS - 1_000) complain("was retried too early");
+    }
   }
   return wrong;
 }

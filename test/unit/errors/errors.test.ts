@@ -32,7 +32,7 @@ function uncaught(error: unknown): readonly string[] {
 }
 
 it.each(["paid", undefined])(
-  "the error for a job that finished after its lock expired says not to repeat it: %s",
+  "the error for a job that returned after its lock expired says that it may have stopped halfway: %s",
   async (result) => {
     const { stage, locker, process } = await startedStage();
     const job = async (): Promise<string | undefined> => {
@@ -42,9 +42,9 @@ it.each(["paid", undefined])(
     };
     const error = await stage.error(locker.withLock("account:7", job));
     expect(error).toBeInstanceOf(LeaseLostError);
-    expect(error).toMatchObject({ finished: true, result });
-    expect(error.message).toContain("the job has finished");
-    expect(error.message).toContain("do not repeat it");
+    expect(error).toMatchObject({ returned: true, result });
+    expect(error.message).toContain("may have done all of its work or have stopped halfway");
+    expect(error.message).not.toMatch(/finished|do not repeat/);
     expect(error.message).not.toContain("acquire the lock again");
     expect(error.message.includes("error.result")).toBe(result !== undefined);
   },

@@ -249,7 +249,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     const job: Job = ({ signal }) =>
       new Promise((_resolve, reject) => signal.addEventListener("abort", () => reject(cause)));
     const failure = await error((await kind(locker, { timeoutMs: 5_000 }, job))());
-    expect(failure).toMatchObject({ code: "TIMEOUT", key: "k", timeoutMs: 5_000, finished: false, cause });
+    expect(failure).toMatchObject({ code: "TIMEOUT", key: "k", timeoutMs: 5_000, returned: false, cause });
     expect(await lockedKeys()).toEqual([]);
   });
 
@@ -266,7 +266,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     expect(held?.signal.reason).toBeInstanceOf(TimeoutError);
     expect(held?.remainingMs).toBeGreaterThan(0);
     expect(warnings()).toEqual(["LONG_HOLD"]);
-    expect(await error(running)).toMatchObject({ code: "TIMEOUT", finished: true, result: "late" });
+    expect(await error(running)).toMatchObject({ code: "TIMEOUT", returned: true, result: "late" });
   });
 
   it("that times out and also loses its lock is told of both", async () => {

@@ -16,6 +16,7 @@ import {
   storedLabel,
   storedReason,
 } from "../../../../src/jobs/rules/job-limits.js";
+import { MAX_RETRIES } from "../../../../src/jobs/run/run-options.js";
 import { formatStoredJob, parseStoredJob } from "../../../../src/jobs/records/job-record-text.js";
 
 const small = fc.integer({ min: 1, max: 5 });
@@ -36,6 +37,8 @@ const run: fc.Arbitrary<RunEntry> = fc.record(
     outcome: fc.constantFrom(...OUTCOMES),
     startedMs: small,
     endedMs: optional(small),
+    retryMs: optional(small),
+    interrupted: optional(fc.record({ label, token: small }, plain)),
     label,
     token: small,
     missed: small,
@@ -232,6 +235,31 @@ describe("the text of a job record", () => {
     };
     const text = formatStoredJob({ record: longest, claimedMs: ms, rebuiltMs: ms });
     expect(text.length).toBeLessThanOrEqual(MAX_JOB_TEXT_LENGTH);
+
+    // Only a scheduled run has retries, and only a manual one has a request.
+    const retried = ({ forMs, request: _, ...rest }: RunEntry): RunEntry => ({
+      ...rest,
+      scheduledMs: forMs,
+      attempt: MAX_RETRIES + 1,
+      isWithdrawn: true,
+      retryMs: ms,
+      interrupted: { label: longLabel, token: revision },
+    });
+    const lastSuccess = {
+      ...retried(entry(0)),
+      reason: undefined,
+      retryMs: undefined,
+      isWithdrawn: undefined,
+    };
+    const withRetries = {
+      ...longest,
+      runs: longest.runs.map(retried),
+      lastSuccess,
+      lastFailure: retried(entry(0)),
+    };
+    expect(formatStoredJob({ record: withRetries, claimedMs: ms, rebuiltMs: ms }).length).toBeLessThanOrEqual(
+      MAX_JOB_TEXT_LENGTH,
+    );
 
     // The tombstone would erase these optional fields.
     const kept = {

@@ -86,13 +86,14 @@ describe("one server's answer", () => {
 });
 
 describe("a run that was claimed", () => {
-  const after = (record: JobRecord, outcome: Outcome, attempt: number): JobRecord =>
+  const after = (record: JobRecord, state: Outcome | "retrying", attempt: number): JobRecord =>
     withRun(record, {
       scheduledMs: HOUR,
       attempt,
-      outcome,
+      outcome: state === "retrying" ? "failed" : state,
       startedMs: HOUR,
-      endedMs: undefined,
+      endedMs: ["retrying", "failed", "succeeded"].includes(state) ? HOUR : undefined,
+      retryMs: state === "retrying" ? 2 * HOUR : undefined,
       label: "web-1",
       token: attempt,
       missed: 0,
@@ -101,7 +102,7 @@ describe("a run that was claimed", () => {
     });
   const RETRIES = 3;
 
-  it.each<[Outcome, number, boolean, boolean]>([
+  it.each<[Outcome | "retrying", number, boolean, boolean]>([
     ["running", 1, false, true],
     ["running", 3, false, false],
     ["retrying", 2, false, true],

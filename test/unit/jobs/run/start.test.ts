@@ -1,123 +1,26 @@
 /** One table of faults against every way to start an attempt of a job. */
 import { describe, expect, it } from "vitest";
+import type { Locker } from "../../../../src/index.js";
+import { HOUR } from "../world.js";
 import {
-  createLocker,
-  type Backend,
-  type Locker,
-  type RunOnceOptions,
-  type ScheduledRun,
-} from "../../../../src/index.js";
-import { parseCron } from "../../../../src/jobs/run/cron.js";
-import { faulty } from "../../../../src/testing/index.js";
-import { changed } from "../../../tools/vitest/changed.js";
-import { createStage } from "../../locker/stage.js";
-import { HOUR, START } from "../world.js";
+  createWorld,
+  CRON,
+  DAY,
+  DUE,
+  MINUTE,
+  once,
+  OTHER_WAYS,
+  WAYS,
+  type Job,
+  type Moment,
+  type Way,
+  type World,
+} from "./ways.js";
 
-const MINUTE = 60_000;
-const DAY = 24 * HOUR;
-/** One minute after the start of a virtual world. */
-const CRON = "1 8 * * *";
-const DUE = new Date(START + MINUTE);
-
-type Job = (run: ScheduledRun) => unknown;
-type Options = Pick<RunOnceOptions, "retries" | "ttlMs">;
-type World = Awaited<ReturnType<typeof createWorld>>;
-/** Makes a host want the run at {@link DUE}. */
-type Way = (world: World, locker: Locker, options: Options, job: Job) => unknown;
-
-/** Where a fault strikes: just before the servers execute the read under the lock, or the claim. */
-type Moment = "read" | "claim";
-
-async function createWorld(members = 3) {
-  // Loading croner takes real time.
-  await parseCron({ cron: CRON, timeZone: "UTC" });
-  const stage = createStage();
-  const { time } = stage;
-
-  function host(aheadMs = 0) {
-    const system = time.process({ wallOffsetMs: aheadMs });
-    let onRequest: ((moment: Moment, text: string) => unknown) | undefined;
-    const watched = (backend: Backend): Backend => {
-      const open: Backend["open"] = (deployment) => {
-        const store = backend.open(deployment);
-        return changed(store, {
-          readJob: async (name, intent) => (
-            name === "job" && (await onRequest?.("read", "")),
-            store.readJob(name, intent)
-          ),
-          swapJob: async (name, text, ...rest) => (
-            await onRequest?.("claim", text),
-            store.swapJob(name, text, ...rest)
-          ),
-        });
-      };
-      return changed(backend, { open });
-    };
-    const links = stage.memoryBackends
-      .slice(0, members)
-      .map((each) =>
-        faulty(watched(each), { sleep: time.sleep, random: time.random, receive: system.awake }),
-      );
-    const locker = createLocker({ backends: links, system });
-    const warnings: string[] = [];
-    locker.on("warning", ({ code }) => warnings.push(code));
-
-    return {
-      locker,
-      system,
-      warnings,
-      outage(ms: number): void {
-        for (const link of links) link.kill();
-        void time.sleep(ms).then(() => links.forEach((link) => link.revive()));
-      },
-      /** Holds back this host's requests while `fault` runs. */
-      at(wanted: Moment, attempt: number, fault: () => unknown): void {
-        let fromMs = attempt === 1 ? 0 : Infinity;
-        locker.on("jobFailed", () => (fromMs = time.trueMs() + 1_999));
-        let struck: Promise<unknown> | undefined;
-        onRequest = (moment, text) => {
-          const isNow = moment === wanted && time.trueMs() >= fromMs && locker.status().leases > 0;
-          if (isNow && (moment === "read" || text.includes('"running"'))) struck ??= Promise.resolve(fault());
-          return struck;
-        };
-      },
-    };
-  }
-
-  const operator = host().locker;
-  await stage.wait(operator.withLock("ready", () => undefined));
-  return {
-    ...stage,
-    host,
-    admin: operator.admin,
-    untilDue: () => time.sleep(Math.max(0, MINUTE - time.trueMs())),
-  };
-}
-
-function once(identity: RunOnceOptions): Way {
-  return async ({ time }, locker, options, job) => {
-    await time.advance(Math.max(0, MINUTE - time.trueMs()));
-    locker.runOnce("job", { ...identity, ...options }, job).catch(() => undefined);
-  };
-}
-
-const WAYS: Record<string, Way> = {
-  schedule: (_, locker, options, job) => locker.schedule("job", { cron: CRON, ...options }, job),
-  "runOnce with scheduledAt": once({ scheduledAt: DUE }),
-  "runOnce with everyMs": once({ everyMs: DAY }),
-  "runOnce with cron": once({ cron: CRON }),
-};
-
-const requested: Way = async ({ admin, time, untilDue }, locker, options, job) => {
-  await locker.schedule("job", { cron: "0 0 1 1 *", ...options }, job);
-  if (time.trueMs() < MINUTE)
-    untilDue()
-      .then(() => admin.requestRun("job", { scheduledAt: "now", waitMs: 2 * MINUTE }))
-      .catch(() => undefined);
-};
+const { "a request": requested, trigger: triggered } = OTHER_WAYS;
 
 const STARTS = [
-  ...Object.entries({ ...WAYS, "a request": requested }).map(([name, way]) => ({ name, way, attempt: 1 })),
+  ...Object.entries({ ...WAYS, ...OTHER_WAYS }).map(([name, way]) => ({ name, way, attempt: 1 })),
   ...Object.entries(WAYS).map(([name, way]) => ({ name: `a retry of ${name}`, way, attempt: 2 })),
 ];
 
@@ -158,23 +61,26 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect(starts).toEqual(["first"]);
     });
 
-    // A request stays taken, and its operator is told that it didn't start.
+    // A request stays taken, and its operator is told that it didn't start. A trigger only asks its own host, once.
     const isUsedUp = way === requested && moment === "claim";
+    const isTrigger = way === triggered;
 
     it("starts once after an outage that costs it the lock", async () => {
       const { starts, settle } = await strike(moment, (host) => host.outage(15_000));
       await settle();
+      // A trigger doesn't wait for a quorum to record it, so it starts while its lease is still valid.
       expect(starts).toEqual(isUsedUp ? [] : ["first"]);
     });
 
     it("starts on another host, and only there, if its own freezes with the request in flight", async () => {
-      const { starts, addHost, settle } = await strike(moment, ({ system }, { time }) => {
+      const { starts, addHost, settle, admin, wait } = await strike(moment, ({ system }, { time }) => {
         system.stall(40_000);
         return time.sleep(39_000);
       });
       await addHost();
       await settle();
-      expect(starts).toEqual(["second"]);
+      expect(starts).toEqual(isTrigger ? [] : ["second"]);
+      expect(await wait(admin.job("job"))).toMatchObject({ problems: [] });
     });
 
     it("starts once although a server loses its data", async () => {
@@ -216,16 +122,79 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
   });
 });
 
+describe.each([
+  ["its only server", 1],
+  ["two of three servers, while the third has missed the run", 3],
+])("a host that gets a stale read from %s", (_, members) => {
+  /** `first` makes its attempts without the last of three servers. `second` reads from before they began, or ended. */
+  async function readStaleAfter(way: Way, job: Job, { retries = 0, isStartSeen = false } = {}) {
+    const world = await createWorld(members);
+    const [first, second] = [world.host(), world.host()];
+    const attempts: string[] = [];
+    const on =
+      (name: string): Job =>
+      async (run) => {
+        attempts.push(`${name} ${run.attempt}`);
+        await world.time.sleep(5_000);
+        return job(run);
+      };
+
+    first.links[2]?.kill();
+    // The second host wants the run too, but is frozen until the first one has gone.
+    if (way === WAYS["schedule"]) await way(world, second.locker, { retries }, on("second"));
+    await world.time.advance(MINUTE / 2);
+    second.system.stall(1.5 * MINUTE);
+    if (!isStartSeen) await world.stopReplication();
+    await way(world, first.locker, { retries }, on("first"));
+    await world.time.advance(MINUTE + 2_000 - world.time.trueMs());
+    if (isStartSeen) await world.stopReplication();
+    await world.time.advance(45_000);
+    first.system.crash();
+
+    second.readStale();
+    await world.time.advance(14_000);
+    if (way !== WAYS["schedule"]) await way(world, second.locker, { retries }, on("second"));
+    await world.time.advance(2 * MINUTE);
+    // What the second host has left behind must not mislead a third one.
+    await way(world, world.host().locker, { retries }, on("third"));
+    await world.time.advance(2 * MINUTE);
+    return { attempts, report: await world.wait(world.admin.job("job")) };
+  }
+
+  const fail: Job = () => Promise.reject(new Error("503"));
+
+  describe.each(Object.entries(WAYS))("with %s", (_name, way) => {
+    it.each<[string, Job]>([
+      ["succeeded", () => undefined],
+      ["failed", fail],
+      ["interrupted", () => new Promise(() => undefined)],
+    ])("doesn't repeat a run whose outcome is %s", async (outcome, job) => {
+      const { attempts, report } = await readStaleAfter(way, job);
+      expect(attempts).toEqual(["first 1"]);
+      expect(report).toMatchObject({ lastRun: { outcome, label: "web-2" } });
+    });
+
+    it("doesn't retry a run whose success it has missed", async () => {
+      const { attempts, report } = await readStaleAfter(way, () => undefined, {
+        retries: 2,
+        isStartSeen: true,
+      });
+      expect(attempts).toEqual(["first 1"]);
+      expect(report).toMatchObject({ state: "succeeded", problems: [] });
+    });
+
+    it("doesn't exceed the limit on retries", async () => {
+      const { attempts } = await readStaleAfter(way, fail, { retries: 2, isStartSeen: true });
+      expect(attempts).toEqual(["first 1", "first 2", "first 3"]);
+    });
+  });
+});
+
 describe("while a run that has lost its lock is still going", () => {
-  const triggered: Way = async (world, locker, _, job) => {
-    const scheduled = await locker.schedule("job", { cron: "0 0 1 1 *" }, job);
-    void world.untilDue().then(() => scheduled.trigger());
-  };
   const ways = Object.entries({
     ...WAYS,
     "runOnce with everyMs": once({ everyMs: 1_000 }),
-    "a request": requested,
-    trigger: triggered,
+    ...OTHER_WAYS,
   });
 
   describe.each([

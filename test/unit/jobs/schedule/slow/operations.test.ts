@@ -124,7 +124,7 @@ describe("retries", () => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  it("end when a host that was presumed dead succeeds after all", async () => {
+  it("go on when a host that was presumed dead returns after all, since it may have stopped halfway", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const attempts: number[] = [];
     for (const each of [host(), host()]) {
@@ -132,13 +132,13 @@ describe("retries", () => {
         attempts.push(attempt);
         if (attempt === 1) each.process.suspend(40_000);
         await time.sleep(attempt === 1 ? 41_000 : MINUTE);
-        if (attempt > 1) throw new Error("already done");
+        if (attempt === 2) throw new Error("503");
       });
     }
 
     await time.advance(10 * MINUTE);
 
-    expect(attempts).toEqual([1, 2]);
+    expect(attempts).toEqual([1, 2, 3]);
   });
 });
 

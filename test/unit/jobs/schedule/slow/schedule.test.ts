@@ -108,7 +108,12 @@ describe("a scheduled job", () => {
         if (attempt <= failures) throw new Error("broken");
       });
 
-      await time.until(new Promise((resolve) => worker.locker.on("released", resolve)), { limitMs: 120_000 });
+      // Each attempt releases the lock, and so does the retry that couldn't be recorded.
+      let releases = 0;
+      const withdrawn = new Promise((resolve) =>
+        worker.locker.on("released", () => ++releases > failures && resolve(0)),
+      );
+      await time.until(withdrawn, { limitMs: 120_000 });
       expect(worker.locker.status().jobs[0]?.runs).toMatchObject([
         { attempt: failures, reason: expect.stringContaining("broken") },
       ]);
@@ -395,7 +400,7 @@ describe("a scheduled job", () => {
     await time.until(job.trigger(new Date("2026-03-29T03:00Z")), { limitMs: 10_000 });
     expect([runs, isFree]).toEqual([["03-29T03:00"], false]);
     await expect(time.until(job.trigger(), LIMIT)).rejects.toMatchObject({
-      finished: true,
+      returned: true,
       result: "report",
     });
     for (const wrong of ["2027-01-01" as unknown as Date, new Date(Number.NaN)])

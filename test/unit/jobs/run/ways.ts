@@ -1,0 +1,152 @@
+/** Every way to start a job, and a world in which faults can strike at each step of a start. */
+import {
+  createLocker,
+  type Backend,
+  type Locker,
+  type RunOnceOptions,
+  type ScheduledRun,
+} from "../../../../src/index.js";
+import { parseCron } from "../../../../src/jobs/run/cron.js";
+import type { Read } from "../../../../src/store/store.js";
+import { faulty } from "../../../../src/testing/index.js";
+import { changed } from "../../../tools/vitest/changed.js";
+import { createStage } from "../../locker/stage.js";
+import { HOUR, START } from "../world.js";
+
+export const MINUTE = 60_000;
+export const DAY = 24 * HOUR;
+/** One minute after the start of a virtual world. */
+export const CRON = "1 8 * * *";
+export const DUE = new Date(START + MINUTE);
+
+export type Job = (run: ScheduledRun) => unknown;
+type Options = Pick<RunOnceOptions, "retries" | "retryDelayMs" | "ttlMs">;
+export type World = Awaited<ReturnType<typeof createWorld>>;
+/** Makes a host want the run at {@link DUE}. */
+export type Way = (world: World, locker: Locker, options: Options, job: Job) => unknown;
+
+/** Where a fault strikes: just before the servers execute the read under the lock, or the claim. */
+export type Moment = "read" | "claim";
+
+export async function createWorld(members = 3) {
+  // Loading croner takes real time.
+  await parseCron({ cron: CRON, timeZone: "UTC" });
+  const stage = createStage();
+  const { time } = stage;
+
+  let hosts = 0;
+  /** By server, the last version of the job's record that any host has read, until `stopReplication` is called. */
+  const replicated = new Map<Backend, Read<unknown>["job"]>();
+  let isReplicating = true;
+
+  function host(aheadMs = 0) {
+    const label = `web-${++hosts}`;
+    const lagging = new Set<Backend>();
+    const system = time.process({ wallOffsetMs: aheadMs });
+    let onRequest: ((moment: Moment, text: string) => unknown) | undefined;
+    const watched = (backend: Backend): Backend => {
+      const open: Backend["open"] = (deployment) => {
+        const store = backend.open(deployment);
+        return changed(store, {
+          async readJob(name, intent) {
+            if (name !== "job") return store.readJob(name, intent);
+            await onRequest?.("read", "");
+            const read = await store.readJob(name, intent);
+            if (isReplicating) replicated.set(backend, read.job);
+            return lagging.has(backend) ? { ...read, job: replicated.get(backend) } : read;
+          },
+          swapJob: async (name, text, ...rest) => (
+            await onRequest?.("claim", text),
+            lagging.delete(backend),
+            store.swapJob(name, text, ...rest)
+          ),
+        });
+      };
+      return changed(backend, { open });
+    };
+    const links = stage.memoryBackends
+      .slice(0, members)
+      .map((each) =>
+        faulty(watched(each), { sleep: time.sleep, random: time.random, receive: system.awake }),
+      );
+    const locker = createLocker({ backends: links, system, label });
+    const warnings: string[] = [];
+    const messages: string[] = [];
+    locker.on("warning", ({ code, message }) => (warnings.push(code), messages.push(message)));
+
+    return {
+      locker,
+      system,
+      label,
+      links,
+      warnings,
+      messages,
+      /** Until its next write, this host reads the record as it was when `stopReplication` was called. */
+      readStale(): void {
+        for (const backend of stage.memoryBackends) lagging.add(backend);
+      },
+      outage(ms: number): void {
+        for (const link of links) link.kill();
+        void time.sleep(ms).then(() => links.forEach((link) => link.revive()));
+      },
+      /** Holds back this host's requests while `fault` runs. */
+      at(wanted: Moment, attempt: number, fault: () => unknown): void {
+        let fromMs = attempt === 1 ? 0 : Infinity;
+        locker.on("jobFailed", () => (fromMs = time.trueMs() + 1_999));
+        let struck: Promise<unknown> | undefined;
+        onRequest = (moment, text) => {
+          const isNow = moment === wanted && time.trueMs() >= fromMs && locker.status().leases > 0;
+          if (isNow && (moment === "read" || text.includes('"running"'))) struck ??= Promise.resolve(fault());
+          return struck;
+        };
+      },
+    };
+  }
+
+  const operator = host().locker;
+  await stage.wait(operator.withLock("ready", () => undefined));
+  return {
+    ...stage,
+    host,
+    admin: operator.admin,
+    async stopReplication(): Promise<void> {
+      await stage.wait(operator.admin.job("job"));
+      isReplicating = false;
+    },
+    untilDue: () => time.sleep(Math.max(0, MINUTE - time.trueMs())),
+  };
+}
+
+export function once(identity: RunOnceOptions): Way {
+  return async ({ time }, locker, options, job) => {
+    await time.advance(Math.max(0, MINUTE - time.trueMs()));
+    locker.runOnce("job", { ...identity, ...options }, job).catch(() => undefined);
+  };
+}
+
+export const WAYS: Record<string, Way> = {
+  schedule: (_, locker, options, job) => locker.schedule("job", { cron: CRON, ...options }, job),
+  "runOnce with scheduledAt": once({ scheduledAt: DUE }),
+  "runOnce with everyMs": once({ everyMs: DAY }),
+  "runOnce with cron": once({ cron: CRON }),
+};
+
+const requested: Way = async ({ admin, time, untilDue }, locker, options, job) => {
+  await locker.schedule("job", { cron: "0 0 1 1 *", ...options }, job);
+  if (time.trueMs() < MINUTE)
+    untilDue()
+      .then(() => admin.requestRun("job", { scheduledAt: "now", waitMs: 2 * MINUTE }))
+      .catch(() => undefined);
+};
+
+const triggered: Way = async (world, locker, options, job) => {
+  const scheduled = await locker.schedule("job", { cron: "0 0 1 1 *", ...options }, job);
+  if (world.time.trueMs() < MINUTE)
+    world
+      .untilDue()
+      .then(() => scheduled.trigger())
+      .catch(() => undefined);
+};
+
+/** These make one attempt, whatever `retries` is. Only a host that is there before {@link DUE} is asked. */
+export const OTHER_WAYS = { "a request": requested, trigger: triggered } as const;
