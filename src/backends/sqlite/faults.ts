@@ -50,6 +50,16 @@ export function faultOf(
   return new BackendError(code, { backend, detail: `${what} (${path}: ${message})`, remedy }, error);
 }
 
+/** The write is committed and visible, so this must not use a code that says that it had no effect. */
+export function syncFault(
+  { backend, path }: { readonly backend: string; readonly path: string },
+  error: unknown,
+): BackendError {
+  if (error instanceof BackendError) return error;
+  const detail = `a write could not be synced to disk (${path}: ${messageOf(error)})`;
+  return new BackendError("BACKEND_DISCONNECTED", { backend, detail, remedy: "check the disk" }, error);
+}
+
 function meaningOfText(message: string): Meaning {
   if (/no such column|has no column named|values for \d+ columns/.test(message)) {
     return ["BACKEND_WRONG_TYPE", "its table does not have the schema of a lock table"];

@@ -3,6 +3,7 @@
  * share. We only have such a clock on Linux, and use the wall clock elsewhere.
  */
 import { readFileSync, realpathSync, statfsSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { uptime } from "node:os";
 
 export interface Host {
@@ -19,6 +20,8 @@ export interface Host {
   fileSystem(folder: string): number | undefined;
   /** True if the file is bind-mounted without its directory. False if unknown. */
   isMounted(file: string): boolean;
+  /** Flushes a file or a directory to disk, without blocking the event loop. */
+  sync(path: string): Promise<void>;
 }
 
 // Captured at import, as in the locker: if a test fakes the date, tokens must not follow it.
@@ -44,7 +47,18 @@ export function thisHost(): Host {
     fileSystem: (folder) => ifAvailable(() => statfsSync(folder).type),
     isMounted: (file) =>
       ifAvailable(() => mountPoints(readFileSync(MOUNTS, "utf8")).has(realpathSync(file))) ?? false,
+    sync,
   };
+}
+
+async function sync(path: string): Promise<void> {
+  // Windows needs write access to flush a file, and other systems can't open a directory for writing.
+  const handle = await open(path, process.platform === "win32" ? "r+" : "r");
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
 }
 
 /** The mount point is the fifth field of each line. Spaces and backslashes in it are escaped in octal. */

@@ -1,0 +1,118 @@
+/** Which writes wait for the disk. A power failure may lose all others. */
+import { dirname } from "node:path";
+import Database from "libsql";
+import { expect } from "vitest";
+import { sqlite } from "../../../src/backends/sqlite.js";
+import { thisHost } from "../../../src/backends/sqlite/host.js";
+import type { BackendSession } from "../../../src/store/backend.js";
+import { ALICE, eventually, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { test } from "./kit.ts";
+
+async function writeJob({ jobTexts }: BackendSession, job: string): Promise<unknown> {
+  return jobTexts.swap(job, "{}", await jobTexts.read(job, { mayLockForMs: undefined }), undefined);
+}
+
+/** A real disk that records its syncs. */
+function recordingDisk(): { readonly synced: string[]; readonly sync: (path: string) => Promise<void> } {
+  const synced: string[] = [];
+  const { sync } = thisHost();
+  return { synced, sync: (path) => sync(path).then(() => void synced.push(path)) };
+}
+
+test("job records, the metadata record and counters that are ahead of the clock are synced, and ordinary locks are not", async ({
+  path,
+  onHost,
+}) => {
+  const { synced, sync } = recordingDisk();
+  const session = onHost(path, { sync });
+  await putInService(session);
+  const syncsOf = async (write: () => Promise<unknown>): Promise<readonly string[]> => {
+    synced.length = 0;
+    await write();
+    return [...synced];
+  };
+  const log = [`${path}-wal`];
+  const tomorrow = BigInt(Date.now() + 86_400_000) * 1000n;
+
+  expect(await syncsOf(() => grant(session, "k"))).toEqual([]);
+  expect(await syncsOf(() => session.release("k", ALICE))).toEqual([]);
+  expect(await syncsOf(() => writeJob(session, "invoices"))).toEqual(log);
+  expect(await syncsOf(() => session.raiseCounter("k", tomorrow))).toEqual(log);
+  expect(await syncsOf(() => grant(session, "k"))).toEqual(log);
+  expect(await syncsOf(() => session.release("k", ALICE))).toEqual([]);
+  expect(await syncsOf(() => session.quarantine())).toEqual(log);
+});
+
+test("without a write-ahead log, the deletion of the rollback journal is synced", async ({
+  path,
+  database,
+  onHost,
+}) => {
+  database(path).exec("CREATE TABLE customers (id)");
+  const { synced, sync } = recordingDisk();
+
+  await writeJob(onHost(path, { sync }), "invoices");
+
+  expect(synced).toEqual([dirname(path)]);
+});
+
+test('with synchronous: "full", that deletion is synced for locks too', async ({ path, after, session }) => {
+  const opened: Database.Database[] = [];
+  class Recording extends Database {
+    constructor(file: string) {
+      super(file);
+      opened.push(this);
+    }
+  }
+  const database = new Recording(path);
+  after(() => database.close());
+
+  await session(sqlite(database, { synchronous: "full" })).status();
+
+  const EXTRA = 3;
+  expect(opened[1]?.prepare("PRAGMA synchronous").all()).toEqual([{ synchronous: EXTRA }]);
+});
+
+test("a slow disk delays job records but no lock, and writes that miss a sync share the next one", async ({
+  path,
+  ready,
+  onHost,
+}) => {
+  await ready(path);
+  const finishSync: (() => void)[] = [];
+  const session = onHost(path, { sync: () => new Promise((resolve) => void finishSync.push(resolve)) });
+  const written: string[] = [];
+  const write = (job: string): Promise<unknown> => writeJob(session, job).then(() => written.push(job));
+
+  const first = write("first");
+  await eventually("a sync has started", async () => finishSync.length > 0);
+  const later = [write("second"), write("third")];
+  await grant(session, "k");
+  await session.release("k", ALICE);
+  expect([written, finishSync.length]).toEqual([[], 1]);
+
+  finishSync[0]?.();
+  await first;
+  await eventually("the next sync has started", async () => finishSync.length > 1);
+  expect(written).toEqual(["first"]);
+
+  finishSync[1]?.();
+  await Promise.all(later);
+  expect(finishSync).toHaveLength(2);
+});
+
+test("a write whose sync fails has an unknown effect, and the next write tries again", async ({
+  path,
+  onHost,
+}) => {
+  const errors = [new Error("EIO: i/o error, fsync")];
+  const session = onHost(path, {
+    async sync() {
+      const error = errors.pop();
+      if (error !== undefined) throw error;
+    },
+  });
+
+  await expectFault(writeJob(session, "invoices"), "BACKEND_DISCONNECTED", /synced to disk.*EIO/);
+  expect(await writeJob(session, "invoices")).not.toBe("conflict");
+});
