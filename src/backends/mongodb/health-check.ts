@@ -14,9 +14,10 @@ export async function checkHealth(ask: (command: object) => Promise<Fields>): Pr
   const hello = await ask({ hello: 1 });
   // If the user lacks these permissions, the other checks still run.
   const deniedOnly = orDenied(undefined, "BACKEND_REFUSED");
-  const [build, status] = await Promise.all([
+  const [build, status, replicaSet] = await Promise.all([
     ask({ buildInfo: 1 }).catch(deniedOnly),
     ask({ serverStatus: 1 }).catch(deniedOnly),
+    hello["setName"] === undefined ? undefined : ask({ replSetGetConfig: 1 }).catch(deniedOnly),
   ]);
 
   const version = build?.["version"];
@@ -30,7 +31,7 @@ export async function checkHealth(ask: (command: object) => Promise<Fields>): Pr
       ...(typeof version === "string" ? [versionFinding("MongoDB", version, MIN_VERSION)] : []),
       roleOf(hello),
       ...arbitersOf(hello),
-      ...durabilityOf(status),
+      ...durabilityOf(status, replicaSet),
     ],
   };
 }
@@ -51,8 +52,12 @@ function arbitersOf({ arbiters }: Fields): readonly Finding[] {
   return [warning("role", text, "replace the arbiter with a data-bearing member")];
 }
 
-function durabilityOf(status: Fields | undefined): readonly Finding[] {
-  if (fieldOf(status, "storageEngine", "persistent") !== false) return [];
-  const text = "keeps nothing on disk: it is quarantined after every restart";
-  return [warning("durability", text, "use the WiredTiger storage engine")];
+function durabilityOf(status: Fields | undefined, replicaSet: Fields | undefined): readonly Finding[] {
+  if (fieldOf(status, "storageEngine", "persistent") === false) {
+    const text = "keeps nothing on disk: it is quarantined after every restart";
+    return [warning("durability", text, "use the WiredTiger storage engine")];
+  }
+  if (fieldOf(replicaSet, "config", "writeConcernMajorityJournalDefault") !== false) return [];
+  const text = "writeConcernMajorityJournalDefault is false: locks may be lost if most members crash at once";
+  return [warning("durability", text, "set it to true with rs.reconfig()")];
 }

@@ -4,10 +4,18 @@ import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { grant, moveTable, quoted } from "./statements.js";
 
-/** `row` is the result of the statement `checkHealth`. `denied` is true if the user lacks a required permission. */
+interface Facts {
+  readonly tableParts: readonly string[];
+  /** The value of `innodb_flush_method`, if the server has that variable. */
+  readonly flushMethod: string | undefined;
+  /** True if the user lacks a required permission. */
+  readonly denied: boolean;
+}
+
+/** `row` is the result of the statement `checkHealth`. */
 export function health(
   row: readonly (string | undefined)[],
-  { tableParts, denied }: { readonly tableParts: readonly string[]; readonly denied: boolean },
+  { tableParts, flushMethod, denied }: Facts,
 ): HealthCheck {
   const [
     version = "?",
@@ -33,7 +41,7 @@ export function health(
     findings: [
       versionFinding(product, number, needed),
       role(readOnly),
-      disk(flush),
+      disk(flush, flushMethod),
       ...binlog(logBin, syncBinlog),
       storage(engine, table),
       ...(others === "0" ? [] : [sharedDatabase(qualified, user, engine)]),
@@ -48,7 +56,11 @@ function role(readOnly: string | undefined): Finding {
   return problem("role", "read_only is on, as on a replica, which cannot vote", FOLLOW_PRIMARY);
 }
 
-function disk(flush: string | undefined): Finding {
+function disk(flush: string | undefined, method = ""): Finding {
+  if (/^(nosync|littlesync)$/i.test(method)) {
+    const text = `innodb_flush_method is ${method}: a host crash can silently lose locks`;
+    return problem("durability", text, "remove that setting, and restart the server");
+  }
   if (flush === "1" || flush === "3") {
     return good("durability", `durable: innodb_flush_log_at_trx_commit is ${flush}`);
   }

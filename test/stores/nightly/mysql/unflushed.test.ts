@@ -91,3 +91,15 @@ await describeWithServers(MYSQL_SERVERS, "a connection to a server that never fl
     expect(asked).toHaveLength(1);
   });
 });
+
+await describeWithServers(MYSQL_SERVERS, "check", (product) => {
+  test("reports a flush method that skips fsync", async ({ mysqlServer, ready }) => {
+    const session = await ready(await mysqlServer(product, ["--innodb-flush-method=nosync"]));
+
+    const { findings } = await session.checkHealth();
+
+    expect(findings.filter(({ topic }) => topic === "durability")).toMatchObject([
+      { level: "problem", text: expect.stringContaining("innodb_flush_method is nosync") as unknown },
+    ]);
+  });
+});
