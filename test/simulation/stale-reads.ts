@@ -1,0 +1,76 @@
+/**
+ * A server that answers some reads from an old snapshot, while its conditional writes stay correct. etcd and Galera
+ * have both done that in healthy clusters.
+ *
+ * Assumption A7 sets the only limit: once a connection has written, its listings and inspections are current. The
+ * reads that precede its writes, and those of the metadata record, may still be stale.
+ */
+import type { MemoryBackend } from "../../src/backends/memory.js";
+import { withoutExpired, type LockRecord } from "../../src/protocol/lock-record.js";
+import type { Deployment } from "../../src/store/backend.js";
+import type { Read, Store } from "../../src/store/store.js";
+
+export interface Snapshot {
+  readonly records: ReadonlyMap<string, LockRecord>;
+  readonly metadata: Promise<Read<unknown>["metadata"]>;
+}
+
+export function snapshotOf(backend: MemoryBackend, deployment: Deployment): Snapshot {
+  const reading = backend.open(deployment).read(undefined, { mayLockForMs: undefined });
+  return {
+    records: new Map(backend.client as Snapshot["records"]),
+    metadata: reading.then(({ metadata }) => metadata),
+  };
+}
+
+export interface Lag {
+  readonly snapshot: Snapshot;
+  /** Whether the next read is answered from the snapshot. */
+  isStale(): boolean;
+}
+
+/** One connection's store. It behaves like `store` while `currentLag` returns undefined. */
+export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | undefined): Store<unknown> {
+  let wroteDuring: Lag | undefined;
+
+  function snapshotFor({ seesOwnWrites }: { readonly seesOwnWrites: boolean }): Snapshot | undefined {
+    const lag = currentLag();
+    if (seesOwnWrites && lag === wroteDuring) return undefined;
+    return lag?.isStale() === true ? lag.snapshot : undefined;
+  }
+
+  return {
+    ...store,
+    read(key, intent) {
+      const reading = store.read(key, intent);
+      const snapshot = snapshotFor({ seesOwnWrites: intent.readOnly === true });
+      if (snapshot === undefined) return reading;
+
+      const value = key === undefined ? undefined : snapshot.records.get(key);
+      // The memory store's version of a record is the record itself.
+      const stored = value && { value, version: value };
+      return reading.then(async (read) => ({ ...read, metadata: await snapshot.metadata, key: stored }));
+    },
+    list(request) {
+      const snapshot = snapshotFor({ seesOwnWrites: true });
+      if (snapshot === undefined) return store.list(request);
+
+      return store.read(undefined, { mayLockForMs: undefined }).then(({ now }) => {
+        const locked = [...snapshot.records].filter(
+          ([key, record]) => key.startsWith(request.prefix) && withoutExpired(record, now).lock !== undefined,
+        );
+        return { keys: locked.map(([key]) => key), next: undefined };
+      });
+    },
+    swap(key, next, condition) {
+      const swapping = store.swap(key, next, condition);
+      const lag = currentLag();
+      if (lag === undefined) return swapping;
+
+      return swapping.then((outcome) => {
+        if (outcome !== "conflict") wroteDuring = lag;
+        return outcome;
+      });
+    },
+  };
+}
