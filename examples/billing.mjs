@@ -27,7 +27,7 @@ await locker.schedule(
     cron: "0 3 1 * *", // on the first of each month, at 03:00 UTC
     catchUpMs: 7 * 86_400_000, // if no host is up then, start up to a week late
     retries: 72,
-    retryDelayMs: 600_000, // keep trying for at least 12 hours
+    retryDelayMs: 600_000, // outlast an outage of 12 hours
   },
   billEveryone,
 );
@@ -52,7 +52,7 @@ async function billEveryone({ scheduledAt, lease, signal }) {
     // The lock is lost. The attempt is recorded as interrupted, and is retried.
     if (signal.aborted) return;
     try {
-      await addInvoice(lease, customer, period, await charge(customer, period));
+      await bill(lease, customer, period);
     } catch (error) {
       errors.push(new Error(`customer ${customer.id}`, { cause: error }));
     }
@@ -60,8 +60,28 @@ async function billEveryone({ scheduledAt, lease, signal }) {
   if (errors.length > 0) throw new AggregateError(errors, `${errors.length} of ${unbilled.length} failed`);
 }
 
+async function bill(lease, { id, cents }, period) {
+  // Note the first attempt before the charge. A retry then sends the same amount, and knows how old its key is.
+  const [first] = await guarded(
+    lease,
+    `INSERT INTO charge_attempts AS a (customer, period, cents) VALUES ($1, $2, $3)
+     ON CONFLICT (customer, period) DO UPDATE SET cents = a.cents
+     RETURNING cents, at < now() - interval '23 hours' AS is_too_old`,
+    [id, period, cents],
+  );
+  if (first.is_too_old)
+    throw new Error("its idempotency key may have expired, so look up the charge by hand");
+
+  const chargeId = await charge(id, first.cents, period);
+  await guarded(
+    lease,
+    "INSERT INTO invoices (customer, period, cents, charge) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
+    [id, period, first.cents, chargeId],
+  );
+}
+
 /** Resolves to the id of the charge, or to null if the card was declined. */
-async function charge({ id, cents }, period) {
+async function charge(id, cents, period) {
   const response = await fetch(`${process.env.PAYMENTS_URL}/charges`, {
     method: "POST",
     // If a host dies after the charge, the retry sends the same key, and gets the same charge back.
@@ -76,18 +96,16 @@ async function charge({ id, cents }, period) {
   return JSON.parse(body).id;
 }
 
-async function addInvoice(lease, { id, cents }, period, chargeId) {
+/** Throws STALE_TOKEN, and changes nothing, if a later attempt has written. */
+async function guarded(lease, sql, values) {
   const tx = await pool.connect();
   try {
     await tx.query("BEGIN");
-    // Throws STALE_TOKEN if a later attempt has written an invoice.
     await guardPostgres(tx, lease);
-    await tx.query(
-      "INSERT INTO invoices (customer, period, cents, charge) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
-      [id, period, cents, chargeId],
-    );
+    const { rows } = await tx.query(sql, values);
     await tx.query("COMMIT");
     tx.release();
+    return rows;
   } catch (error) {
     tx.release(true); // closes the connection, so PostgreSQL rolls back
     throw error;

@@ -78,21 +78,27 @@ async function startProvider(onCharge: (count: number, host: string) => Promise<
   return provider;
 }
 
+/** With the tables from the page. */
+async function startDatabase() {
+  const server = await startServer("postgres");
+  onTestFinished(() => server.stop());
+  const query = async (sql: string): Promise<readonly object[]> => {
+    const client = new pg.Client(server.url).on("error", () => undefined);
+    await client.connect();
+    return (await client.query(sql).finally(() => client.end())).rows;
+  };
+  const page = readFileSync(join(ROOT, "docs/a-job-that-must-happen.md"), "utf8");
+  await query(/```sql\n([^`]+)```/.exec(page)?.[1] ?? "the page has no tables");
+  await query(
+    `INSERT INTO customers SELECT 'c' || to_char(i, 'FM000'), i FROM generate_series(1, ${CUSTOMERS}) i`,
+  );
+
+  return { server, query };
+}
+
 await describeWithServer("postgres", "the billing example", () => {
   test("charges and invoices every customer exactly once", { timeout: 600_000, retry: 0 }, async () => {
-    const server = await startServer("postgres");
-    onTestFinished(() => server.stop());
-    const query = async (sql: string): Promise<readonly object[]> => {
-      const client = new pg.Client(server.url).on("error", () => undefined);
-      await client.connect();
-      return (await client.query(sql).finally(() => client.end())).rows;
-    };
-    const page = readFileSync(join(ROOT, "docs/a-job-that-must-happen.md"), "utf8");
-    await query(/```sql\n([^`]+)```/.exec(page)?.[1] ?? "the page has no tables");
-    await query(
-      `INSERT INTO customers SELECT 'c' || to_char(i, 'FM000'), i FROM generate_series(1, ${CUSTOMERS}) i`,
-    );
-
+    const { server, query } = await startDatabase();
     const hosts = new Map<string, Host>();
     const pending: Promise<unknown>[] = [];
     let output = "";
@@ -181,4 +187,29 @@ await describeWithServer("postgres", "the billing example", () => {
     expect(output).toMatch(/takes over its run .* from web-/);
     expect(output).toMatch(/\d+ failed: customer c\d+: the payment provider answered 503/);
   });
+
+  test("doesn't repeat a charge whose idempotency key may have expired, and bills everyone else", async () => {
+    const { server, query } = await startDatabase();
+    await query(
+      `INSERT INTO charge_attempts VALUES ('c007', to_char(now() AT TIME ZONE 'UTC', 'YYYY-MM'), 7, now() - interval '1 day')`,
+    );
+    const provider = await startProvider(() => undefined);
+    const env = { QUORUM_LOCK_BACKENDS: server.url, DATABASE_URL: server.url, PAYMENTS_URL: provider.url };
+    const child = spawn(process.execPath, [join(ROOT, "examples/billing.mjs")], { env, stdio: "ignore" });
+    onTestFinished(() => void child.kill("SIGKILL"));
+
+    const operator = await openLocker({ env });
+    onTestFinished(async () => void (await operator.close()));
+    await waitUntil(
+      { what: "the schedule", timeoutMs: 30_000 },
+      async () => (await operator.admin.job("billing")) !== undefined,
+    );
+    const run = await operator.admin.requestRun("billing");
+
+    expect(run.reason).toMatch(
+      /^2 of 200 failed: customer c002: .*; customer c007: its idempotency key may have expired/,
+    );
+    expect(await query("SELECT customer FROM invoices")).toHaveLength(CUSTOMERS - 2);
+    expect([...provider.charges.values()].map(({ customer }) => customer)).not.toContain("c007");
+  }, 120_000);
 });
