@@ -24,7 +24,7 @@ export interface RunReport {
    * - "succeeded": the job returned before its signal had aborted.
    * - "failed": the job threw.
    * - "timed-out": it exceeded `timeoutMs`.
-   * - "interrupted": it may have stopped halfway. Its host died or recorded no result, the job returned after it had been
+   * - "interrupted": it may have stopped halfway. Its host died or lost the lock, its command exited after it had been
    *   told to stop, or a client of `quorum-lock serve` disconnected without reporting an outcome.
    * - "skipped": it was not started.
    */

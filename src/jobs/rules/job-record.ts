@@ -348,10 +348,12 @@ function mergeRuns(all: readonly RunEntry[]): readonly RunEntry[] {
   }
   const sorted = [...byRun.values()].sort((a, b) => positionMs(b) - positionMs(a) || compareAttempts(b, a));
 
-  // A hung run causes one skip after another. They must not push the hung run itself out of the history.
-  const latest = latestStarted(sorted);
-  const recent = sorted.slice(0, MAX_RUNS);
-  return latest === undefined || recent.includes(latest) ? recent : [...recent.slice(0, -1), latest];
+  // A hung run causes one skip after another, and they must not push it out of the history. Nor must manual runs push out
+  // the last scheduled one, which would end its retries.
+  const lastClaimed = sorted.find(({ scheduledMs, attempt }) => scheduledMs !== undefined && attempt > 0);
+  const pinned = new Set([latestStarted(sorted), lastClaimed].filter((run) => run !== undefined));
+  let room = MAX_RUNS - pinned.size;
+  return sorted.filter((run) => pinned.has(run) || room-- > 0);
 }
 
 function compareAttempts(a: RunEntry, b: RunEntry): number {

@@ -59,14 +59,17 @@ export function jobStatus(
     ({ outcome, scheduledMs = -Infinity }) => outcome === "skipped" && scheduledMs > finishedMs,
   );
 
+  const retryMs = expectedRetryMs(record, nowMs);
+
   const problems: JobProblem[] = [];
-  if (lastFinished !== undefined && isFailure(lastFinished)) problems.push("failed");
+  // A manual run that succeeds in the meantime doesn't make up for a run that is still waiting for its retry.
+  if (retryMs !== undefined || (lastFinished !== undefined && isFailure(lastFinished)))
+    problems.push("failed");
   if (holder !== undefined && isHung(holder)) problems.push("hung");
   if (skipped !== undefined) problems.push("skipped");
   if (nowMs - nextRunMs(record) > OVERDUE_MS) problems.push("overdue");
   if ((record.claim?.scheduledMs ?? 0) - nowMs > OVERDUE_MS) problems.push("blocked");
 
-  const retryMs = expectedRetryMs(record, nowMs);
   return { record, lastStarted: latestStarted(runs), lastFinished, skipped, retryMs, problems };
 }
 

@@ -1,4 +1,5 @@
 /** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
+import { elapsedMs } from "../../protocol/time.js";
 import { trustedTtlMs } from "../../protocol/validity.js";
 import { attemptsStarted, runFor } from "../rules/job-record.js";
 import { delayAfter, msUntilRetry, pendingRetry, type PendingRetry } from "../rules/retry.js";
@@ -35,6 +36,7 @@ interface OnFailure {
   readonly warn: (error: unknown, willRetry: boolean) => void;
 }
 
+const NEXT_RUN_FIRST = "the next run is due before a retry would be";
 const NO_RETRY: OnFailure = { retryInMs: () => undefined, warn: () => undefined };
 
 /** Makes the attempt that `tracker` has claimed, and releases the lock. Never rejects. */
@@ -47,13 +49,19 @@ export function attemptRun<T>(
   const { attempt, inputs, lease } = tracker;
   const delayMs = delayAfter(attempt, run);
 
+  const [startedAt, startedMs] = [core.system.now(), core.clockWatch.timeOfDayMs()];
+  let hasAnnouncedRetry = false;
+
   const retryInMs = (): number | undefined => {
-    const isInTime = core.clockWatch.timeOfDayMs() + (delayMs ?? Infinity) < (supersededMs?.() ?? Infinity);
-    return isInTime ? delayMs : undefined;
+    if (delayMs === undefined) return undefined;
+    // Ending the retries can't be undone, so it must not depend on a wall clock that has jumped since the claim.
+    const retryMs = startedMs + elapsedMs(startedAt, core.system.now()) + delayMs;
+    return retryMs < (supersededMs?.() ?? Infinity) ? delayMs : undefined;
   };
   const warn = (error: unknown, willRetry: boolean): void => {
+    hasAnnouncedRetry = willRetry;
     if (hasCaller && !willRetry) return;
-    const last = delayMs !== undefined && !willRetry ? "; the next run is due before a retry would be" : "";
+    const last = delayMs !== undefined && !willRetry ? `; ${NEXT_RUN_FIRST}` : "";
     const which = maxAttempts > 1 ? ` (attempt ${attempt} of ${maxAttempts}${last})` : "";
     warnOfFailure(run, `its run scheduled for ${formatTime(inputs.scheduledMs)}${which}`, error);
   };
@@ -62,6 +70,8 @@ export function attemptRun<T>(
     const result = await attemptOnce(run, tracker, { retryInMs, warn });
     if (!result.hasFailed)
       await tracker.succeed(maxAttempts > 1 ? trustedTtlMs(run.lock.ttlMs, core.clockBounds) : 0);
+    // A timeout is reported at once, but the delay only begins when the job returns.
+    else if (hasAnnouncedRetry && !result.willRetry) warnIfNotRetried(run, tracker, NEXT_RUN_FIRST);
     return result;
   });
 }
@@ -143,7 +153,9 @@ export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): 
   if (attemptsStarted(runFor(record, scheduledMs)) > failed.attempt || hasSucceeded(record, scheduledMs))
     return;
 
-  const why = stoppingOf(run).interrupted() ? "it is being stopped here" : reason;
+  const why = stoppingOf(run).interrupted()
+    ? "it is being stopped here, and leaves the retry to other hosts"
+    : reason;
   const what =
     `was not retried on this host after attempt ${failed.attempt} of ${maxAttempts} of its run scheduled for ` +
     `${formatTime(scheduledMs)}: ${why}`;

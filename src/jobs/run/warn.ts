@@ -64,7 +64,7 @@ export function warnOfNoQuorum(core: LockerCore): void {
 }
 
 const NOT_RUN_TEXTS: Readonly<Record<Exclude<SkipReason, "unknown" | "no-quorum">, string>> = {
-  "already-ran": "the run was taken over, or the job was forgotten",
+  "already-ran": "another attempt or a later run has started, or the job was forgotten",
   superseded: "a later run had already started",
   paused: "the job is paused",
   "still-running": "the previous run was still in progress, or another client held the job's lock",

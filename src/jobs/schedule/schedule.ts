@@ -19,10 +19,10 @@ import {
   type Interruption,
 } from "../../locker/time/interruption.js";
 import { decideStart, hasStarted, isPausedAt } from "../rules/start-precheck.js";
-import { isPaused, latestStarted, type JobRecord, type RunEntry } from "../rules/job-record.js";
+import { isPaused, latestStarted, withPauseAt, type JobRecord, type RunEntry } from "../rules/job-record.js";
 import { mayHoldLock } from "../rules/job-status.js";
 import { mayStartAgain } from "../rules/last-run.js";
-import { isTooEarly, pendingRetry, type PendingRetry } from "../rules/retry.js";
+import { isTooEarly, type PendingRetry } from "../rules/retry.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { availabilityAtFailure } from "../../locker/query/condition.js";
 import { attemptManually, attemptRun, awaitRetry, warnIfNotRetried } from "../run/attempts.js";
@@ -159,11 +159,12 @@ export class Schedule implements ScheduledJob {
   }
 
   /**
-   * True if the backends may lack something that this host knows, or a run is in progress. That run's renewals keep the
-   * backends awake anyway. @internal
+   * True if the backends may lack something that this host knows, a retry must be picked up, or a run is in progress. That
+   * run's renewals keep the backends awake anyway. @internal
    */
   get isUnsettled(): boolean {
-    return this.#view.syncedAt === undefined || this.#view.report().state === "running";
+    const isRunning = this.#view.report().state === "running";
+    return this.#view.syncedAt === undefined || isRunning || this.#abandonedMs() !== undefined;
   }
 
   /** Reads the record again if this host's view of it is older than `maxAgeMs`, or is likely to have changed. @internal */
@@ -186,6 +187,7 @@ export class Schedule implements ScheduledJob {
     // Read as often as allowed while the job is paused. If the servers lost their data before this host had seen the
     // resume, it would write the old pause back.
     if (pausedAt !== undefined) return 0;
+    if (this.#abandonedMs() !== undefined) return 0;
 
     const mayChange = state === "running" || problems.length > 0;
     if (!mayChange) return MAX_SYNC_INTERVAL_MS;
@@ -252,8 +254,7 @@ export class Schedule implements ScheduledJob {
 
       // This time still counts as pursued, so the refresh cannot start the next round without a delay.
       const { record, syncedAt } = this.#view;
-      const isUnfinished = mayHoldLock(record) || pendingRetry(record) !== undefined;
-      if (syncedAt === undefined || isUnfinished) await this.#refreshNow();
+      if (syncedAt === undefined || mayHoldLock(record)) await this.#refreshNow();
     } finally {
       this.#pursued.delete(scheduledMs);
       // This time is still to come, so it doesn't count as handled. Nor can the sleep until the next one be trusted.
@@ -459,16 +460,21 @@ export class Schedule implements ScheduledJob {
 
   /** Picks up a run that has retries left, even if it was started under another schedule. */
   #retryAbandonedRun(): void {
+    const scheduledMs = this.#abandonedMs();
+    if (scheduledMs !== undefined) this.#inBackground(this.#pursue(scheduledMs));
+  }
+
+  /** The time of a run that may be retried, and that this host isn't pursuing. That happens when a pause ends, for example. */
+  #abandonedMs(): number | undefined {
     const { maxAttempts } = this.#options;
-    const { record } = this.#view;
-    if (maxAttempts === 1 || record.claim === undefined || isPaused(record)) return;
+    const nowMs = this.#nowMs();
+    const record = withPauseAt(this.#view.record, nowMs);
+    if (maxAttempts === 1 || record.claim === undefined || isPaused(record)) return undefined;
 
     const { scheduledMs } = record.claim;
-    const nowMs = this.#nowMs();
-    const isCurrent = scheduledMs <= nowMs && nowMs < this.#supersededMs(scheduledMs);
-    if (isCurrent && this.#hasStarted(scheduledMs) && mayStartAgain(record, scheduledMs, maxAttempts)) {
-      this.#inBackground(this.#pursue(scheduledMs));
-    }
+    const mayRetry = this.#hasStarted(scheduledMs) && mayStartAgain(record, scheduledMs, maxAttempts);
+    if (!mayRetry || this.#pursued.has(scheduledMs)) return undefined;
+    return scheduledMs <= nowMs && nowMs < this.#supersededMs(scheduledMs) ? scheduledMs : undefined;
   }
 
   /** When the run after this one is due, which ends its retries. A new schedule has no times before it was stored. */

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { guardInProcess, memoryMarks } from "../../../../src/guard/in-process.js";
 import type { JobReport } from "../../../../src/jobs/records/job-report.js";
+import { MAX_RUNS } from "../../../../src/jobs/rules/job-record.js";
 import type { RunOptions } from "../../../../src/jobs/run/run-options.js";
 import { jobRow, summarizeRun } from "../../../../src/summary/job-summary.js";
 import { HOUR } from "../world.js";
@@ -67,6 +68,18 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
     const next = world.host().locker.runOnce("job", { cron: CRON }, ({ previousRunAt }) => previousRunAt);
     expect(await world.wait(next)).toEqual({ ran: true, result: undefined });
   });
+});
+
+it("a job that throws after it has lost its lock was interrupted", async () => {
+  const world = await createWorld();
+  const { locker, outage } = world.host();
+  const running = locker.runOnce("job", { everyMs: DAY }, async ({ signal }) => {
+    outage(12_000);
+    await world.time.sleep(15_000);
+    signal.throwIfAborted();
+  });
+  await world.error(running);
+  expect(await reportOf(world)).toMatchObject({ state: "interrupted" });
 });
 
 it("a job that has returned in time has succeeded, even if the lock is lost while that is being recorded", async () => {
@@ -197,9 +210,9 @@ describe("a pending retry of schedule", () => {
   const OPTIONS = { cron: CRON, retries: 2, retryDelayMs: HOUR };
 
   /** The first attempt has failed, a minute ago. */
-  async function pending(options = OPTIONS) {
+  async function pending(options = OPTIONS, jobPollIntervalMs?: number) {
     const world = await createWorld();
-    const host = world.host();
+    const host = world.host(0, { jobPollIntervalMs });
     const minutes: number[] = [];
     let isDown = true;
     const job: Job = () => {
@@ -232,6 +245,45 @@ describe("a pending retry of schedule", () => {
     await wait(admin.requestRun("job"));
     await time.advance(3 * HOUR);
     expect(minutes).toEqual(expected);
+  });
+
+  it("outlasts more manual runs than the history has room for, and needs attention after each", async () => {
+    const { time, wait, admin, scheduled, minutes, recover } = await pending();
+    recover();
+    for (let i = 0; i <= MAX_RUNS; i++) await wait(scheduled.trigger());
+    expect(await wait(admin.job("job"))).toMatchObject({ state: "retrying", problems: ["failed"] });
+    await time.advance(HOUR);
+    expect(minutes.at(-1)).toBe(61);
+  });
+
+  it.each([10_000, 0])("starts when a timed pause ends, with a jobPollIntervalMs of %i", async (pollMs) => {
+    const { time, wait, admin, minutes } = await pending({ ...OPTIONS, retryDelayMs: 10 * MINUTE }, pollMs);
+    await wait(admin.pauseJob("job", { forMs: 40 * MINUTE }));
+    await time.advance(42 * MINUTE);
+    expect(minutes).toEqual([1, 42]);
+  });
+
+  it("is announced although the clock jumps ahead as the attempt fails", async () => {
+    const { time, host } = await createWorld();
+    const { locker, system } = host();
+    const attempts: number[] = [];
+    await locker.schedule("job", { ...OPTIONS, retryDelayMs: MINUTE }, ({ attempt }) => {
+      if (attempts.push(attempt) > 1) return;
+      system.jumpWall(DAY);
+      void time.sleep(2_000).then(() => system.jumpWall(-DAY));
+      throw new Error("503");
+    });
+    await time.advance(5 * MINUTE);
+    expect(attempts).toEqual([1, 2]);
+  });
+
+  it("that a timeout has announced is taken back with a warning if the job returns too late for it", async () => {
+    const { time, host } = await createWorld();
+    const { locker, warnings } = host();
+    const options = { cron: "1,11 8 * * *", retries: 1, retryDelayMs: 5 * MINUTE, timeoutMs: MINUTE };
+    await locker.schedule("job", options, () => time.sleep(6 * MINUTE));
+    await time.advance(8 * MINUTE);
+    expect(warnings).toContain("JOB_NOT_RETRIED");
   });
 
   it("isn't announced for a time after the next run", async () => {

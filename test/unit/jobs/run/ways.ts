@@ -3,6 +3,7 @@ import {
   createLocker,
   type Backend,
   type Locker,
+  type LockerOptions,
   type RunOnceOptions,
   type ScheduledRun,
 } from "../../../../src/index.js";
@@ -39,7 +40,7 @@ export async function createWorld(members = 3) {
   const replicated = new Map<Backend, Read<unknown>["job"]>();
   let isReplicating = true;
 
-  function host(aheadMs = 0) {
+  function host(aheadMs = 0, options: Pick<LockerOptions, "jobPollIntervalMs"> = {}) {
     const label = `web-${++hosts}`;
     const lagging = new Set<Backend>();
     const system = time.process({ wallOffsetMs: aheadMs });
@@ -69,7 +70,7 @@ export async function createWorld(members = 3) {
       .map((each) =>
         faulty(watched(each), { sleep: time.sleep, random: time.random, receive: system.awake }),
       );
-    const locker = createLocker({ backends: links, system, label });
+    const locker = createLocker({ backends: links, system, label, ...options });
     const warnings: string[] = [];
     const messages: string[] = [];
     locker.on("warning", ({ code, message }) => (warnings.push(code), messages.push(message)));

@@ -169,7 +169,7 @@ describe("a scheduled job", () => {
   });
 
   it.each([
-    [0, { state: "failed", lastRun: { label: "web-1", reason: "late" } }],
+    [0, { state: "interrupted", lastRun: { label: "web-1", reason: "late" } }],
     [1, { state: "succeeded", lastRun: { label: "web-2" } }],
   ])("reports its outcome after its host was frozen, with %i retries", async (retries, job) => {
     const { time, host } = world("2027-06-01T02:59Z");
