@@ -1,16 +1,12 @@
 /** OpenTelemetry metrics and spans for locks. Requires the `@opentelemetry/api` package. */
-import {
-  createNoopMeter,
-  metrics,
-  ProxyTracerProvider,
-  trace,
-  type MeterProvider,
-  type TracerProvider,
-} from "@opentelemetry/api";
+import type { MeterProvider, TracerProvider } from "@opentelemetry/api";
+// A named import of something that an older version lacks would fail before we can check the version.
+import * as api from "@opentelemetry/api";
 import type { Locker } from "./api/locker.js";
 import { measureWith } from "./telemetry/measure-with.js";
 import { checkArguments } from "./telemetry/count-locks.js";
 import { traceWith } from "./telemetry/trace-with.js";
+import { rejectOldPackage } from "./errors/package-version.js";
 import { optionNames } from "./errors/validate.js";
 
 /** Options for {@link instrumentLocker}. */
@@ -42,21 +38,22 @@ const SCOPE = "quorum-lock";
  * instrumentLocker(locker, { groupKey: (key) => key.split(/[:#]/)[0] ?? "" });
  * ```
  *
- * @throws InvalidOptionError
+ * @throws InvalidOptionError, MissingPackageError
  */
 export function instrumentLocker(
   lockers: Locker | readonly Locker[],
   options: InstrumentationOptions = {},
 ): () => void {
+  rejectOldPackage("@opentelemetry/api", "instrumentLocker needs");
   const all = checkArguments(
     lockers,
     options,
     optionNames<InstrumentationOptions>({ groupKey: true, meterProvider: true, tracerProvider: true }),
   );
-  const { groupKey, meterProvider = metrics, tracerProvider = trace.getTracerProvider() } = options;
+  const { groupKey, meterProvider = api.metrics, tracerProvider = api.trace.getTracerProvider() } = options;
   const meter = meterProvider.getMeter(SCOPE);
   const stops = [
-    ...(meter === createNoopMeter() ? [] : [measureWith(meter, all, groupKey)]),
+    ...(meter === api.createNoopMeter() ? [] : [measureWith(meter, all, groupKey)]),
     ...(isWithoutSdk(tracerProvider) ? [] : [traceWith(tracerProvider.getTracer(SCOPE), all)]),
   ];
   return () => {
@@ -67,7 +64,7 @@ export function instrumentLocker(
 /** Until an SDK is registered, the API hands out a proxy that delegates to a no-op provider. */
 function isWithoutSdk(provider: TracerProvider): boolean {
   return (
-    provider instanceof ProxyTracerProvider &&
-    provider.getDelegate() === new ProxyTracerProvider().getDelegate()
+    provider instanceof api.ProxyTracerProvider &&
+    provider.getDelegate() === new api.ProxyTracerProvider().getDelegate()
   );
 }

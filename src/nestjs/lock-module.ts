@@ -4,6 +4,7 @@ import { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../api/locker.js";
 import { openLocker } from "../config/index.js";
 import { InvalidOptionError } from "../errors/errors.js";
+import { rejectOldPackage } from "../errors/package-version.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import { LOCKER } from "./inject-locker.js";
 import { Lifecycle } from "./lifecycle.js";
@@ -78,6 +79,9 @@ async function provideLocker(
   jobs: RunningJobs,
   modules: ModulesContainer,
 ): Promise<Locker> {
+  rejectOldPackage("@nestjs/common", "LockModule needs");
+  rejectOldPackage("@nestjs/core", "LockModule needs");
+
   // A plain import next to `forRoot` is a second module. Its locker might use other backends and run every job again.
   const { length } = lockModulesIn(modules);
   if (length > 1) {

@@ -130,7 +130,7 @@ async function scheduleJobs(hosts: readonly Locker[]): Promise<void> {
     }
   } catch (error) {
     if (!(error instanceof MissingPackageError)) throw error;
-    printError("the demo shows past runs only; to run its jobs, install croner: npm install croner");
+    printError(`the demo shows past runs only, because ${error.message}`);
   }
 }
 

@@ -3,6 +3,7 @@ import { accessSync, constants, existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { SqliteLike } from "../../backends/sqlite.js";
 import { InvalidConfigError, MissingPackageError, formatValue } from "../../errors/errors.js";
+import { rejectOldPackage, type PeerName } from "../../errors/package-version.js";
 import { given, type Kind } from "../kind.js";
 
 /** The constructor that all three drivers provide. */
@@ -50,22 +51,27 @@ function whyNot(path: string): string | undefined {
 
 /** Returns the first driver that loads. Rejects with a `MissingPackageError`. */
 export async function databaseClass(): Promise<DatabaseClass> {
+  const what = `SQLite files need Node 22.13 or newer (this is ${process.version}), or`;
   const causes: unknown[] = [];
-  for (const load of [nodeSqlite, () => packaged("libsql"), () => packaged("better-sqlite3")]) {
+  for (const load of [nodeSqlite, () => packaged("libsql", what), () => packaged("better-sqlite3", what)]) {
     try {
       const found = await load();
       if (found !== undefined) return found;
     } catch (error) {
-      // Not installed, or built for another platform.
+      // Not installed, too old, or built for another platform.
       causes.push(error);
     }
   }
-  const what = `SQLite files need Node 22.13 or newer (this is ${process.version}), or`;
-  throw new MissingPackageError(["libsql", "better-sqlite3"], what, { cause: new AggregateError(causes) });
+  const tooOld = causes.find((cause) => cause instanceof MissingPackageError);
+  throw (
+    tooOld ??
+    new MissingPackageError(["libsql", "better-sqlite3"], what, { cause: new AggregateError(causes) })
+  );
 }
 
 /** Bundlers must ignore these packages, because native addons don't work in a bundle. */
-async function packaged(name: string): Promise<DatabaseClass> {
+async function packaged(name: PeerName, what: string): Promise<DatabaseClass> {
+  rejectOldPackage(name, what);
   const loaded: unknown = await import(/* webpackIgnore: true */ /* @vite-ignore */ name);
   return (loaded as { readonly default: DatabaseClass }).default;
 }

@@ -1,6 +1,7 @@
 /** The scheduled times of a cron expression. The package croner does the calendar arithmetic. */
 import type * as Croner from "croner";
 import { InvalidOptionError, messageOf, MissingPackageError } from "../../errors/errors.js";
+import { oldPackageError, rejectOldPackage } from "../../errors/package-version.js";
 import { MAX_CRON_LENGTH } from "../rules/job-limits.js";
 
 type CronClass = typeof Croner.Cron;
@@ -214,9 +215,18 @@ function checkTimeZone(timeZone: string): void {
 }
 
 async function loadCroner(): Promise<CronClass> {
+  const what = "cron expressions need";
+  rejectOldPackage("croner", what);
+
+  let Cron: CronClass;
   try {
-    return (await import("croner")).Cron;
+    ({ Cron } = await import("croner"));
   } catch (cause) {
-    throw new MissingPackageError(["croner"], "cron expressions need", { cause });
+    throw new MissingPackageError(["croner"], what, { cause });
   }
+
+  // In a bundle the version is unknown. An older croner would ignore this option, and repeat runs when daylight saving time ends.
+  if (!("fixedTimeRule" in new Cron("* * * * *").options))
+    throw oldPackageError("croner", what, "an older version");
+  return Cron;
 }
