@@ -28,9 +28,9 @@ export interface ListPage {
 
 /** One result of a backend's health check. */
 export interface Finding {
-  /** "problem": a locking guarantee doesn't hold. "warning": it may not hold. "good": nothing to do. */
+  /** "problem": a locking guarantee doesn't hold. "warning": it may not hold, or the application is affected. "good": nothing to do. */
   readonly level: "good" | "warning" | "problem";
-  readonly topic: "version" | "role" | "durability" | "eviction" | "access" | "clock" | "storage";
+  readonly topic: "version" | "role" | "durability" | "eviction" | "access" | "clock" | "storage" | "backup";
   /** The server answers reads, but this problem keeps it from granting locks. */
   readonly rejectsWrites?: true;
   /** One sentence, without trailing punctuation. */

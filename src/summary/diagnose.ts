@@ -30,6 +30,7 @@ export const TOPICS = [
   "access",
   "clock",
   "storage",
+  "backup",
   "connection",
   "state",
   "restart",
