@@ -1,5 +1,5 @@
 /** The health check for MySQL and MariaDB. */
-import { FOLLOW_PRIMARY } from "../../errors/remedies.js";
+import { FOLLOW_PRIMARY, SLOWS_WRITES } from "../../errors/remedies.js";
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import { grant, moveTable, quoted } from "./statements.js";
@@ -54,13 +54,13 @@ function disk(flush: string | undefined): Finding {
   }
   const cause = flush === "2" ? "a host crash" : "a crash";
   const text = `innodb_flush_log_at_trx_commit is ${flush ?? "unknown"}: ${cause} can lose locks, so every restart starts a quarantine`;
-  return problem("durability", text, "set innodb_flush_log_at_trx_commit = 1");
+  return problem("durability", text, `set innodb_flush_log_at_trx_commit = 1, ${SLOWS_WRITES}`);
 }
 
 function binlog(logBin: string | undefined, syncBinlog: string | undefined): readonly Finding[] {
   if (logBin === undefined || /^(0|OFF)$/i.test(logBin) || syncBinlog === "1") return [];
   const text = `sync_binlog is ${syncBinlog ?? "unknown"}: a host crash can lose locks, so every restart starts a quarantine`;
-  return [warning("durability", text, "set sync_binlog = 1")];
+  return [warning("durability", text, `set sync_binlog = 1, ${SLOWS_WRITES}`)];
 }
 
 function storage(engine: string | undefined, table: string): Finding {
@@ -76,12 +76,13 @@ function sharedDatabase(
   engine: string | undefined,
 ): Finding {
   const table = quoted([database, name]);
-  const text = `the table ${table} shares a database with application tables: drizzle-kit push and prisma db push would drop it, along with its locks`;
+  const text = `the table ${table} shares a database with application tables: drizzle-kit push and prisma db push would drop it, along with its locks, and mysqldump stops all locking unless it has --single-transaction`;
   // With a fixed name, staging and production on one server would share job records, and skip each other's runs.
   const own = `quorum_lock_${database.replaceAll(/\W/g, "_")}`;
   const place = `${own}.${name}`;
   const move = engine === undefined ? "" : `${moveTable(table, [own, name], user)}; then `;
-  return warning("storage", text, `${move}append ?table=${place} to its URL in all clients`);
+  const price = engine === undefined ? "" : ", which get no locks in between";
+  return warning("storage", text, `${move}append ?table=${place} to its URL in all clients${price}`);
 }
 
 function access(table: string, user: string): Finding {

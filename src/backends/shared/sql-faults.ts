@@ -4,6 +4,11 @@ import { CREATE_DATABASE } from "../../errors/remedies.js";
 import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
 import { fieldOf } from "./field-of.js";
 
+/** MySQL reports a locked table with the same error as a locked row. */
+const MYSQL_BACKUP =
+  "end that transaction; if it is a backup, mysqldump locks every table of the database by default, so give it " +
+  "--single-transaction, or move the lock table to a database of its own, as quorum-lock check shows";
+
 /**
  * Indexed by PostgreSQL's SQLSTATE, or by the error number of MySQL and MariaDB. Except for `BACKEND_DISCONNECTED`,
  * the server has rolled the statement back.
@@ -20,11 +25,8 @@ const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what:
     ["3D000 1049", "BACKEND_REFUSED", "it has no such database", CREATE_DATABASE],
     ["57P03", "BACKEND_LOADING", "it is starting or shutting down"],
     ["55P03", "BACKEND_BUSY", "another transaction has locked the row or the table"],
-    [
-      "1205 1213 1020 1969 3024 1317 3572",
-      "BACKEND_BUSY",
-      "another transaction has locked the row or the table",
-    ],
+    ["1205", "BACKEND_BUSY", "another transaction has locked the row or the table", MYSQL_BACKUP],
+    ["1213 1020 1969 3024 1317 3572", "BACKEND_BUSY", "another transaction has locked the row or the table"],
     ["57014", "BACKEND_BUSY", "the statement timed out and was canceled"],
     ["40001", "BACKEND_BUSY", "the statement conflicted with another transaction"],
     ["40P01", "BACKEND_BUSY", "the statement deadlocked with other transactions"],

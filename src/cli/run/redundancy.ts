@@ -4,6 +4,7 @@
  */
 import { LASTING_FAULTS, NoQuorumError, messageWithoutBackend } from "../../errors/errors.js";
 import type { Locker } from "../../api/locker.js";
+import type { LockerEvents } from "../../locker/report/events.js";
 import type { ResolvedOptions } from "../../options/locker.js";
 import { printError } from "../output/terminal.js";
 import { conditionsOf } from "../../summary/outage.js";
@@ -19,6 +20,9 @@ export class Redundancy {
   readonly #key: string;
   /** The backends that the last report listed as down. */
   #reported: readonly string[] = [];
+  /** What renewals have shown about each backend since it last failed. */
+  readonly #renewals = new Map<string, "confirmed" | "not-awaited">();
+  #stopListening: readonly (() => void)[] = [];
   #reportedAtMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
   #isRunning = false;
@@ -51,6 +55,10 @@ export class Redundancy {
   start(): void {
     this.#isRunning = true;
     this.#reported = [];
+    this.#stopListening = [
+      this.#locker.on("extended", (event) => this.#onRenewal(event)),
+      this.#locker.on("backendError", ({ backend }) => this.#renewals.delete(backend)),
+    ];
     this.#watch((down) => {
       const isShort = this.#locker.status().backends.length - down.length < this.#needed;
       if (isShort || performance.now() - this.#reportedAtMs >= REPORT_INTERVAL_MS) this.#reportChange(down);
@@ -60,6 +68,7 @@ export class Redundancy {
   /** Reports any pending changes, and stops. */
   stop(): void {
     clearInterval(this.#timer);
+    for (const stop of this.#stopListening) stop();
     if (this.#isRunning) this.#reportChange(this.#down());
     this.#isRunning = false;
   }
@@ -75,11 +84,32 @@ export class Redundancy {
     }, POLL_INTERVAL_MS).unref();
   }
 
+  /**
+   * A renewal ends as soon as a quorum has confirmed it, so the slowest backend may never appear among its votes. Its
+   * part has succeeded if it hasn't failed by the next renewal.
+   */
+  #onRenewal({ key, votes }: LockerEvents["extended"]): void {
+    if (key !== this.#key) return;
+    for (const { backend, vote } of votes) {
+      const isPending = vote === "no-answer" || vote === "not-awaited";
+      if (vote === "granted") this.#renewals.set(backend, "confirmed");
+      else if (isPending)
+        this.#renewals.set(backend, this.#renewals.has(backend) ? "confirmed" : "not-awaited");
+      else this.#renewals.delete(backend);
+    }
+  }
+
+  /**
+   * A backend that was reported stays down until it has renewed the lock. A server that a backup has locked still
+   * answers reads, so its state says "voting" between one failed renewal and the next.
+   */
   #down(): readonly string[] {
-    const { backends } = this.#locker.status();
-    return backends.flatMap(({ backend, state }) =>
-      state === "faulty" || state === "quarantined" ? [backend] : [],
-    );
+    return this.#locker.status().backends.flatMap(({ backend, state }) => {
+      const isFailing = state === "faulty" || state === "quarantined";
+      if (isFailing) this.#renewals.delete(backend);
+      const isUnproven = this.#reported.includes(backend) && this.#renewals.get(backend) !== "confirmed";
+      return isFailing || isUnproven ? [backend] : [];
+    });
   }
 
   #reportChange(down: readonly string[]): void {
@@ -116,7 +146,8 @@ export class Redundancy {
     if (left === all) return `${all === 1 ? "it holds" : `all ${all} backends hold`} the lock again`;
     const counts = `${left} of ${all} left, ${this.#needed} needed`;
     // A quarantined backend accepts the lock back from its holder after two seconds.
-    const reachable = this.#locker.status().backends.filter(({ state }) => state !== "faulty").length;
+    const reachable =
+      left + this.#locker.status().backends.filter(({ state }) => state === "quarantined").length;
     if (left < this.#needed && reachable >= this.#needed)
       return `${counts} for new locks; this lock can still be renewed`;
     if (left < this.#needed)

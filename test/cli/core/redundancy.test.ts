@@ -1,4 +1,5 @@
 // The reports of `run` about failed and recovered backends.
+import { EventEmitter } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/errors/errors.ts";
 import type { Locker } from "../../../src/api/locker.ts";
@@ -27,6 +28,8 @@ interface Stage {
   readonly redundancy: Redundancy;
   set(backend: string, state: BackendStatus["state"]): void;
   fail(backend: string, code?: BackendErrorCode): void;
+  /** Reports a renewal, which ended before the backend `slow` had answered. */
+  renew(slow?: string): void;
 }
 
 /** Five backends, a to e, with a quorum of three. `absent` never answered. */
@@ -43,7 +46,9 @@ function stage({ absent = "" } = {}): Stage {
       return { backend, vote: state === "quarantined" ? state : "not-awaited" };
     }),
   );
+  const events = new EventEmitter();
   const locker = {
+    on: (name: string, listener: () => void) => (events.on(name, listener), () => events.off(name, listener)),
     status: () => ({
       backends: [...states].map(([backend, state]) => ({
         backend,
@@ -60,6 +65,14 @@ function stage({ absent = "" } = {}): Stage {
     fail(backend, code = "BACKEND_NOT_CONNECTED") {
       set(backend, "faulty");
       onFault({ backend, error: new BackendError(code, { backend, detail: "not connected" }) });
+      events.emit("backendError", { backend });
+    },
+    renew(slow) {
+      const votes = [...states.keys()].map((backend) => ({
+        backend,
+        vote: backend === slow ? "no-answer" : "granted",
+      }));
+      events.emit("extended", { key: "k", votes });
     },
   };
 }
@@ -103,19 +116,44 @@ test("leaves a server that never answered to check, as long as the others suffic
 });
 
 test("says that a backend is back, but not more often than every ten seconds", () => {
-  const { redundancy, fail, set } = stage();
+  const { redundancy, fail, set, renew } = stage();
   redundancy.start();
   fail("a");
   vi.advanceTimersByTime(SETTLED_MS);
   for (let second = 0; second < 9; second++) {
     set("a", "voting");
+    renew();
     vi.advanceTimersByTime(500);
     fail("a");
     vi.advanceTimersByTime(500);
   }
   set("a", "voting");
+  renew();
   expect(reported).toHaveLength(1);
   vi.advanceTimersByTime(2_000);
+  expect(reported.slice(1)).toEqual(["backend a is back; all 5 backends hold the lock again"]);
+});
+
+test("says that a backend is back only after it has renewed the lock, even if it is always the slowest", () => {
+  const { redundancy, fail, set, renew } = stage();
+  redundancy.start();
+  renew();
+  fail("a");
+  vi.advanceTimersByTime(SETTLED_MS);
+
+  // It answers reads, but each of its renewals fails after the others have confirmed.
+  for (let i = 0; i < 3; i++) {
+    set("a", "voting");
+    renew("a");
+    vi.advanceTimersByTime(60_000);
+    fail("a");
+  }
+  expect(reported).toHaveLength(1);
+
+  set("a", "voting");
+  renew("a");
+  renew("a");
+  vi.advanceTimersByTime(SETTLED_MS);
   expect(reported.slice(1)).toEqual(["backend a is back; all 5 backends hold the lock again"]);
 });
 
@@ -136,12 +174,13 @@ test("says at once when too few are left, however little time has passed since t
 });
 
 test("counts a backend that does not vote after a restart as missing, until it votes", () => {
-  const { redundancy, set } = stage();
+  const { redundancy, set, renew } = stage();
   redundancy.start();
   set("d", "quarantined");
   vi.advanceTimersByTime(SETTLED_MS);
   expect(reported).toEqual(["backend d may have lost its data and is quarantined; 4 of 5 left, 3 needed"]);
   set("d", "voting");
+  renew();
   vi.advanceTimersByTime(60_000);
   expect(reported.slice(1)).toEqual(["backend d is back; all 5 backends hold the lock again"]);
 });
