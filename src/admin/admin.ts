@@ -131,7 +131,7 @@ export interface Admin {
    * copies the job records to new members.
    *
    * Rejects with the `BackendError` of a backend that doesn't respond, with `LOCK_HELD` while another change is in
-   * progress, or with `INVALID_OPTION`.
+   * progress, or with `INVALID_OPTION`, also if it would free detached or long locks without `mayFreeLongLocks`.
    */
   changeServers(options?: ChangeServersOptions): Promise<ServerList>;
   /** The steps that {@link Admin.changeServers} would take. Changes nothing. Rejects with `INVALID_OPTION`. */

@@ -3,11 +3,14 @@ import type { Admin } from "../admin/admin.js";
 import { bootstrapAll, type BootstrapOptions, type BootstrapReport } from "../admin/bootstrap.js";
 import { CHANGE_KEY, changeServers } from "../admin/change-servers.js";
 import {
+  longLocksAtRisk,
   planServerChange,
+  planSteps,
   type ServerList,
   type ChangeServersOptions,
   type ServerChangePlan,
 } from "../admin/server-change-plan.js";
+import { rejectLongLocks } from "../admin/long-locks.js";
 import { checkAllBackends, type BackendHealth } from "../admin/check-health.js";
 import { inspectKey, type KeyReport } from "../admin/inspect.js";
 import { forgetJob, getJob, listJobs, pauseJob, resumeJob, type PauseOptions } from "../jobs/admin/jobs.js";
@@ -138,7 +141,10 @@ export class LockerAdmin implements Admin {
   }
 
   async #changeServers(options: ChangeServersOptions): Promise<ServerList> {
-    const plan = await planServerChange(this.#core, options);
+    const plan = await planSteps(this.#core, options);
+    const atRisk = options.mayFreeLongLocks === true ? undefined : await longLocksAtRisk(this.#core, plan);
+    if (atRisk !== undefined) rejectLongLocks(atRisk);
+    if (atRisk?.isComplete === false) options.onProgress?.({ state: "unlisted", servers: [], quorum: 0 });
 
     // Commands exclude each other with an ordinary lock. That only avoids wasted work, because the servers also
     // compare ballots. So losing the lock does no harm, and a membership that has permanently lost its quorum can

@@ -44,3 +44,35 @@ it("names a server that must answer, and an unknown option", async () => {
   const misspelt = { witout: ["b4"] } as object;
   expect((await stage.error(locker.admin.planServerChange(misspelt))).code).toBe("INVALID_OPTION");
 });
+
+it("lists the locks that a change may free, and makes the change only once that is accepted", async () => {
+  const stage = createStage({ n: 3 });
+  const { locker: before } = stage.client({ ...QUICK, of: [0] });
+  await stage.wait((await stage.wait(before.acquire("order:42", { ttlMs: 3_600_000 }))).detach());
+  await stage.wait(before.acquire("long", { ttlMs: 600_000 }));
+  await stage.wait(before.acquire("ordinary"));
+  expect((await stage.wait(before.admin.planServerChange())).longLocks).toBeUndefined();
+
+  const { admin } = stage.client(QUICK).locker;
+  const error = await stage.error(admin.changeServers());
+  expect([error.code, error.message]).toEqual([
+    "INVALID_OPTION",
+    expect.stringContaining('"order:42" and 1 more'),
+  ]);
+  expect(await stage.wait(admin.planServerChange())).toMatchObject({
+    current: { servers: ["b1"] },
+    longLocks: { locks: [{ key: "order:42" }, { key: "long" }], isComplete: true },
+  });
+  expect((await stage.wait(admin.changeServers({ mayFreeLongLocks: true }))).servers).toHaveLength(3);
+});
+
+it("reports that it can't tell which locks a change may free", async () => {
+  const stage = createStage({ n: 3 });
+  await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
+  for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
+
+  const states: string[] = [];
+  const { admin } = stage.client(QUICK).locker;
+  await stage.wait(admin.changeServers({ without: ["b3"], onProgress: ({ state }) => states.push(state) }));
+  expect(states).toContain("unlisted");
+});
