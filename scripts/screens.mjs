@@ -30,6 +30,7 @@ function redis(policy) {
     rules: [],
     appendfsync: "no",
     durable: false,
+    needsInfo: true,
   });
 }
 

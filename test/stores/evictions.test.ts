@@ -15,6 +15,7 @@ interface Cache {
   readonly args: readonly string[];
   readonly add: (port: number, key: string) => Promise<unknown>;
   readonly flush: (port: number) => Promise<unknown>;
+  readonly deleteMetadata: (port: number) => Promise<unknown>;
 }
 
 const PAGE = "x".repeat(200_000);
@@ -29,18 +30,23 @@ const CACHES: readonly Cache[] = [
     args: ["--appendonly", "no", "--maxmemory", "4mb", "--maxmemory-policy", "volatile-lru"],
     add: (port, key) => redisCall(port, "SET", key, PAGE, "EX", "3600"),
     flush: (port) => redisCall(port, "FLUSHALL"),
+    deleteMetadata: (port) => redisCall(port, "DEL", "ql:meta"),
   },
   {
     server: "memcached-1.6.38",
     args: ["-m", "4"],
     add: (port, key) => memcachedCall(port, `set ${key} 0 0 ${PAGE.length}\r\n${PAGE}`),
     flush: (port) => memcachedCall(port, "flush_all"),
+    deleteMetadata: (port) => memcachedCall(port, "delete ql:meta"),
   },
 ];
 
-const NAMED = /evicted keys.*noeviction.*-M/;
+/** The choice that breaks the cache comes last, and each has its price. */
+const CHOICES =
+  /\(1\) move .*SQL database.*\(2\) .*restartGuard: "off".*two holders.*\(3\) .*noeviction.*-M.*rejects writes/;
+const NAMED = new RegExp(`evicted keys.*${CHOICES.source}`);
 
-for (const { server, args, add, flush } of CACHES) {
+for (const { server, args, add, flush, deleteMetadata } of CACHES) {
   await describeWithServer(server, "a full cache", () => {
     test.concurrent("is named in errors, job warnings, metrics and check, and a flush isn't blamed on it", async ({
       started,
@@ -75,6 +81,25 @@ for (const { server, args, add, flush } of CACHES) {
       const check = cli(["check"], { env });
       expect(await check.exited).not.toBe(0);
       expect(check.stdout()).toContain("it has evicted keys");
+      expect(/What to do\n(.*)/.exec(check.stdout())?.[1]).toMatch(CHOICES);
+    });
+
+    test.concurrent("grants locks with the second choice, and check only warns", async ({ started, cli }) => {
+      const { port, url } = await started(server, { args });
+      expect(await cli(["run", "--backend", url, "--key", "k", "--", "true"]).exited).toBe(0);
+      await deleteMetadata(port);
+
+      const env = { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "off" };
+      await using locker = await openLocker({ env });
+      for (let round = 0; round < 3; round++) {
+        for (let i = 0; i < 60; i++) await add(port, `page:${round}:${i}`);
+        expect(await locker.withLock("k", () => "granted")).toBe("granted");
+      }
+
+      const check = cli(["check"], { env });
+      await check.exited;
+      expect(check.stdout()).toMatch(/warning +eviction/);
+      expect(check.stdout()).not.toContain("set restartGuard");
     });
   });
 }

@@ -336,6 +336,6 @@ function ttlFinding({ TimeToLiveDescription = {} }: Answer): Finding {
   return warning(
     "storage",
     "expired records are never deleted",
-    "enable Time to Live on the attribute retainUntil",
+    "enable Time to Live on the attribute retainUntil, unless your application needs it for another attribute of this table",
   );
 }

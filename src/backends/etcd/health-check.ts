@@ -1,6 +1,7 @@
 /** The health check for etcd. */
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { ALARM_OFF } from "../../errors/errors.js";
+import { COMPACTION_PRICE } from "../../errors/remedies.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
 import type { EtcdAlarm, EtcdStatus } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
@@ -42,8 +43,7 @@ function size({ dbSize }: EtcdStatus): readonly Finding[] {
   if (bytes < WARN_FROM_BYTES) return [];
 
   const text = `its database has grown to ${(bytes / GIB).toFixed(1)} GiB, and it will grant no locks once it reaches its quota (${DEFAULT_QUOTA_BYTES / GIB} GiB by default)`;
-  const remedy =
-    "turn on compaction with --auto-compaction-retention=1h, and run `etcdctl defrag` after it has compacted";
+  const remedy = `turn on compaction with --auto-compaction-retention=1h, and run \`etcdctl defrag\` after it has compacted (${COMPACTION_PRICE})`;
   return [warning("storage", text, remedy)];
 }
 

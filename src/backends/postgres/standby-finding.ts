@@ -11,7 +11,11 @@ export function standbyFinding([setting, connectedNames]: Row): Finding {
   if (names.length === 0) {
     const text =
       "losslessFailover is set, but no standby is synchronous: a failover now could give a lock two holders";
-    return warning("durability", text, "turn on synchronous replication, or remove losslessFailover");
+    return warning(
+      "durability",
+      text,
+      "remove losslessFailover, or turn on synchronous replication (your application's commits then wait for the standby too, and hang while it is down)",
+    );
   }
 
   const connected = (JSON.parse(connectedNames ?? "[]") as string[])
@@ -28,7 +32,7 @@ export function standbyFinding([setting, connectedNames]: Row): Finding {
   if (eligible > required) {
     const text = `losslessFailover is set, but only ${required} of ${eligible} synchronous standbys must confirm a commit: promoting one that lags could give a lock two holders`;
     const remedy =
-      "require all of them in synchronous_standby_names, or remove losslessFailover, unless your failover manager always promotes the standby that is furthest ahead";
+      "unless your failover manager always promotes the standby that is furthest ahead, remove losslessFailover, or require all of them in synchronous_standby_names (your application's commits then hang while any of them is down)";
     return warning("durability", text, remedy);
   }
   return good("durability", `a failover to ${connected.join(" or ")} is lossless`);
