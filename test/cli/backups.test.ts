@@ -9,8 +9,11 @@ const APPLICATION = `CREATE ROLE app LOGIN; GRANT CREATE ON DATABASE postgres TO
 const TABLES =
   "CREATE TABLE orders (id int); CREATE TABLE users (id int); GRANT SELECT ON users TO reads_one";
 
+const TENANT =
+  "RESET ROLE; CREATE ROLE tenant LOGIN; CREATE SCHEMA AUTHORIZATION tenant; SET ROLE tenant; CREATE TABLE tenant.notes ()";
+
 const SETUPS = {
-  "existing tables": `${TABLES}; GRANT SELECT ON ALL TABLES IN SCHEMA public TO archivist, readers`,
+  "existing tables": `${TABLES}; GRANT SELECT ON ALL TABLES IN SCHEMA public TO archivist, readers; ${TENANT}`,
   "future tables": "ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO archivist, readers",
 };
 
@@ -48,6 +51,13 @@ await describeWithServer("postgres", "a role that dumps the database", (server) 
       expect(await said("check")).not.toContain("pg_dump");
     },
   );
+
+  test.concurrent("is named by init too", async ({ cli, started }) => {
+    const { url } = await started(server);
+    await askPostgres(url, `${APPLICATION}; ${SETUPS["existing tables"]}`);
+    const init = cli(["init", "--yes", "--backend", url.replace("postgres@", "app@")]);
+    expect([await init.exited, init.stderr()]).toEqual([0, expect.stringContaining(NAMED)]);
+  });
 
   test.concurrent.for([
     ["moving the table", "REVOKE CREATE ON DATABASE postgres FROM app", "GRANT SELECT", /SET SCHEMA/],
