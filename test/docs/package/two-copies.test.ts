@@ -43,6 +43,7 @@ const MADE = [
   new theirErrors.NoTransactionError("guardPostgres"),
   new theirErrors.MarkTableMissingError("marks", "CREATE TABLE", CAUSE),
   new theirErrors.MarkCorruptError("k", "marks"),
+  new theirErrors.DocumentMissingError("k", "accounts"),
   new theirErrors.GuardBlockedError("k", { todo: "wait" }, CAUSE),
   new theirErrors.RunRequestError("job", "busy", "is running"),
 ];
