@@ -1,4 +1,4 @@
-/** The examples of docs/fencing-recipes.md for Redis, HTTP and a column. `orms.test.ts` has the others. */
+/** The examples of docs/fencing-recipes.md for Redis, HTTP and a column. `nightly/` has the others. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";

@@ -83,6 +83,28 @@ await describeWithServers(MYSQL_SERVERS, "guardMysql", (name) => {
     await new Promise((resolve) => connection.end(resolve));
   });
 
+  test.runIf(name === "mariadb")(
+    "after a read, snapshot isolation rejects with 1020, and the retry as stale",
+    async () => {
+      const older = await connect();
+      const lease = { key: "snapshot", token: 1 };
+      await mysqlMarks(pool).advance(lease);
+      await older.query("SET SESSION innodb_snapshot_isolation = ON");
+      const afterRead = async (meanwhile?: () => unknown): Promise<unknown> => {
+        await older.query("START TRANSACTION");
+        await older.query("SELECT COUNT(*) FROM quorum_lock_marks");
+        await meanwhile?.();
+        return settled(guardMysql(older, lease).finally(() => older.query("ROLLBACK")));
+      };
+
+      expect(await afterRead(() => mysqlMarks(pool).advance({ ...lease, token: 2 }))).toMatchObject({
+        errno: 1020,
+        message: expect.stringContaining("Record has changed since last read"),
+      });
+      expect(await afterRead()).toMatchObject({ code: "STALE_TOKEN", highest: 2 });
+    },
+  );
+
   test("a suspended holder blocks newer ones for a bounded time, and is named", async () => {
     const [suspended, newer] = [await connect(), await connect()];
     await suspended.query("START TRANSACTION");
