@@ -1,6 +1,7 @@
 /** Runs the code of docs/migration-guide.md in two processes, which compete for a lock or for a scheduled job. */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { install, root, type Installed } from "../../test/docs/package/installed.ts";
 import { describeWithServer } from "../../test/tools/servers/needs.ts";
@@ -22,6 +23,21 @@ const TODAY = {
   }`,
   "redlock-universal": "(key, job) => createLock({ adapter, key }).using(job)",
 } as const;
+
+/** Today's release of each application, if it skips a held lock. */
+const SKIPPING_TODAY: Readonly<Record<string, string>> = {
+  redlock: "(key, job) => new Redlock([client], { retryCount: 0 }).using([key], 10_000, job).catch(() => {})",
+  "redlock 4": `async (key, job) => {
+    const lock = await new Redlock([client], { retryCount: 0 }).lock(key, 10_000).catch(() => {});
+    if (lock) await job().finally(() => lock.unlock());
+  }`,
+  "redis-semaphore": `async (key, job) => {
+    const mutex = new Mutex(client, key, { acquireAttemptsLimit: 1 });
+    if (await mutex.tryAcquire()) await job().finally(() => mutex.release());
+  }`,
+  "redlock-universal":
+    "(key, job) => createLock({ adapter, key, retryAttempts: 0 }).using(job).catch(() => {})",
+};
 
 /** "redlock 4" is installed beside the beta. */
 const packageOf = (library: string): string => library.replace(" ", "-");
@@ -62,6 +78,45 @@ await describeWithServer("redis-7", "the migration guide", () => {
 
     test("jobs overlap if the first release is skipped", async () => {
       expect(await overlaps("today", "second")).toBeGreaterThan(0);
+    });
+
+    /** For each pair of releases, how often a job runs if the second is triggered during or after the first's run. */
+    async function runs(when: "during" | "after", pairs: readonly string[]): Promise<unknown> {
+      await project.write("pod.mjs", skippingPod(library, server));
+      const triggers = fileURLToPath(new URL("trigger-twice.mjs", import.meta.url));
+      return JSON.parse(await project.run(process.execPath, [triggers, when, ...pairs]));
+    }
+    const each = (pairs: readonly string[], count: number): object =>
+      Object.fromEntries(pairs.map((pair) => [pair, count]));
+
+    test("a held lock is skipped throughout both rollouts, and a free one is not", async () => {
+      const pairs = rollouts("today", "tryBoth", "tryNew");
+      expect(await runs("during", pairs)).toEqual(each(pairs, 1));
+      expect(await runs("after", pairs)).toEqual(each(pairs, 2));
+    });
+
+    test("a cron job runs once throughout both rollouts, and from the first release on even if a pod is late", async () => {
+      const pairs = rollouts("today", "onceWithOld", "once");
+      expect(await runs("during", pairs)).toEqual(each(pairs, 1));
+      const recorded = pairs.filter((pair) => !pair.includes("today"));
+      expect(await runs("after", recorded)).toEqual(each(recorded, 1));
+    });
+
+    test("a job runs twice with the functions that the guide warns against", async () => {
+      const pairs = ["waitForNew waitForNew", "tryBoth once"];
+      expect(await runs("during", pairs)).toEqual(each(pairs, 2));
+    });
+
+    test("a job's error isn't mistaken for a held lock, and frees both locks", async () => {
+      await project.write("pod.mjs", skippingPod(library, server));
+      const script = `import { tryBoth } from "./pod.mjs";
+        for (const name of ["ExecutionError", "LockError", "LockAcquisitionError"]) {
+          const job = () => Promise.reject(Object.assign(new Error(), { name }));
+          console.log(await tryBoth("${randomUUID()}", job).catch((error) => error.name));
+        }
+        process.exit();`;
+      const printed = await project.run(process.execPath, ["--input-type=module", "--eval", script]);
+      expect(printed).toBe("ExecutionError\nLockError\nLockAcquisitionError\n");
     });
   });
 
@@ -109,6 +164,38 @@ while ((await score.get("${name}:instances")) !== "2");
 
 ${code.replaceAll("0 3 * * *", "* * * * * *").replaceAll("nightly-report", name)}
 setInterval(async () => Number(await score.get("${name}:reports")) >= ${REPORTS} && process.exit(), 50);
+`;
+}
+
+/** The pairs of releases that can meet during two rollouts, in both orders. */
+function rollouts(today: string, first: string, second: string): readonly string[] {
+  const pairs = [
+    [today, first],
+    [first, today],
+    [first, first],
+    [first, second],
+    [second, first],
+    [second, second],
+  ];
+  return pairs.map((pair) => pair.join(" "));
+}
+
+/** A module with the code of the page, which exports each release of an application that skips a held lock. */
+function skippingPod(library: string, server: RunningRedis): string {
+  const [setup] = program(library, "", server).split("const releases");
+  const shared = ["Code that skips a held lock", "Cron jobs"].map(
+    (heading) => /^```mjs\n(.*?)^```$/ms.exec(page.split(`### ${heading}\n`)[1] ?? "")?.[1],
+  );
+  // Last due half a day ago, so that no scheduled time passes during a test.
+  const cron = `0 ${(new Date().getUTCHours() + 12) % 24} * * *`;
+  return `${setup}${shared.join("")}
+const schedule = { cron: "${cron}" };
+export const today = ${SKIPPING_TODAY[library]};
+export const tryBoth = tryWithOldAndNew;
+export const tryNew = (key, job) => locker.tryWithLock(key, job);
+export const waitForNew = (key, job) => locker.withLock(key, job);
+export const onceWithOld = (key, job) => runOnceWithOld(key, schedule, job);
+export const once = (key, job) => locker.runOnce(key, schedule, job);
 `;
 }
 
