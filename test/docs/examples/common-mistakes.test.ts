@@ -1,9 +1,10 @@
-/** Two hosts run each example of docs/common-mistakes.md. Their work must overlap with the wrong code, and only then. */
+/** Two hosts run each example of docs/common-mistakes.md. Only the wrong code may overlap their work, or keep the lock. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { compileFunction } from "node:vm";
+import ts from "typescript-6";
 import { expect, test } from "vitest";
 import { createStage, startedClient } from "../../unit/locker/stage.js";
 import { root } from "../package/installed.ts";
@@ -16,10 +17,19 @@ const mistakes = [
   name,
   wrong,
   right,
+  overlaps: name !== "Racing a timer against `acquire`",
+  isStuck: text.includes("until the process exits"),
   warnings: /(no|without a) warning/.test(text) ? [] : [/warns with `(\w+)`/.exec(text)?.[1]],
 }));
 
-async function runOnTwoHosts(code: string): Promise<{ mostAtOnce: number; warnings: readonly string[] }> {
+interface Outcome {
+  readonly mostAtOnce: number;
+  readonly warnings: readonly string[];
+  /** Whether a host still holds the lock, long after both have finished. */
+  readonly isStuck: boolean;
+}
+
+async function runOnTwoHosts(code: string): Promise<Outcome> {
   const stage = createStage();
   const { time } = stage;
   const hosts = [
@@ -59,25 +69,38 @@ async function runOnTwoHosts(code: string): Promise<{ mostAtOnce: number; warnin
       consumer: { start, stop },
       shutdown: shutdown.signal,
     };
-    const example = compileFunction(`return (async () => { ${code} })()`, Object.keys(names));
+    // Node 20 lacks `await using`.
+    const compiled = ts.transpile(`async function run() { ${code} }`, { target: ts.ScriptTarget.ES2022 });
+    const example = compileFunction(`${compiled}; return run();`, Object.keys(names));
     await (example(...Object.values(names)) as Promise<void>).catch((error: unknown) =>
-      expect(error).toBeOneOf([failure, expect.objectContaining({ code: "TIMEOUT" })]),
+      expect(error).toBeOneOf([
+        failure,
+        expect.objectContaining({ code: expect.stringMatching(/^(TIMEOUT|LOCK_HELD)$/) }),
+      ]),
     );
   });
   await stage.wait(Promise.all(runs));
 
   const warnings = hosts.flatMap(({ events }) => events("warning").map((warning) => warning.code));
-  return { mostAtOnce, warnings: [...new Set(warnings)] };
+  await time.advance(120_000);
+  const isStuck = hosts.some(({ locker }) => locker.status().leases > 0);
+  return { mostAtOnce, warnings: [...new Set(warnings)], isStuck };
 }
 
 test("every example is found", () => {
   expect(mistakes).toHaveLength(page.split("// Wrong").length - 1);
 });
 
-test.each(mistakes)("$name", async ({ wrong, right, warnings }) => {
-  expect(await runOnTwoHosts(wrong)).toEqual({ mostAtOnce: 2, warnings });
-  expect(await runOnTwoHosts(right)).toEqual({
-    mostAtOnce: 1,
-    warnings: right.includes("timeoutMs") ? ["LONG_HOLD"] : [],
-  });
-});
+// middleware.test.ts runs the others, with Express.
+test.each(mistakes.filter(({ wrong }) => !wrong.includes("app.post")))(
+  "$name",
+  async ({ wrong, right, warnings, overlaps, isStuck }) => {
+    const harm = { mostAtOnce: overlaps ? 2 : 1, isStuck };
+    expect(await runOnTwoHosts(wrong)).toEqual({ ...harm, warnings });
+    expect(await runOnTwoHosts(right)).toEqual({
+      mostAtOnce: 1,
+      isStuck: false,
+      warnings: right.includes("timeoutMs") ? ["LONG_HOLD"] : [],
+    });
+  },
+);

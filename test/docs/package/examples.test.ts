@@ -67,6 +67,8 @@ describe("examples", () => {
       "@types/node-zookeeper-client",
       "bullmq",
       "knex",
+      "@types/express",
+      "fastify",
       "croner",
       "@nestjs/common",
       "@opentelemetry/api",
