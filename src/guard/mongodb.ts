@@ -11,7 +11,7 @@ import { checkLease, type CheckedLease, type GuardedLease } from "./lease.js";
 
 export type { GuardedLease } from "./lease.js";
 
-/** A `Collection` of the mongodb driver. */
+/** A `Collection` of the mongodb driver, version 6 or later. */
 export interface MongodbGuardCollection<Found> {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the driver and Mongoose have types of their own
   findOneAndUpdate(...args: any[]): PromiseLike<Found | null>;
@@ -248,8 +248,7 @@ function documentsOf<Found>(collection: MongodbGuardCollection<Found>, field: st
     throw invalid("a collection, such as db.collection(name), or a Mongoose model", collection);
   }
 
-  // A model is a class.
-  if (typeof collection !== "function") {
+  if (!("schema" in collection)) {
     const { collectionName, writeConcern } = collection as unknown as DriverCollection;
     checkAcknowledged(writeConcern);
     return {

@@ -121,8 +121,8 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
       test("rejects a holder that wakes between the next one's read and write", async () => {
         const wakeOlder = await freeze(10, "before-write");
         const wakeNewer = await freeze(20, "before-write");
-        expect([await wakeOlder(), await wakeNewer()]).toEqual(["STALE_TOKEN", "written"]);
-        expect(Number(await account.balance())).toBe(120);
+        expect([await wakeOlder(), Number(await account.balance())]).toEqual(["STALE_TOKEN", 100]);
+        expect([await wakeNewer(), Number(await account.balance())]).toEqual(["written", 120]);
       });
     }
 

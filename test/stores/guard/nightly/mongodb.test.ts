@@ -267,7 +267,7 @@ await describeWithServer("mongodb-8", "guardMongodb", (name) => {
     const args = ["--setParameter", "enableTestCommands=1"];
     const set = await startReplicaSet("mongodb-8", [{}, { priority: 0 }], args);
     onTestFinished(() => set.stop());
-    await collectionAt(`${set.url}&w=2`).insertOne({ _id: "7", balance: 100 });
+    await collectionAt(`${set.url}&w=2`).insertOne({ _id: "7", balance: 100, history: [] });
     const lagging = `${set.url}&w=1&readPreference=secondary&readConcernLevel=majority`;
     const [accounts, Account] = [collectionAt(lagging), await modelAt(lagging)];
     const secondary = set.members[1] as RunningServer;
