@@ -40,13 +40,16 @@ const NEW_CLIENTS: Readonly<Record<Adapter, string>> = {
 
 /** The error for anything but a client of the adapter's driver. `rule` names that client. */
 export function wrongClientError(adapter: Adapter, rule: string, client: unknown): InvalidOptionError {
+  const option = `${adapter}(client)`;
+  // The usual message says to await it, and other advice would distract from that.
+  if (client instanceof Promise) return new InvalidOptionError(option, rule, client);
+
   const orm = ORMS.find(({ methods }) =>
     methods.some((method) => typeof fieldOf(client, method) === "function"),
   );
   const got = orm === undefined ? formatValue(client) : `a ${orm.name} object`;
   const instead = orm?.clients?.[adapter] ?? NEW_CLIENTS[adapter];
 
-  const option = `${adapter}(client)`;
   const message =
     `option ${option} must be ${rule}; got ${got}. Pass ${instead}, ` +
     `or give the database's URL to openLocker({ backends: [url] }) from quorum-lock/config`;
