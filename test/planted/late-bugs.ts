@@ -45,9 +45,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a withdrawn claim doesn't hide a later run",
-    edits: [
-      { file: "src/jobs/rules/last-run", find: "isRecent && hidesLaterRun(merged, claim)", put: "false" },
-    ],
+    edits: [{ file: "src/jobs/rules/last-run", find: "run.revision > claim.revision", put: "false" }],
     history: "doesn't repeat a period that a host with a slow clock has run in the meantime",
   },
   {

@@ -13,13 +13,21 @@ import type { Read, Store } from "../../src/store/store.js";
 export interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;
   readonly metadata: Promise<Read<unknown>["metadata"]>;
+  readonly jobs: Promise<ReadonlyMap<string, Read<unknown>["job"]>>;
 }
 
+const READ = { mayLockForMs: undefined } as const;
+
 export function snapshotOf(backend: MemoryBackend, deployment: Deployment): Snapshot {
-  const reading = backend.open(deployment).read(undefined, { mayLockForMs: undefined });
+  const store = backend.open(deployment);
+  const reading = store.read(undefined, READ);
+  const jobOf = async (name: string) => [name, (await store.readJob(name, READ)).job] as const;
   return {
     records: new Map(backend.client as Snapshot["records"]),
     metadata: reading.then(({ metadata }) => metadata),
+    jobs: store
+      .listJobs({ cursor: undefined, pageSize: Infinity })
+      .then(async ({ keys }) => new Map(await Promise.all(keys.map(jobOf)))),
   };
 }
 
@@ -51,11 +59,18 @@ export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | un
       const stored = value && { value, version: value };
       return reading.then(async (read) => ({ ...read, metadata: await snapshot.metadata, key: stored }));
     },
+    readJob(name, intent) {
+      const reading = store.readJob(name, intent);
+      const snapshot = snapshotFor({ seesOwnWrites: false });
+      return snapshot === undefined
+        ? reading
+        : reading.then(async (read) => ({ ...read, job: (await snapshot.jobs).get(name) }));
+    },
     list(request) {
       const snapshot = snapshotFor({ seesOwnWrites: true });
       if (snapshot === undefined) return store.list(request);
 
-      return store.read(undefined, { mayLockForMs: undefined }).then(({ now }) => {
+      return store.read(undefined, READ).then(({ now }) => {
         const locked = [...snapshot.records].filter(
           ([key, record]) => key.startsWith(request.prefix) && withoutExpired(record, now).lock !== undefined,
         );

@@ -3,7 +3,6 @@ import {
   attemptsStarted,
   isPaused,
   knownRuns,
-  latestStarted,
   mergeJobs,
   runFor,
   type JobRecord,
@@ -84,19 +83,6 @@ export function refutesClaim(
   // A job that was forgotten has no runs, but it keeps its claim.
   const hasUnreadClaim = ![revision, read.claim?.revision].includes(merged.claim?.revision);
   return hasUnreadClaim || knownRuns(merged).some(isUnread);
-}
-
-/** The latest attempt for the time that a host has claimed, or for the period before that time. A request claims no time. */
-export function attemptInPlaceOf(
-  { runs }: JobRecord,
-  claimedMs: number | undefined,
-  identity: RunIdentity,
-): RunEntry | undefined {
-  if (claimedMs === undefined) return undefined;
-  const sinceMs = claimedMs - (identity.kind === "period" ? identity.apartMs : 0);
-  return latestStarted(
-    runs.filter(({ scheduledMs = Infinity }) => sinceMs <= scheduledMs && scheduledMs <= claimedMs),
-  );
 }
 
 /** Why an attempt that has been claimed must be withdrawn. `record` includes the servers' replies to the claim. */

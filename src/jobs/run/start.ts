@@ -146,7 +146,7 @@ async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<RunTrac
 
   const tracker = new RunTracker({ core, lease, snapshot, hooks, scheduledMs, ...originOf(cause) });
   run.onClaim?.();
-  const claim = await tracker.claim(run.identity, untilAt, interruptionOf(run));
+  const claim = await tracker.claim(untilAt, interruptionOf(run));
   // This host now knows what it had missed, so the same server can't refute it twice for the same reason.
   if (claim === "refuted") return claimRun(run, lease, turn);
 

@@ -1,5 +1,6 @@
 /** One table of faults against every way to start an attempt of a job. */
 import { describe, expect, it } from "vitest";
+import { BackendError } from "../../../../src/errors/errors.js";
 import type { Locker } from "../../../../src/index.js";
 import { HOUR } from "../world.js";
 import {
@@ -123,11 +124,16 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
 });
 
 describe.each([
-  ["its only server", 1],
-  ["two of three servers, while the third has missed the run", 3],
-])("a host that gets a stale read from %s", (_, members) => {
+  ["its only server", 1, [0]],
+  ["one of three servers, while another has missed the run", 3, [0]],
+  ["two of three servers, while the third has missed the run", 3, [0, 1]],
+])("a host that gets stale reads from %s", (_, members, stale) => {
   /** `first` makes its attempts without the last of three servers. `second` reads from before they began, or ended. */
-  async function readStaleAfter(way: Way, job: Job, { retries = 0, isStartSeen = false } = {}) {
+  async function readStaleAfter(
+    way: Way,
+    job: Job,
+    { retries = 0, isStartSeen = false, losesClaim = false } = {},
+  ) {
     const world = await createWorld(members);
     const [first, second] = [world.host(), world.host()];
     const attempts: string[] = [];
@@ -151,7 +157,16 @@ describe.each([
     await world.time.advance(45_000);
     first.system.crash();
 
-    second.readStale();
+    second.readStale(stale);
+    if (losesClaim)
+      second.at(
+        "claim",
+        1,
+        () => (
+          second.outage(15_000),
+          Promise.reject(new BackendError("BACKEND_DISCONNECTED", { backend: "any", detail: "reset" }))
+        ),
+      );
     await world.time.advance(14_000);
     if (way !== WAYS["schedule"]) await way(world, second.locker, { retries }, on("second"));
     await world.time.advance(2 * MINUTE);
@@ -173,6 +188,17 @@ describe.each([
       expect(attempts).toEqual(["first 1"]);
       expect(report).toMatchObject({ lastRun: { outcome, label: "web-2" } });
     });
+
+    it.each<[string, Job]>([
+      ["succeeded", () => undefined],
+      ["failed", fail],
+    ])(
+      "doesn't repeat a run that has %s by withdrawing a claim that no server has judged",
+      async (_outcome, job) => {
+        const { attempts } = await readStaleAfter(way, job, { losesClaim: true });
+        expect(attempts).toEqual(["first 1"]);
+      },
+    );
 
     it("doesn't retry a run whose success it has missed", async () => {
       const { attempts, report } = await readStaleAfter(way, () => undefined, {

@@ -43,6 +43,7 @@ export async function createWorld(members = 3) {
   function host(aheadMs = 0, options: Pick<LockerOptions, "jobPollIntervalMs"> = {}) {
     const label = `web-${++hosts}`;
     const lagging = new Set<Backend>();
+    const hasWritten = new Set<Backend>();
     const system = time.process({ wallOffsetMs: aheadMs });
     let onRequest: ((moment: Moment, text: string) => unknown) | undefined;
     const watched = (backend: Backend): Backend => {
@@ -54,11 +55,12 @@ export async function createWorld(members = 3) {
             await onRequest?.("read", "");
             const read = await store.readJob(name, intent);
             if (isReplicating) replicated.set(backend, read.job);
-            return lagging.has(backend) ? { ...read, job: replicated.get(backend) } : read;
+            const isStale = !hasWritten.delete(backend) && lagging.has(backend);
+            return isStale ? { ...read, job: replicated.get(backend) } : read;
           },
           swapJob: async (name, text, ...rest) => (
             await onRequest?.("claim", text),
-            lagging.delete(backend),
+            hasWritten.add(backend),
             store.swapJob(name, text, ...rest)
           ),
         });
@@ -82,9 +84,10 @@ export async function createWorld(members = 3) {
       links,
       warnings,
       messages,
-      /** Until its next write, this host reads the record as it was when `stopReplication` was called. */
-      readStale(): void {
-        for (const backend of stage.memoryBackends) lagging.add(backend);
+      /** From now on, these servers show the record as it was at `stopReplication`, except in the read after a write. */
+      readStale(servers: readonly number[]): void {
+        for (const backend of stage.memoryBackends.filter((_, i) => servers.includes(i)))
+          lagging.add(backend);
       },
       outage(ms: number): void {
         for (const link of links) link.kill();
@@ -98,7 +101,11 @@ export async function createWorld(members = 3) {
         onRequest = (moment, text) => {
           const isNow = moment === wanted && time.trueMs() >= fromMs && locker.status().leases > 0;
           if (isNow && (moment === "read" || text.includes('"running"'))) struck ??= Promise.resolve(fault());
-          return struck;
+          // A fault that rejects only fails the requests that are under way.
+          return struck?.catch((error: unknown) => {
+            onRequest = undefined;
+            throw error;
+          });
         };
       },
     };
