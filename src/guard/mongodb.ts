@@ -11,7 +11,7 @@ import { checkLease, type CheckedLease, type GuardedLease } from "./lease.js";
 
 export type { GuardedLease } from "./lease.js";
 
-/** A `Collection` of the mongodb driver, version 6 or later. */
+/** A `Collection` of the mongodb driver, version 4 or later. */
 export interface MongodbGuardCollection<Found> {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the driver and Mongoose have types of their own
   findOneAndUpdate(...args: any[]): PromiseLike<Found | null>;
@@ -21,7 +21,7 @@ export interface MongodbGuardCollection<Found> {
   updateOne(...args: any[]): PromiseLike<{ readonly matchedCount?: unknown }>;
 }
 
-/** A Mongoose model. */
+/** A model of Mongoose 6 or later. */
 export interface MongooseGuardModel<Found> extends MongodbGuardCollection<unknown> {
   /** Never called. It tells TypeScript the type of the model's documents. */
   hydrate(stored: object): Found;
@@ -230,6 +230,7 @@ interface DriverCollection extends WriteSettings {
 
 interface MongooseModel {
   readonly modelName: string;
+  readonly base: { readonly version: string };
   readonly db: { readonly client?: WriteSettings };
   readonly schema: {
     readonly options: WriteSettings;
@@ -253,12 +254,22 @@ function documentsOf<Found>(collection: MongodbGuardCollection<Found>, field: st
     checkAcknowledged(writeConcern);
     return {
       name: collectionName,
-      findAndUpdate: (filter, operators) => collection.findOneAndUpdate(filter, operators, { ...AFTER }),
+      async findAndUpdate(filter, operators) {
+        // Drivers before version 6 wrap the document by default, so ask all of them to.
+        const result = await collection.findOneAndUpdate(filter, operators, {
+          ...AFTER,
+          includeResultMetadata: true,
+        });
+        return (result as { readonly value: Found | null }).value;
+      },
       findNewest: (filter) => collection.findOne(filter, { ...NEWEST }),
     };
   }
 
-  const { modelName, db, schema } = collection as unknown as MongooseModel;
+  const { modelName, base, db, schema } = collection as unknown as MongooseModel;
+  // Mongoose 5 returns the document from before our update, and reports a write that succeeded as one that wasn't sent.
+  if (Number.parseInt(base.version) < 6)
+    throw invalid("a model of Mongoose 6 or later", `Mongoose ${base.version}`);
   checkAcknowledged(schema.options.writeConcern ?? db.client?.writeConcern);
   // Strict mode would silently drop an undeclared field from our updates, and `strictQuery` from our filters.
   if (schema.path(field)?.instance !== "Number") {

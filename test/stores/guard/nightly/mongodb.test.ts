@@ -13,6 +13,7 @@ import { adminCommand, startReplicaSet } from "../../../tools/servers/mongodb-re
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
 import { startMongodb } from "../../../tools/servers/start-mongodb.ts";
+import { changed } from "../../../tools/vitest/changed.js";
 import { HOLDER_COUNT, planOf, runHolders, type Write } from "../holders.ts";
 
 interface Account {
@@ -86,6 +87,15 @@ await describeWithServer("mongodb-8", "guardMongodb", (name) => {
   describe.each<[string, () => Promise<MongodbGuardCollection<Account>>]>([
     ["the driver", async () => collectionAt(server.url)],
     ["the oldest driver", async () => collectionAt(server.url, {}, OldestClient as never)],
+    [
+      "a driver that always wraps the document, as versions 4 and 5 do",
+      async () => {
+        const accounts = collectionAt(server.url);
+        const findOneAndUpdate = (filter: object, update: object, options: object): unknown =>
+          accounts.findOneAndUpdate(filter, update, { ...options, includeResultMetadata: true });
+        return changed(accounts, { findOneAndUpdate } as never);
+      },
+    ],
     ["Mongoose", () => modelAt(server.url)],
     ["Mongoose's wrapper of a collection", async () => (await modelAt(server.url)).collection as never],
     [
@@ -207,6 +217,10 @@ await describeWithServer("mongodb-8", "guardMongodb", (name) => {
       [() => read(collectionAt(server.url, { w: 0 }), newer), /acknowledged/],
       [async () => read(await modelAt(`${server.url}/?w=0`), newer), /acknowledged/],
       [async () => read(await modelAt(server.url, {}, { writeConcern: { w: 0 } }), newer), /acknowledged/],
+      [
+        async () => read(Object.assign(await modelAt(server.url), { base: { version: "5.13.20" } }), newer),
+        /Mongoose 6 or later/,
+      ],
       [async () => read(await modelAt(server.url, { fence: String }), newer), /"fence: Number"/],
       [async () => guardMongodb(await modelAt(server.url), newer, filter, { field: "x" }), /"x: Number"/],
     ];
