@@ -34,6 +34,10 @@ export class RecentJobs<Version> {
     }
   }
 
+  forget(name: string): void {
+    this.#byName.delete(name);
+  }
+
   /** Each entry serves one write. Its `wallMs` is advanced to the present, as if its reply had only just arrived. */
   take(name: string): RecentJob<Version> | undefined {
     const job = this.#byName.get(name);
