@@ -73,7 +73,7 @@ async function startProvider(onCharge: (count: number, host: string) => Promise<
     response.end(JSON.stringify(charges.get(key)));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   provider.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return provider;
 }

@@ -375,7 +375,7 @@ describe("a failure under a shared lease", () => {
     expect(aborted()).toEqual([false, true]);
   });
 
-  it("gives a retry a new signal and the same token", async () => {
+  it("gives a retry a new signal and a higher token", async () => {
     const { locker, wait } = await setUp();
     const runs: ScheduledRun[] = [];
     const job = (run: ScheduledRun): void => {
@@ -386,7 +386,7 @@ describe("a failure under a shared lease", () => {
       [true, true],
       [false, true],
     ]);
-    expect(runs[1]?.lease.token).toBe(runs[0]?.lease.token);
+    expect(runs[1]?.lease.token).toBeGreaterThan(runs[0]?.lease.token ?? Infinity);
   });
 });
 

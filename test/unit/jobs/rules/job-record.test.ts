@@ -237,8 +237,9 @@ describe("the text of a job record", () => {
     expect(text.length).toBeLessThanOrEqual(MAX_JOB_TEXT_LENGTH);
 
     // Only a scheduled run has retries, and only a manual one has a request.
-    const retried = ({ forMs, request: _, ...rest }: RunEntry): RunEntry => ({
+    const retried = ({ forMs, ...rest }: RunEntry): RunEntry => ({
       ...rest,
+      request: undefined,
       scheduledMs: forMs,
       attempt: MAX_RETRIES + 1,
       isWithdrawn: true,

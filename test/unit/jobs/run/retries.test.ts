@@ -1,5 +1,6 @@
 /** What counts as a success, and when and where a run that didn't succeed is tried again. */
 import { describe, expect, it } from "vitest";
+import { StaleTokenError } from "../../../../src/errors/errors.js";
 import { guardInProcess, memoryMarks } from "../../../../src/guard/in-process.js";
 import type { JobReport } from "../../../../src/jobs/records/job-report.js";
 import { MAX_RUNS } from "../../../../src/jobs/rules/job-record.js";
@@ -121,7 +122,8 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     expect(leases).toHaveLength(3);
     for (const [i, lease] of leases.entries()) {
       guardInProcess(marks, lease);
-      for (const earlier of leases.slice(0, i)) expect(() => guardInProcess(marks, earlier)).toThrow();
+      for (const earlier of leases.slice(0, i))
+        expect(() => guardInProcess(marks, earlier)).toThrow(StaleTokenError);
     }
   });
 
