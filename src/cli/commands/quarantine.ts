@@ -6,7 +6,9 @@ import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { formatMs } from "../../config/duration.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
-import { withOperatorLocker } from "../open-locker.js";
+import { isDown } from "../../summary/outage.js";
+import { withLocker } from "../open-locker.js";
+import { warnOfOutage } from "../quorum-warning.js";
 import type { Arguments } from "../command-spec.js";
 import { usage } from "../parse-arguments.js";
 import { print, wrapped } from "../output/terminal.js";
@@ -19,7 +21,7 @@ export async function quarantine(args: Arguments): Promise<number> {
     throw usage("quarantine", `option --restart-guard must not be off: ${why}`);
   }
 
-  return withOperatorLocker(config, async (locker, { backends, deployment }) => {
+  return withLocker(config, async (locker, { backends, deployment }) => {
     const names = backends.map((each) => each.name);
     if (!names.includes(name)) {
       const near = nearest(name, names);
@@ -48,7 +50,12 @@ export async function quarantine(args: Arguments): Promise<number> {
 
     const { remainingMs } = await locker.admin.quarantine(name);
     const text = `${name} is quarantined for ${formatMs(remainingMs)}, and then resumes voting automatically.`;
-    print(wrapped(keepsQuorum ? `${text} Existing locks can still be renewed.` : text));
+    const meanwhile = keepsQuorum
+      ? "Existing locks can still be renewed."
+      : "No lock can be granted until then.";
+    print(wrapped(`${text} ${meanwhile}`));
+    // The quarantine itself is no outage to warn of: the operator has asked for it.
+    if (names.some((each) => isDown(locker, each))) warnOfOutage(locker);
     return EXIT.ok.code;
   });
 }
