@@ -128,3 +128,12 @@ it.for([
     expect(error.message).toMatch(/^no quorum for lock "invoice:42".* too late to count.* b1 granted/);
   },
 );
+
+// The message of mysql2 3.27. The release that these tests install still fetches the key.
+it("a login that mysql2 refuses without TLS names the URL parameters that allow it", () => {
+  const refusal = new Error(
+    "Server requested authentication using caching_sha2_password, which needs the server's RSA public key. " +
+      "Retrieving that key over a connection without TLS lets anyone on the network path substitute their own key",
+  );
+  expect(connectFaultOf("db", refusal).remedy).toMatch(/tls=true.*allowPublicKeyRetrieval=true/);
+});
