@@ -15,6 +15,8 @@ interface Obstacle {
   readonly after?: string;
   /** The application's user, with a password if there is one. Default: the administrator. */
   readonly user?: string;
+  /** The query of the application's URL. */
+  readonly search?: string;
   readonly level: "problem" | "warning";
   readonly says: RegExp;
 }
@@ -110,6 +112,23 @@ const ON_MYSQL: readonly Obstacle[] = [
     says: /lacks permissions/,
   },
   {
+    name: "a table in a database that doesn't exist",
+    before: "CREATE USER app@'%'; GRANT ALL ON test.* TO app@'%'",
+    user: "app",
+    search: "?table=locks.quorum_lock",
+    level: "problem",
+    says: /lacks permissions/,
+  },
+  {
+    name: "a user who may create the table, but not its database",
+    before: `CREATE USER app@'%'; GRANT ALL ON test.* TO app@'%';
+      GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON locks.quorum_lock TO app@'%'`,
+    user: "app",
+    search: "?table=locks.quorum_lock",
+    level: "problem",
+    says: /lacks permissions/,
+  },
+  {
     name: "a user who may only read",
     after: "CREATE USER app@'%'; GRANT SELECT ON test.* TO app@'%'",
     user: "app",
@@ -149,10 +168,11 @@ interface PrintedFinding {
 }
 
 async function overcome(
-  { before, after, user, level, says }: Obstacle,
+  { before, after, user, search = "", level, says }: Obstacle,
   { cli, url, query }: { readonly cli: Cli; readonly url: string; readonly query: Query },
 ): Promise<void> {
   const address = new URL(user === undefined ? url : url.replace(/\/\/([^@]*@)?/, `//${user}@`));
+  address.search = search;
   const lock = (backend: string): Promise<number> =>
     cli(["run", "--key", "job", "--wait", "5s", "--backend", backend, "--", "true"]).exited;
   const found = async (): Promise<PrintedFinding | undefined> => {
@@ -173,7 +193,7 @@ async function overcome(
   const [, statement = "", urlEnd = ""] =
     /^(.*?)(?:(?:; then )?append (\?\S+) .*|, and set it in .*)?$/.exec(finding?.remedy ?? "") ?? [];
   if (statement !== "") await query(url, statement);
-  address.search = urlEnd;
+  address.search = urlEnd || search;
   expect(await found(), "the finding is gone").toBeUndefined();
   expect(await lock(address.href)).toBe(0);
 }

@@ -1,13 +1,15 @@
 /** The health check for MySQL and MariaDB. */
-import { FOLLOW_PRIMARY, SLOWS_WRITES } from "../../errors/remedies.js";
+import { appendToUrl, FOLLOW_PRIMARY, SLOWS_WRITES } from "../../errors/remedies.js";
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
-import { grant, moveTable, quoted } from "./statements.js";
+import type { RivalTable } from "./first-table.js";
+import { createDatabase, grant, moveTable, quoted } from "./statements.js";
 
 interface Facts {
   readonly tableParts: readonly string[];
   /** The value of `innodb_flush_method`, if the server has that variable. */
   readonly flushMethod: string | undefined;
+  readonly rival: RivalTable | undefined;
   /** True if the user lacks a required permission. */
   readonly denied: boolean;
 }
@@ -15,7 +17,7 @@ interface Facts {
 /** `row` is the result of the statement `checkHealth`. */
 export function health(
   row: readonly (string | undefined)[],
-  { tableParts, flushMethod, denied }: Facts,
+  { tableParts, flushMethod, rival, denied }: Facts,
 ): HealthCheck {
   const [
     version = "?",
@@ -33,6 +35,17 @@ export function health(
   const table = quoted(qualified);
   const [product, needed] = /mariadb/i.test(version) ? ["MariaDB", "10.5"] : ["MySQL", "8.0"];
   const number = version.replace(/-.*$/, "");
+  const namesDatabase = tableParts.length > 1;
+  const tableFindings =
+    rival !== undefined && engine === undefined
+      ? [refusedTable(rival)]
+      : [
+          storage(engine, table),
+          // To a client that names no database, a rival is usually the table of another deployment.
+          ...(rival !== undefined && namesDatabase ? [leftoverTable(rival, table)] : []),
+          ...(others === "0" ? [] : [sharedDatabase(qualified, user, engine)]),
+        ];
+  const mayLackDatabase = namesDatabase && engine === undefined;
 
   return {
     server: `${product} ${number}`,
@@ -43,9 +56,8 @@ export function health(
       role(readOnly),
       disk(flush, flushMethod),
       ...binlog(logBin, syncBinlog),
-      storage(engine, table),
-      ...(others === "0" ? [] : [sharedDatabase(qualified, user, engine)]),
-      ...(denied ? [access(table, user)] : []),
+      ...tableFindings,
+      ...(denied ? [access(qualified, user, mayLackDatabase)] : []),
     ],
   };
 }
@@ -82,6 +94,16 @@ function storage(engine: string | undefined, table: string): Finding {
   return problem("storage", text, `ALTER TABLE ${table} ENGINE = InnoDB`);
 }
 
+function refusedTable(rival: RivalTable): Finding {
+  return problem("storage", rival.detail, "statement" in rival ? rival.statement : rival.remedy);
+}
+
+function leftoverTable(rival: RivalTable, table: string): Finding {
+  const text = `there is a second lock table, ${rival.table}: a client without the table option uses it, and can hold the same lock as a client of ${table}`;
+  const remedy = `unless it belongs to a separate deployment, set the table option in all clients, and then drop ${rival.table}`;
+  return warning("storage", text, remedy);
+}
+
 function sharedDatabase(
   [database = "", name = ""]: readonly string[],
   user: string,
@@ -94,9 +116,20 @@ function sharedDatabase(
   const place = `${own}.${name}`;
   const move = engine === undefined ? "" : `${moveTable(table, [own, name], user)}; then `;
   const price = engine === undefined ? "" : ", which get no locks in between";
-  return warning("storage", text, `${move}append ?table=${place} to its URL in all clients${price}`);
+  return warning("storage", text, `${move}${appendToUrl(`table=${place}`)} in all clients${price}`);
 }
 
-function access(table: string, user: string): Finding {
-  return problem("access", `its user lacks permissions on the table ${table}`, grant(table, user));
+function access(
+  [database = "", name = ""]: readonly string[],
+  user: string,
+  mayLackDatabase: boolean,
+): Finding {
+  const table = quoted([database, name]);
+  // A grant on the table doesn't allow the user to create its database.
+  const create = mayLackDatabase ? `${createDatabase(database)}; ` : "";
+  return problem(
+    "access",
+    `its user lacks permissions on the table ${table}`,
+    `${create}${grant(table, user)}`,
+  );
 }

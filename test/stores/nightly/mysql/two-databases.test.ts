@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import { mysql, type MysqlBackendOptions } from "../../../../src/backends/mysql.js";
 import type { Locker } from "../../../../src/index.js";
+import type { Finding } from "../../../../src/store/backend.js";
 import { describeWithServers } from "../../../tools/servers/needs.ts";
 import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
@@ -57,6 +58,44 @@ await describeWithServers(MYSQL_SERVERS, "two databases of one server", (product
     }
     expect(await refusal(moved)).toMatchObject({ code: "LOCK_HELD" });
     expect(await refusal(old)).toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
+  });
+
+  test("get a finding for each URL that is refused, and for a table that a restore has brought back", async ({
+    mysqlServer,
+    pool,
+    session,
+    ready,
+  }) => {
+    const server = await mysqlServer(product);
+    const administrator = pool(server);
+    const [old, moved] = [{}, { table: "locks.quorum_lock" }];
+    const findings = async (options: MysqlBackendOptions): Promise<readonly Finding[]> => {
+      const health = await session(mysql(pool(server), options)).checkHealth();
+      return health.findings.filter(({ topic }) => topic === "storage");
+    };
+    await ready(server);
+    await administrator.query("CREATE TABLE customers (id INT)");
+
+    const early = await findings(moved);
+    expect(early).toMatchObject([
+      { level: "problem", text: expect.stringContaining("still in test.quorum_lock") },
+    ]);
+    for (const statement of early[0]?.remedy?.split("; ") ?? []) await administrator.query(statement);
+    expect(await findings(moved)).toMatchObject([{ level: "good" }]);
+    expect(await findings(old)).toMatchObject([
+      { level: "problem", remedy: expect.stringContaining('"locks.quorum_lock"') },
+    ]);
+
+    await administrator.query("CREATE TABLE test.quorum_lock LIKE locks.quorum_lock");
+    expect(await findings(moved)).toMatchObject([
+      { level: "good" },
+      { level: "warning", text: expect.stringContaining("`test`.`quorum_lock`") },
+    ]);
+
+    // Another deployment, which names its table, is nothing to warn of.
+    await administrator.query("DROP TABLE customers");
+    expect(await findings({ table: "test.quorum_lock" })).toMatchObject([{ level: "good" }]);
+    expect(await findings(old)).toMatchObject([{ level: "good" }]);
   });
 
   test("are not needed beforehand: the database of the option table is created", async ({
