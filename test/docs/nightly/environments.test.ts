@@ -15,7 +15,16 @@ const pageOf = (name: string): string => readFileSync(join(root, `docs/adapters/
 
 const ADVICE = {
   "its page": async (url: URL) => tableIn(pageOf("mysql")).replace("app", url.pathname.slice(1)),
-  check: async (url: URL) => tableIn(await cli(`check --json --backend ${url.href}`)),
+  async check(url: URL) {
+    const report = cli(`check --json --backend ${url.href}`);
+    if (url.pathname === "/staging") return tableIn(await report);
+    // Staging's table now exists, so this URL is refused until it names a table.
+    const { stdout } = await report.then(
+      () => expect.fail("check finds no problem"),
+      (error: { readonly stdout: string }) => error,
+    );
+    return `?table=${/([\w.]+)\\" if this client shares no locks/.exec(stdout)?.[1]}`;
+  },
 };
 
 await describeWithServer("mariadb", "two environments", () => {
