@@ -26,7 +26,7 @@ export interface AttemptOptions {
   /** Somebody receives the last error, which then needs no warning. */
   readonly hasCaller: boolean;
   /** When the next run takes this one's place. No retry is announced for a later time. */
-  readonly supersededMs?: () => number;
+  readonly supersededMs?: (() => number) | undefined;
 }
 
 /** What happens if the attempt fails. */

@@ -143,7 +143,10 @@ await describeWithServer("redis-7", "two BullMQ workers", () => {
 });
 
 test("a pod without backends refuses to migrate", async () => {
-  const [flags = ""] = /run .* --(?= )/.exec(recipe("Run migrations")) ?? [];
+  const [flags = ""] =
+    /(?<=quorum-lock )run .* --(?= )/.exec(
+      readFileSync(join(root, "docs/recipes.md"), "utf8").split("\n## Run migrations")[1] ?? "",
+    ) ?? [];
   const args = [join(root, "./dist/bin/main.js"), ...flags.split(" "), "true"];
   const env = { QUORUM_LOCK_BACKENDS: undefined, XDG_STATE_HOME: project.dir };
   await expect(project.run(process.execPath, args, env)).rejects.toThrow("none is configured");

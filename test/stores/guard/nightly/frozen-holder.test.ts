@@ -1,5 +1,5 @@
 /** Runs each `deposit` of docs/fencing-recipes.md in processes that freeze until they have lost their lock. */
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -93,9 +93,9 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
     async function freeze(amount: number, place: "before-read" | "before-write") {
       const { child, nextLine } = start(amount, place);
       expect(await nextLine()).toBe("frozen");
-      const state = (): string =>
-        execFileSync("ps", ["-o", "state=", "-p", `${child.pid}`], { encoding: "utf8" });
-      await eventually("the holder has stopped", async () => state().startsWith("T"));
+      await eventually("the holder has stopped", async () =>
+        readFileSync(`/proc/${child.pid}/stat`, "utf8").includes(") T "),
+      );
       return (): Promise<unknown> => {
         child.kill("SIGCONT");
         return nextLine();
