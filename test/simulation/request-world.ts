@@ -115,6 +115,15 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
     return "may run";
   },
 
+  async "the first holder is suspended while the servers confirm that it has taken the request"(world, ask) {
+    world.onNextLock(async ({ process }) => {
+      await world.time.sleep(world.between(2, 6));
+      process.suspend(25_000);
+    });
+    ask(LONG);
+    return "may run";
+  },
+
   async "a distant host reads the request, and gets the lock after another has run it"(world, ask) {
     const delayFirstHost = (ms: number): void => {
       for (const link of world.hosts[0]?.links ?? []) link.setDelay({ toMs: [ms, ms + 2], backMs: [0, 0] });

@@ -47,6 +47,6 @@ test.each(Array.from({ length: WORLDS }, (_, i) => i + 1))(
     const internalErrors = world.entries.flatMap(({ warning = "" }) =>
       warning.includes("internal error") ? [warning] : [],
     );
-    expect([...incidents.flatMap(violationsOf), ...overlaps, ...internalErrors]).toEqual([]);
+    expect([...world.wrong, ...incidents.flatMap(violationsOf), ...overlaps, ...internalErrors]).toEqual([]);
   },
 );

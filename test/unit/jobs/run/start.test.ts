@@ -84,6 +84,12 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect(await wait(admin.job("job"))).toMatchObject({ problems: [] });
     });
 
+    it("never starts without its lock, if its host is suspended while the replies are on their way", async () => {
+      const { starts, settle } = await strike(moment, ({ system }) => system.suspend(15_000));
+      await settle();
+      expect(starts).toEqual(isUsedUp || isTrigger ? [] : ["first"]);
+    });
+
     it("starts once although a server loses its data", async () => {
       const { starts, addHost, settle } = await strike(moment, (_, { memoryBackends }) =>
         memoryBackends[0]?.restart("lost"),
