@@ -327,8 +327,8 @@ describe("a host that is disturbed at any moment of its start", () => {
 
   it("doesn't repeat a period that a host with a slow clock has run in the meantime", async () => {
     for (const momentMs of MOMENTS_MS) {
-      const { stage, one, two, ran } = await twoHosts(900);
-      // The clock is too close to be corrected, and yet a whole TTL behind.
+      // The clock is behind by more than the period, so only the revisions show which run is the later one.
+      const { stage, one, two, ran } = await twoHosts(2 * HOUR);
       const options = { everyMs: HOUR, ttlMs: 400, waitMs: 30_000, ran };
       const first = start(stage, one, options);
       await stage.time.advance(momentMs);
