@@ -1,6 +1,6 @@
 /**
  * A Vite plugin that bundles the package's source for the browser. It makes only three changes: `node.ts` replaces
- * Node's built-in modules, features that the simulator never calls are omitted, and two safety rules get an off
+ * Node's built-in modules, features that the simulator never calls are omitted or loaded late, and two safety rules get an off
  * switch, in the same way that `npm run sim:mutants` plants bugs.
  */
 import { fileURLToPath } from "node:url";
@@ -10,12 +10,14 @@ import { SIMULATOR_EDITS } from "./edits.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
+const LAZY_RUN_ONCE = fileURLToPath(new URL("lazy-run-once.ts", import.meta.url));
+const BUFFER = "const Buffer = { byteLength: (text) => new TextEncoder().encode(text).length };";
 /** Methods of the locker refer to these modules, so the bundler can't tell that they are unused. */
 const UNUSED = [
   /\/src\/(jobs\/)?admin\/[\w-]+\.ts$/,
   /\/src\/recipes\/(leader|read-write|semaphore|several-keys)\.ts$/,
-  /\/src\/jobs\/(run\/cron|run\/run-once|schedule\/schedule)\.ts$/,
-  /\/src\/locker\/hold\/detached-lock\.ts$/,
+  /\/src\/jobs\/(run\/cron|schedule\/(schedule|schedule-options|server-probe|job-poll))\.ts$/,
+  /\/src\/locker\/hold\/(detached-lock|renewal-worker)\.ts$/,
 ];
 
 export function simulatorBundle(): Plugin {
@@ -26,12 +28,14 @@ export function simulatorBundle(): Plugin {
       const isOurs = importer?.startsWith(ROOT) === true && !importer.includes("node_modules");
       if (!isOurs) return undefined;
       if (source.startsWith("node:")) return NODE;
+      if (source.endsWith("/run/run-once.js") && importer !== LAZY_RUN_ONCE) return LAZY_RUN_ONCE;
       // The real process clocks aren't needed, because every simulated process has its own.
       return source.endsWith("/time/system.js") ? NODE : undefined;
     },
     transform(code, id) {
       if (UNUSED.some((pattern) => pattern.test(id))) return withoutImplementation(code);
       if (id === `${ROOT}src/store/batcher.ts`) return `import process from "node:process";\n${code}`;
+      if (id === `${ROOT}src/jobs/records/job-store.ts`) return `${BUFFER}\n${code}`;
 
       const edits = SIMULATOR_EDITS.filter(({ file }) => id === `${ROOT}${file}.ts`);
       return edits.length === 0 ? undefined : edits.reduce(applyEdit, code);
