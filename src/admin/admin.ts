@@ -131,7 +131,8 @@ export interface Admin {
    * copies the job records to new members.
    *
    * Rejects with the `BackendError` of a backend that doesn't respond, with `LOCK_HELD` while another change is in
-   * progress, or with `INVALID_OPTION`, also if it would free detached or long locks without `mayFreeLongLocks`.
+   * progress, or with `INVALID_OPTION`. That includes a change that may free detached or long locks, unless
+   * `mayFreeLongLocks` is set.
    */
   changeServers(options?: ChangeServersOptions): Promise<ServerList>;
   /** The steps that {@link Admin.changeServers} would take. Changes nothing. Rejects with `INVALID_OPTION`. */

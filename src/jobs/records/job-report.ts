@@ -25,7 +25,7 @@ export interface RunReport {
    * - "failed": the job threw.
    * - "timed-out": it exceeded `timeoutMs`.
    * - "interrupted": it may have stopped halfway. Its host died or lost the lock, its command exited after it had been
-   *   told to stop, or a client of `quorum-lock serve` disconnected without reporting an outcome.
+   *   sent a signal, or a client of `quorum-lock serve` disconnected without reporting an outcome.
    * - "skipped": it was not started.
    */
   readonly outcome: Outcome;

@@ -85,7 +85,7 @@ export interface RunInputs {
 
 /**
  * - "running": no result has been recorded.
- * - "interrupted": its host died, or the job was told to stop. It may have done none, some or all of its work.
+ * - "interrupted": its host died, or the job was aborted. It may have done none, some or all of its work.
  * - "skipped": it never started.
  *
  * The order matters: if two copies disagree about the same attempt, the outcome that is listed later wins the merge.

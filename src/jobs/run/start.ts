@@ -150,8 +150,8 @@ async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<RunTrac
   // This host now knows what it had missed, so the same server can't refute it twice for the same reason.
   if (claim === "refuted") return claimRun(run, lease, turn);
 
-  // Suppose host A freezes while its claim is in flight, and its lock expires. Host B then reads before the claim
-  // arrives, and starts the run. When A resumes, it sees its claim confirmed, and only this check stops it.
+  // Suppose host A is suspended while the servers confirm its claim, and its lock expires. Host B then takes the lock, and
+  // starts a retry or the next run. When A resumes, it sees its claim confirmed, and only this check keeps it from running beside B.
   const loss = lossOf(lease);
   // An operator's command writes to a quorum, and then looks for a claim. This host does the reverse. So if the command
   // says that nothing will run, this check sees its pause or its cancellation.

@@ -28,7 +28,7 @@ export async function runUnder<T, Held extends JobLease>(
 
 /**
  * Call this as soon as a job has returned. Throws `LEASE_LOST` if its lease was lost first: the job's signal has then aborted,
- * so it may have stopped halfway. A job that releases its own lease isn't told to stop.
+ * so it may have stopped halfway. Releasing its own lease doesn't abort a job's signal.
  */
 export function resultIfHeld<T>(lease: Pick<Lease, "assertHeld">, result: T): T {
   const loss = lossOf(lease);
