@@ -28,7 +28,7 @@ import {
 import { checkJobName } from "../jobs/records/job-store.js";
 import { checkKey } from "../keys.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
-import type { Lease } from "../locker/report/lease.js";
+import type { Lease } from "../locker/lease.js";
 import { resolveList, type AcquireOptions, type ListOptions } from "../options/calls.js";
 import { checkToken } from "../options/checks.js";
 import type { JobCore } from "../jobs/records/job-core.js";

@@ -128,7 +128,7 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     needs: ["test/unit/locker/yield.test.ts"],
   },
   "only a quorum is asked first": {
-    file: "src/locker/membership/hedging",
+    file: "src/locker/endpoint/hedging",
     find: "deferrable === 0 ||",
     put: "true ||",
     needs: ["test/unit/locker/slow/hedging.test.ts"],

@@ -12,7 +12,7 @@ import type { Locker } from "../../api/locker.js";
 import { LeaseLostError, LockHeldError } from "../../errors/errors.js";
 import type { NotRun } from "../../jobs/run/run-outcome.js";
 import { JobInterruptedError } from "../../jobs/run/run-tracker.js";
-import type { Lease } from "../../locker/report/lease.js";
+import type { Lease } from "../../locker/lease.js";
 import type { LockRequest } from "./lock-request.js";
 
 export interface Exchange {

@@ -10,7 +10,7 @@ import { answersDeadlineMs } from "../endpoint/endpoint.js";
 import { awaitConnections } from "../query/await-connections.js";
 import { peekAt } from "../query/query.js";
 import { shortHash } from "../report/events.js";
-import type { ReleaseOutcome } from "../report/lease.js";
+import type { ReleaseOutcome } from "../lease.js";
 import { anyOf, createInterruption, sleep } from "../time/interruption.js";
 import { createFootprint } from "../vote/footprint.js";
 import type { ExtensionOutcome } from "../vote/extend.js";

@@ -1,6 +1,6 @@
 /** Runs a job while a lease is held. */
 import { LeaseLostError } from "../../errors/errors.js";
-import type { Lease } from "../report/lease.js";
+import type { Lease } from "../lease.js";
 import { JobScope, type JobLease, type ScopeOptions } from "./job-scope.js";
 
 export interface RunUnderOptions extends ScopeOptions {

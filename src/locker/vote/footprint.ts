@@ -17,7 +17,7 @@
 import type { BackendError } from "../../errors/errors.js";
 import type { Confirmation } from "../../protocol/extension.js";
 import { after, instant, type Instant, type System } from "../../protocol/time.js";
-import type { Deferral } from "../membership/hedging.js";
+import type { Deferral } from "../endpoint/hedging.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { Delivery } from "../endpoint/retry-queue.js";
 import { add, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";

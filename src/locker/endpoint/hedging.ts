@@ -6,11 +6,10 @@
  * Sources: "thrifty" operation in Paxos (Moraru, Andersen and Kaminsky, 2013), and hedged requests (Dean and
  * Barroso, "The Tail at Scale", 2013).
  */
-import { after, instant, type Instant, type Timer } from "../../protocol/time.js";
-import type { MembershipTracker } from "./tracker.js";
-import type { LockerParts } from "./parts.js";
-import type { Endpoint } from "../endpoint/endpoint.js";
-import { add, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
+import { after, instant, type Instant, type System, type Timer } from "../../protocol/time.js";
+import type { ResolvedOptions } from "../../options/locker.js";
+import type { Endpoint } from "./endpoint.js";
+import { add, NO_ENDPOINTS, type EndpointSet } from "./endpoint-set.js";
 
 export interface Hedged {
   /** Asks the deferred members, unless the attempt has failed or its lease is over. */
@@ -41,9 +40,17 @@ const MIN_DEADLINE_MS = 4 * HEDGE_DELAY_MS;
 /** At this interval one attempt asks all members at once, so that a dead member is noticed. */
 const ASK_ALL_INTERVAL_MS = 1_000;
 
+interface HedgingContext {
+  readonly resolved: ResolvedOptions;
+  readonly endpoints: readonly Endpoint[];
+  /** The configured quorum, which may differ from that of the membership. */
+  readonly quorum: number;
+  readonly system: System;
+}
+
 export function createHedging(
-  { resolved, endpoints, quorum, system }: LockerParts,
-  membership: MembershipTracker,
+  { resolved, endpoints, quorum, system }: HedgingContext,
+  membership: { readonly allVote: boolean; readonly quorum: number },
 ): Hedging {
   const deferrable = endpoints.length - quorum;
   /** Shared by attempts that start at about the same time, so that their requests can be batched. */
