@@ -83,5 +83,5 @@ export class Feed<T> {
 
 /** Includes the time in which a laptop was suspended, so that the data looks as old as it is afterwards. */
 function nowMs(): number {
-  return processSystem.preciseNow();
+  return processSystem.nowIncludingSuspend();
 }

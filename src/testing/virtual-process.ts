@@ -8,8 +8,8 @@ import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } 
 /** A simulated process, for a locker's `system` option. Its clocks and timers run at its own rate. */
 export interface VirtualProcess extends System {
   /**
-   * Suspends the host for `ms` of true time, which stops its monotonic clock and its timers. `preciseNow()`
-   * includes the suspended time, and so does `now()` after the next `preciseNow()`.
+   * Suspends the host for `ms` of true time, which stops its monotonic clock and its timers. `nowIncludingSuspend()`
+   * includes the suspended time, and so does `now()` after the next `nowIncludingSuspend()`.
    */
   suspend(ms: number): void;
   /** Blocks the event loop for `ms` of true time. Timers that were due fire at the end. */
@@ -28,14 +28,14 @@ const MIN_TIMER_MS = 1;
 export function createProcess(world: World, options: VirtualClockOptions): VirtualProcess {
   const { ratio, localMs, wallMicros, jumpWall } = createClocks(world, options);
   const pauses = new Pauses(world);
-  /** The suspended time that the last `preciseNow()` saw, by the local clock. */
+  /** The suspended time that the last `nowIncludingSuspend()` saw, by the local clock. */
   let seenFrozenMs = 0;
   let lastProposal = 0n;
 
   const now = (): Instant => instant(localMs(pauses.awakeMs()) + seenFrozenMs);
   return {
     now,
-    preciseNow(): Instant {
+    nowIncludingSuspend(): Instant {
       seenFrozenMs = (world.trueMs() - pauses.awakeMs()) * ratio;
       return now();
     },

@@ -346,7 +346,7 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     put: "? 1 : 1",
     needs: ["test/unit/backends/connection/pool.test.ts"],
   },
-  "a silent connection gets a rival": {
+  "a silent connection gets a challenger": {
     file: LINK,
     find: "this.#options.onStall();",
     put: "",

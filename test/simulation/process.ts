@@ -171,7 +171,7 @@ export function createSimProcess(kernel: Kernel, name: string, clocks: Clocks): 
       pauseHere();
       return now;
     },
-    preciseNow(): Instant {
+    nowIncludingSuspend(): Instant {
       seenSleepMs = (atMs() - awakeMs() - unseenMs(atMs())) * ratio;
       const now = probe(atMs());
       pauseHere();

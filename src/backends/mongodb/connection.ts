@@ -70,7 +70,8 @@ export function dialOptions(template: MongoLike, place: Place): DialOptions<Mong
   const { name } = place;
   return {
     name,
-    isStillWorking: (rival, { link }) => hasWriteRunningFor(rival, place, SERVER_PART * link.owedMs),
+    isStillWorking: (challenger, { link }) =>
+      hasWriteRunningFor(challenger, place, SERVER_PART * link.owedMs),
     dial: (link) => dial(template, link),
     faultOf: (error) => notConnected(name, error),
     connectTimeout: () => connectTimeoutOf(template),

@@ -2,14 +2,14 @@
 import { appendToUrl, FOLLOW_PRIMARY, SLOWS_WRITES } from "../../errors/remedies.js";
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { good, problem, versionFinding, warning } from "../shared/findings.js";
-import type { RivalTable } from "./first-table.js";
+import type { OtherTable } from "./first-table.js";
 import { createDatabase, grant, moveTable, quoted } from "./statements.js";
 
 interface Facts {
   readonly tableParts: readonly string[];
   /** The value of `innodb_flush_method`, if the server has that variable. */
   readonly flushMethod: string | undefined;
-  readonly rival: RivalTable | undefined;
+  readonly otherTable: OtherTable | undefined;
   /** True if the user lacks a required permission. */
   readonly denied: boolean;
 }
@@ -17,7 +17,7 @@ interface Facts {
 /** `row` is the result of the statement `checkHealth`. */
 export function health(
   row: readonly (string | undefined)[],
-  { tableParts, flushMethod, rival, denied }: Facts,
+  { tableParts, flushMethod, otherTable, denied }: Facts,
 ): HealthCheck {
   const [
     version = "?",
@@ -37,12 +37,12 @@ export function health(
   const number = version.replace(/-.*$/, "");
   const namesDatabase = tableParts.length > 1;
   const tableFindings =
-    rival !== undefined && engine === undefined
-      ? [refusedTable(rival)]
+    otherTable !== undefined && engine === undefined
+      ? [refusedTable(otherTable)]
       : [
           storage(engine, table),
-          // To a client that names no database, a rival is usually the table of another deployment.
-          ...(rival !== undefined && namesDatabase ? [leftoverTable(rival, table)] : []),
+          // To a client that names no database, the other table usually belongs to another deployment.
+          ...(otherTable !== undefined && namesDatabase ? [leftoverTable(otherTable, table)] : []),
           ...(others === "0" ? [] : [sharedDatabase(qualified, user, engine)]),
         ];
   const mayLackDatabase = namesDatabase && engine === undefined;
@@ -94,13 +94,17 @@ function storage(engine: string | undefined, table: string): Finding {
   return problem("storage", text, `ALTER TABLE ${table} ENGINE = InnoDB`);
 }
 
-function refusedTable(rival: RivalTable): Finding {
-  return problem("storage", rival.detail, "statement" in rival ? rival.statement : rival.remedy);
+function refusedTable(otherTable: OtherTable): Finding {
+  return problem(
+    "storage",
+    otherTable.detail,
+    "statement" in otherTable ? otherTable.statement : otherTable.remedy,
+  );
 }
 
-function leftoverTable(rival: RivalTable, table: string): Finding {
-  const text = `there is a second lock table, ${rival.table}: a client without the table option uses it, and can hold the same lock as a client of ${table}`;
-  const remedy = `unless it belongs to a separate deployment, set the table option in all clients, and then drop ${rival.table}`;
+function leftoverTable(otherTable: OtherTable, table: string): Finding {
+  const text = `there is a second lock table, ${otherTable.table}: a client without the table option uses it, and can hold the same lock as a client of ${table}`;
+  const remedy = `unless it belongs to a separate deployment, set the table option in all clients, and then drop ${otherTable.table}`;
   return warning("storage", text, remedy);
 }
 

@@ -141,7 +141,7 @@ class CatchingUpClock {
   readonly system: System = {
     ...processSystem,
     now: () => instant(this.nowMs()),
-    preciseNow: () => instant(this.nowMs()),
+    nowIncludingSuspend: () => instant(this.nowMs()),
     wallMs: () => Date.now() - this.#behindMs,
     propose: () => this.wallMicros(),
   };

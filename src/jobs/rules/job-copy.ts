@@ -36,7 +36,7 @@ export interface JobUpdate {
   /** How long ago the claim in `record` was made. */
   readonly claimAgeMs: number;
   /**
-   * Write even if the server already shows the update; see `store/durably.ts`. False only for a repair, which many hosts
+   * Write even if the server already shows the update; see `store/next-or-rewrite.ts`. False only for a repair, which many hosts
    * may send at once, and which they repeat if it is lost.
    */
   readonly mustWrite: boolean;

@@ -107,7 +107,7 @@ export class RetryQueue {
   }
 
   #retry(): void {
-    const now = this.#system.preciseNow();
+    const now = this.#system.nowIncludingSuspend();
     let sent = 0;
     for (const delivery of this.#deliveries.values()) {
       if (now >= delivery.until) this.#deliveries.delete(delivery.id);

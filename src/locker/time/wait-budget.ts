@@ -33,8 +33,8 @@ export class Waits {
     this.#deployment = deployment;
   }
 
-  /** Starts the wait of a call. Only the precise clock keeps a suspend before the call from counting as waiting. */
-  start({ waitMs, ttlMs }: ResolvedAcquire, at: Instant = this.system.preciseNow()): Wait {
+  /** Starts the wait of a call. With the cheap clock, a suspend before the call would count as waiting. */
+  start({ waitMs, ttlMs }: ResolvedAcquire, at: Instant = this.system.nowIncludingSuspend()): Wait {
     if (waitMs !== undefined) return this.startFixed(waitMs, at);
     const { maxValidityMs, quarantineMs } = this.#deployment;
     const usualMs = defaultWaitMs(ttlMs, maxValidityMs);
@@ -42,7 +42,7 @@ export class Waits {
   }
 
   /** Starts a wait that no quarantine extends. */
-  startFixed(waitMs: number, at: Instant = this.system.preciseNow()): Wait {
+  startFixed(waitMs: number, at: Instant = this.system.nowIncludingSuspend()): Wait {
     return new Wait(this, at, waitMs, waitMs);
   }
 }
@@ -66,7 +66,7 @@ export class Wait {
     return this.#waits.quarantinedAt < this.#startedAt ? this.#usualMs : this.#extendedMs;
   }
 
-  waitedMs(at: Instant = this.#waits.system.preciseNow()): number {
+  waitedMs(at: Instant = this.#waits.system.nowIncludingSuspend()): number {
     return this.#waits.countedMs(this.#startedAt, at) - this.#excludedMs;
   }
 

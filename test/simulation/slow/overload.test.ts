@@ -36,7 +36,7 @@ async function expectNoHarm(changes: Partial<OverloadPlan>): Promise<void> {
   const hosts = changes.hosts ?? USUAL.hosts;
   expect(share).toBeGreaterThan(0.7);
   expect({ servedHosts, lostLeases }).toEqual({ servedHosts: hosts, lostLeases: 0 });
-  // The three holders may each have a spare connection, and a rival may come and go.
+  // The three holders may each have a spare connection, and a challenger may come and go.
   expect(mostConnections).toBeLessThanOrEqual(hosts + 4);
 }
 

@@ -140,9 +140,9 @@ export function itHandsOver(store: StoreOfKind): void {
 }
 
 /** A waiter with this clock never finds that it is time to poll, so only a wake-up makes it try again. */
-function stoppedClock(): Pick<typeof processSystem, "now" | "preciseNow"> {
+function stoppedClock(): Pick<typeof processSystem, "now" | "nowIncludingSuspend"> {
   const now = processSystem.now();
-  return { now: () => now, preciseNow: () => now };
+  return { now: () => now, nowIncludingSuspend: () => now };
 }
 
 interface Observed {

@@ -7,7 +7,7 @@ import { BackendError } from "../../../src/errors/errors.ts";
 // The real one ignores fake timers on purpose.
 vi.mock("../../../src/locker/time/system.ts", () => ({
   processSystem: {
-    preciseNow: () => performance.now(),
+    nowIncludingSuspend: () => performance.now(),
     startTimer: (_purpose: string, ms: number, run: () => void) => setTimeout(run, ms),
     cancelTimer: (timer: NodeJS.Timeout) => clearTimeout(timer),
   },

@@ -14,7 +14,7 @@ it("the renewal worker's clock is never ahead of the main thread's, and gets clo
   own += 80;
   expect(clock.now()).toBe(leasesAt() - 80);
   own += 1_000;
-  expect(clock.preciseNow()).toBe(leasesAt() - 80);
+  expect(clock.nowIncludingSuspend()).toBe(leasesAt() - 80);
   table.aliveAt = instant(leasesAt());
   own += 20;
   expect(clock.now()).toBe(leasesAt() - 20);

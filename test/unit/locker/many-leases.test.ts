@@ -61,7 +61,7 @@ function createBench(seed = 1): Bench {
   let started = 0;
   const system: System = {
     now: process.now,
-    preciseNow: process.preciseNow,
+    nowIncludingSuspend: process.nowIncludingSuspend,
     wallMs: process.wallMs,
     propose: process.propose,
     random: process.random,

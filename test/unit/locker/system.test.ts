@@ -38,7 +38,7 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     vi.resetModules();
     ({ processSystem: system } = await import("../../../src/locker/time/system.js"));
     vi.unstubAllGlobals();
-    system.preciseNow();
+    system.nowIncludingSuspend();
   });
 
   afterEach(() => {
@@ -49,35 +49,35 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     const from = clocks.reads;
     for (let i = 0; i < 40; i++) {
       pass(0.25);
-      expect(system.preciseNow()).toBe(clocks.monotonicMs);
+      expect(system.nowIncludingSuspend()).toBe(clocks.monotonicMs);
     }
     expect(clocks.reads - from).toBe(0);
     pass(0.25);
-    system.preciseNow();
+    system.nowIncludingSuspend();
     expect(clocks.reads - from).toBe(1);
   });
 
   it("notices a suspend at once, however recent the last reading was", () => {
-    const before = system.preciseNow();
+    const before = system.nowIncludingSuspend();
     suspend(30);
-    expect(system.preciseNow() - before).toBe(30);
+    expect(system.nowIncludingSuspend() - before).toBe(30);
     suspend(3_600_000);
     pass(0.1);
-    expect(Math.abs(system.preciseNow() - before - 3_600_030.1)).toBeLessThanOrEqual(GRAIN_MS);
+    expect(Math.abs(system.nowIncludingSuspend() - before - 3_600_030.1)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
   it("notices a suspend within ten milliseconds even if the wall clock was set back to hide it", () => {
-    const before = system.preciseNow();
+    const before = system.nowIncludingSuspend();
     suspend(500);
     clocks.wallMs -= 500;
     pass(10.5);
-    expect(Math.abs(system.preciseNow() - before - 510.5)).toBeLessThanOrEqual(GRAIN_MS);
+    expect(Math.abs(system.nowIncludingSuspend() - before - 510.5)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
   it("does not mistake a change of the wall clock for a suspend", () => {
-    const before = system.preciseNow();
+    const before = system.nowIncludingSuspend();
     clocks.wallMs += 10_000;
     pass(1);
-    expect(system.preciseNow() - before).toBe(1);
+    expect(system.nowIncludingSuspend() - before).toBe(1);
   });
 });

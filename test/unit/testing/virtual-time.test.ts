@@ -107,7 +107,7 @@ describe("a seed", () => {
           await new Promise<void>((done) => process.startTimer("work", process.random() * 50, done));
           log.push(
             process.now(),
-            process.preciseNow(),
+            process.nowIncludingSuspend(),
             String(process.propose()),
             process.newOwner(),
             time.random(),

@@ -12,6 +12,9 @@
  * So a request whose caller relies on its effect writes the stored record again if there is nothing left to change.
  * `docs/internals/protocol.md` checks every write against this rule, and lists those that may be lost.
  */
-export function durably<Record>(next: Record | undefined, stored: Record | undefined): Record | undefined {
+export function nextOrRewrite<Record>(
+  next: Record | undefined,
+  stored: Record | undefined,
+): Record | undefined {
   return next ?? stored;
 }
