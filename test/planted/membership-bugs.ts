@@ -20,7 +20,7 @@ const CHANGE_SERVERS = "src/admin/change-servers";
 
 const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
 
-/** `unit/locker/nightly/membership-rules.test.ts` runs the history of each bug. */
+/** `planted/nightly/membership-rules.test.ts` runs the history of each bug. */
 export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "all servers record a step as pending before any of them installs it",

@@ -1,0 +1,77 @@
+/** Which etcd lease a lock gets. */
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { LockLeases } from "../../../../src/backends/etcd/lock-leases.js";
+
+beforeEach(() => void vi.spyOn(performance, "now").mockReturnValue(0));
+afterEach(() => void vi.restoreAllMocks());
+
+function setUp() {
+  const secondsLeft = new Map<string, number>();
+  const revoked: unknown[] = [];
+  const leases = new LockLeases(
+    {
+      async grant(ttlMs) {
+        const lease = `${secondsLeft.size + 1}: ${ttlMs} ms`;
+        secondsLeft.set(lease, ttlMs / 1_000 - 1);
+        return lease;
+      },
+      secondsLeft: async (lease) => secondsLeft.get(lease) ?? 0,
+      drop: (lease) => void revoked.push(lease),
+    },
+    30_000,
+  );
+  return { leases, secondsLeft, revoked };
+}
+
+it("gives an occasional lock a lease of its own TTL", async () => {
+  const { leases } = setUp();
+  expect(await leases.lasting(9_500)).toBe("1: 10000 ms");
+  vi.spyOn(performance, "now").mockReturnValue(1_000);
+  expect(await leases.lasting(9_500)).toBe("2: 10000 ms");
+});
+
+it("lets locks with the same TTL share a lease that is a second longer", async () => {
+  const { leases } = setUp();
+  const given = await Promise.all([10_000, 10_000, 10_000, 5_000].map((ttlMs) => leases.lasting(ttlMs)));
+  expect(given).toEqual(["1: 10000 ms", "2: 11000 ms", "2: 11000 ms", "3: 5000 ms"]);
+});
+
+it("doesn't reuse a lease that has run down while this host's clock stood still", async () => {
+  const { leases, secondsLeft } = setUp();
+  await leases.lasting(10_000);
+  const shared = await leases.lasting(10_000);
+  expect(await leases.lasting(10_000)).toBe(shared);
+  secondsLeft.set(shared, 9);
+  expect(await leases.lasting(10_000)).toBe("3: 11000 ms");
+});
+
+it("replaces such a lease only once for all the locks that were waiting for it", async () => {
+  const { leases, secondsLeft } = setUp();
+  await leases.lasting(10_000);
+  secondsLeft.set(await leases.lasting(10_000), 9);
+  const given = await Promise.all([1, 2, 3].map(() => leases.lasting(10_000)));
+  expect(new Set(given)).toEqual(new Set(["3: 11000 ms"]));
+});
+
+it("revokes a long lease when its last lock has left, and doesn't hand it out again", async () => {
+  const { leases, revoked } = setUp();
+  await leases.lasting(120_000);
+  const shared = await leases.lasting(120_000);
+
+  // The second user is still waiting for the check when the first one leaves.
+  const joining = leases.lasting(120_000);
+  leases.leave(shared);
+  expect(await joining).toBe(shared);
+  expect(revoked).toEqual([]);
+
+  leases.leave(shared);
+  expect(revoked).toEqual([shared]);
+  expect(await leases.lasting(120_000)).not.toBe(shared);
+});
+
+it("lets short leases expire, and leaves those of other clients alone", async () => {
+  const { leases, revoked } = setUp();
+  for (let i = 0; i < 2; i++) leases.leave(await leases.lasting(30_000));
+  leases.leave("another client's");
+  expect(revoked).toEqual([]);
+});

@@ -1,0 +1,52 @@
+/** The connection for wake-ups of PostgreSQL, with a fake client. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { OwnClient, Server } from "../../../../src/backends/postgres/client.js";
+import { createInbox } from "../../../../src/backends/postgres/inbox.js";
+
+beforeEach(() => vi.useFakeTimers());
+afterEach(() => vi.useRealTimers());
+
+/** Closes the connection in the same packet as its reply to LISTEN. */
+function leavingClient(asked: string[]): OwnClient {
+  const ends: (() => void)[] = [];
+  return {
+    connection: {
+      stream: { destroy: () => undefined },
+      startup: () => undefined,
+      cancel: () => undefined,
+    },
+    processID: 1,
+    secretKey: 1,
+    connect: async () => undefined,
+    async query(config) {
+      const text = String(Reflect.get(config, "text"));
+      asked.push(text);
+      if (text.startsWith("LISTEN")) for (const end of ends) end();
+      return { rows: [] };
+    },
+    end: async () => undefined,
+    on(event: string, listener: (payload: never) => void) {
+      if (event === "end") ends.push(listener as () => void);
+    },
+  };
+}
+
+test("a connection that ends during LISTEN is opened again", async () => {
+  const asked: string[] = [];
+  const server: Server = {
+    make: () => leavingClient(asked),
+    name: "h:1/d",
+    connectTimeout: () => 0,
+    address: "h:1/d",
+  };
+  const inbox = createInbox(server);
+  inbox.watch(() => undefined);
+  inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
+  await vi.advanceTimersByTimeAsync(5_000);
+  expect(asked.filter((text) => text.startsWith("LISTEN")).length).toBeGreaterThan(2);
+  inbox.close();
+  const before = asked.length;
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(asked).toHaveLength(before);
+  expect(vi.getTimerCount()).toBe(0);
+});

@@ -1,0 +1,40 @@
+/** A running locker warns about each wrong clock once. */
+import { expect, it } from "vitest";
+import { createStage, startedStage, type Client, type Stage } from "../stage.ts";
+
+const HOUR = 3_600_000;
+const ADVICE = "; synchronize it with NTP (chrony, ntpd)";
+
+async function warningsOf(stage: Stage, host: Client): Promise<readonly string[]> {
+  for (let i = 0; i < 3; i++) {
+    await stage.wait(host.locker.runOnce("nightly", { everyMs: HOUR }, () => undefined));
+    await stage.time.advance(HOUR);
+  }
+  return host.events("warning").map(({ message }) => message);
+}
+
+it.each<[string, readonly number[], readonly string[]]>([
+  ["all are right", [0, 500, -500], []],
+  [
+    "one server is wrong",
+    [0, 2 * HOUR, 0],
+    ["the clock of b2 is 7200.0 s ahead of this host and most backends"],
+  ],
+  ["most servers disagree", [HOUR, 0, HOUR], ["the clock of this host is 3600.0 s behind most backends"]],
+  ["the only server disagrees", [-HOUR], ["the clock of this host is 3600.0 s ahead of b1"]],
+])("%s", async (_what, aheadMs, texts) => {
+  const stage = createStage({ n: aheadMs.length });
+  stage.aheadMs.splice(0, aheadMs.length, ...aheadMs);
+  const host = stage.client();
+  const found = (await warningsOf(stage, host)).filter((text) => text.startsWith("the clock"));
+  expect(found).toEqual(texts.map((text) => text + ADVICE));
+});
+
+it("a clock that is set while the locker runs", async () => {
+  const { stage, ...host } = await startedStage();
+  expect(await warningsOf(stage, host)).toEqual([]);
+  stage.aheadMs[2] = -2 * HOUR;
+  expect(await warningsOf(stage, host)).toEqual([
+    `the clock of b3 is 7200.0 s behind this host and most backends${ADVICE}`,
+  ]);
+});

@@ -1,0 +1,18 @@
+import { expect, test } from "vitest";
+import { RetryQueue, type Delivery } from "../../../../src/locker/endpoint/retry-queue.js";
+import { after } from "../../../../src/protocol/time.js";
+import { createVirtualTime } from "../../../../src/testing/index.js";
+import { drain } from "../stage.js";
+
+test("a reply from a slow backend doesn't repeat the releases that are still in its backlog", async () => {
+  const time = createVirtualTime({ seed: 1, drain });
+  const system = time.process();
+  const answers: ((reply: unknown) => void)[] = [];
+  const queue = new RetryQueue(system, { call: (_, onReply) => void answers.push(onReply) });
+  const request: Delivery["request"] = (session) => session.release("key", "owner");
+  for (const id of ["a", "b", "c"]) queue.add({ id, request, until: after(system.now(), 10_000) }, false);
+
+  answers[0]?.("released");
+  await time.advance(2_000);
+  expect(answers).toHaveLength(3);
+});

@@ -1,0 +1,108 @@
+/** The renewal worker warns before a job starts whenever it can't protect that job. */
+import { EventEmitter } from "node:events";
+import threads from "node:worker_threads";
+import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { memory } from "../../../../src/backends/memory.js";
+import { createLocker, type Backend, type Locker, type LockerOptions } from "../../../../src/index.js";
+import { SLOTS } from "../../../../src/locker/hold/lease-table.js";
+import type { BackendData } from "../../../../src/store/backend.js";
+import type { VirtualTime } from "../../../../src/testing/index.js";
+import { useVirtualProcess } from "../virtual-process.js";
+
+/** A real thread would take a stall of the host for a blocked job, and warn that it can't open the made-up backends. */
+class IdleThread extends EventEmitter {
+  postMessage(): void {}
+  unref(): void {}
+  terminate(): void {}
+}
+
+let time: VirtualTime;
+beforeEach(() => {
+  time = useVirtualProcess();
+  const spy = vi.spyOn(threads, "Worker").mockImplementation(function () {
+    return new IdleThread();
+  } as never);
+  return () => spy.mockRestore();
+});
+
+const wait = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 60_000 });
+
+/** Stands for a durable server. */
+function remote(name: string, data?: Partial<BackendData>): Backend {
+  const backend = memory({ name, clock: time.backendClock() });
+  const capabilities = { ...backend.capabilities, inProcess: false, durable: true };
+  return {
+    ...backend,
+    capabilities,
+    asData: data && (() => ({ kind: "pg", client: {}, options: {}, ...data })),
+  };
+}
+
+function watched(options: LockerOptions): { readonly locker: Locker; readonly warnings: string[] } {
+  const locker = createLocker(options);
+  const warnings: string[] = [];
+  locker.on("warning", ({ code, message }) => void (code === "NO_RENEWAL_WORKER" && warnings.push(message)));
+  onTestFinished(() => wait(locker.close()).then(() => undefined));
+  return { locker, warnings };
+}
+
+const WITH_FUNCTION = { client: { password: () => "secret" } };
+
+it.each<readonly [string, () => LockerOptions, RegExp]>([
+  [
+    "a password function",
+    () => ({ backends: [remote("a", WITH_FUNCTION)] }),
+    /cannot open a, whose settings/,
+  ],
+  ["an adapter without asData", () => ({ backends: [remote("a")] }), /cannot open a,/],
+  [
+    "too few backends that it can open",
+    () => ({ backends: [remote("a", {}), remote("b"), remote("c", WITH_FUNCTION)] }),
+    /cannot open b and c,/,
+  ],
+  [
+    "a missing client package",
+    () => ({ backends: [remote("a", { package: "./gone.js" })] }),
+    /cannot run .*gone/,
+  ],
+  ["a short TTL", () => ({ backends: [remote("a", {})], ttlMs: 1_500 }), /only 1500 ms/],
+])("warns once, before the first request, about %s", async (_, options, text) => {
+  const { locker, warnings } = watched(options());
+  const running = locker.withLock("first", () => undefined);
+  expect(warnings).toEqual([expect.stringMatching(text)]);
+
+  await wait(running);
+  await wait(locker.withLock("second", () => undefined));
+  expect(warnings).toHaveLength(1);
+});
+
+it.each<readonly [string, (locker: Locker, job: () => number) => Promise<unknown>]>([
+  ["withLock", (locker, job) => locker.withLock(["a", "b"], job)],
+  ["withPermit", (locker, job) => locker.semaphore("a", { permits: 2 }).withPermit(job)],
+  ["withRead", (locker, job) => locker.readWriteLock("a").withRead(job)],
+  ["withWrite", (locker, job) => locker.readWriteLock("a").withWrite(job)],
+])("%s warns before its job starts", async (_, call) => {
+  const { locker, warnings } = watched({ backends: [remote("a")] });
+  expect(await wait(call(locker, () => warnings.length))).toBe(1);
+});
+
+it.each<readonly [string, () => LockerOptions]>([
+  ["memory()", () => ({ backends: [memory({ clock: time.backendClock() })], ttlMs: 500 })],
+  ["maxBlockMs: 0", () => ({ backends: [remote("a")], maxBlockMs: 0 })],
+  [
+    "a quorum that it can open",
+    () => ({ backends: [remote("a", { package: "pg" }), remote("b", {}), remote("c")] }),
+  ],
+])("doesn't warn with %s", async (_, options) => {
+  const { locker, warnings } = watched(options());
+  await wait(locker.withLock("key", () => undefined));
+  expect(warnings).toEqual([]);
+});
+
+it("warns when its table is full", async () => {
+  const { locker, warnings } = watched({ backends: [remote("a", {})] });
+  const nested = (left: number): Promise<number> =>
+    locker.withLock(`key-${left}`, () => (left === 0 || warnings.length > 0 ? left : nested(left - 1)));
+  expect(await wait(nested(SLOTS + 5))).toBe(5);
+  expect(warnings).toEqual([expect.stringContaining("no room for more than 1024 leases")]);
+});

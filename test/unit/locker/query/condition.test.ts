@@ -1,0 +1,139 @@
+import { expect, it } from "vitest";
+import { CommandLineError, EXIT } from "../../../../src/cli/exit-codes.js";
+import { explainedByOutage } from "../../../../src/cli/quorum-warning.js";
+import { BackendError, createLocker } from "../../../../src/index.js";
+import { notConnectedFault, stuckDialFault } from "../../../../src/store/backend-errors.js";
+import type { Backend } from "../../../../src/store/backend.js";
+import type { Connectivity } from "../../../../src/store/connectivity.js";
+import { findLocks, locksStatus } from "../../../../src/summary/lock-summary.js";
+import { outageOf } from "../../../../src/summary/outage.js";
+import type { FaultyBackend } from "../../../../src/testing/index.js";
+import { startedStage } from "../stage.js";
+
+const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
+const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
+
+it("an error names mixed causes first, and the healthy backend last", async () => {
+  const { stage, locker, links } = await startedStage();
+  links[1]?.kill();
+  links[2]?.hang();
+
+  const { message } = await stage.error(locker.acquire("k", { waitMs: 3_000 }));
+  expect(message).toMatch(
+    /^no quorum for lock "k" \(.*\): b2: connection refused; b3: timed out.*; b1 granted;/,
+  );
+});
+
+it("an outage causes one warning, however many jobs are scheduled", async () => {
+  const { stage, locker, links } = await startedStage();
+  const warnings: string[] = [];
+  locker.on("warning", ({ message }) => warnings.push(message));
+  for (const link of links) link.kill();
+
+  const jobs = ["a", "b", "c"].map((name) => locker.schedule(name, { cron: "0 0 29 2 *" }, () => undefined));
+  await Promise.all(jobs);
+  await stage.time.advance(60_000);
+  expect(warnings).toEqual([
+    expect.stringMatching(/^scheduled jobs are on hold: no quorum: b1.*: connection refused/),
+  ]);
+});
+
+it("a second outage with the same cause gets its own warning", async () => {
+  const { stage, locker, links, events } = await startedStage();
+  await locker.schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
+
+  for (const outages of [1, 2]) {
+    for (const link of links) link.kill();
+    await stage.time.advance(7_200_000);
+    expect(events("warning").filter(({ code }) => code === "JOB_NO_QUORUM")).toHaveLength(outages);
+    for (const link of links) link.revive();
+    await stage.time.advance(600_000);
+  }
+});
+
+it("a leader candidate is told of a cause that turns up after the first warning", async () => {
+  const { stage } = await startedStage({ n: 1 });
+  const { locker, links, events } = stage.client();
+  links[0]?.hang();
+  const leading = locker.runAsLeader("leader", {}, () => undefined);
+  await stage.time.advance(5_000);
+
+  links[0]?.refuse(WRONG_PASSWORD);
+  links[0]?.resume();
+  await stage.time.advance(60_000);
+  expect(events("warning")).toMatchObject([
+    { code: "SLOW_FIRST_LOCK" },
+    { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
+  ]);
+  await stage.wait(Promise.allSettled([leading, locker.close()]));
+});
+
+it.for<[string, (link: FaultyBackend) => void]>([
+  ["the call", (link) => link.hang()],
+  ["the adapter", (link) => link.refuse(SLOW_LOGIN)],
+])("a login that %s stops waiting for doesn't hide that the last one was rejected", async ([, stall]) => {
+  const { stage, links } = await startedStage({ n: 1 });
+  const link = links[0] as FaultyBackend;
+  const connectivity: Connectivity = { connect: () => undefined, state: () => ({ kind: "closed" }) };
+  const backend: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
+  const locker = createLocker({ backends: [backend], maxValidityMs: 60_000, system: stage.time.process() });
+  link.refuse(WRONG_PASSWORD);
+  await stage.error(locker.acquire("k", { waitMs: 100 }));
+
+  link.refuse(undefined);
+  stall(link);
+  const ended = stage.time.sleep(10_000).then(() => WRONG_PASSWORD);
+  connectivity.state = () => ({
+    kind: "dialing",
+    forMs: 0,
+    waitingFor: "the login",
+    isPresumedDown: true,
+    ended,
+  });
+  expect((await stage.error(locker.acquire("k", { waitMs: 100 }))).message).toContain("b1: wrong password");
+});
+
+it("a backend that can't list its keys is not down, and an empty partial listing gives no count", async () => {
+  const { stage, links } = await startedStage({ n: 1 });
+  const link = links[0] as FaultyBackend;
+  const list = () =>
+    Promise.reject(new BackendError("BACKEND_UNSUPPORTED", { backend: "b1", detail: "can't list" }));
+  const backend: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), list }) };
+  const locker = createLocker({ backends: [backend], maxValidityMs: 60_000, system: stage.time.process() });
+  const faults: unknown[] = [];
+  locker.on("backendError", (event) => faults.push(event));
+
+  expect.soft(locksStatus(await stage.wait(findLocks(locker, {}))).text).toBe("locks unknown");
+  expect([outageOf(locker), faults]).toEqual([undefined, []]);
+});
+
+it("a new process doesn't blame a distant server whose first reply is still on its way", async () => {
+  const { stage } = await startedStage();
+  const { locker, links } = stage.client();
+  links[0]?.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+  for (const link of links.slice(1)) link.kill();
+
+  const { message } = await stage.error(locker.acquire("k", { waitMs: 150 }));
+  expect(message).toContain("b2 and b3: connection refused; b1 was not waited for");
+});
+
+it("the first warning names a known cause once, and before a server that is only slow", async () => {
+  const { stage } = await startedStage();
+  const { locker, links, events } = stage.client();
+  links[0]?.refuse(SLOW_LOGIN);
+  for (const link of links.slice(1)) link.refuse(notConnectedFault(link.name, new Error("refused")));
+
+  await stage.error(locker.acquire("k"));
+  expect(events("warning")[0]?.message).toContain("first lock: b2 and b3: not connected: refused; b1: ");
+});
+
+it("a statement to copy stays at the end of the line", async () => {
+  const { stage, locker, links } = await startedStage({ n: 1 });
+  links[0]?.refuse(
+    new BackendError("BACKEND_NO_PERMISSION", { backend: "b1", detail: "denied", statement: "GRANT ALL" }),
+  );
+  await stage.error(locker.acquire("k"));
+
+  const error = explainedByOutage(locker, new CommandLineError(EXIT.unavailable, "locks may be missing"));
+  expect(String(error)).toMatch(/b1: denied.*locks may be missing.*GRANT ALL$/);
+});

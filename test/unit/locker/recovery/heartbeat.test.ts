@@ -1,0 +1,37 @@
+import { expect, test } from "vitest";
+import { BackendError } from "../../../../src/errors/errors.js";
+import type { Backend } from "../../../../src/store/backend.js";
+import { createLocker } from "../../../../src/api/create-locker.js";
+import { memory } from "../../../../src/backends/memory.js";
+import { createVirtualTime } from "../../../../src/testing/index.js";
+import { drain } from "../stage.js";
+
+test("a heartbeat whose connection is replaced is repeated at once, not at the next beat", async () => {
+  const time = createVirtualTime({ seed: 1, drain });
+  const server = memory({ clock: time.backendClock() });
+  const probedAtMs: number[] = [];
+  let losesNextProbe = false;
+  const backend: Backend = {
+    ...server,
+    open(deployment) {
+      const store = server.open(deployment);
+      return {
+        ...store,
+        async read(key, intent) {
+          if (key === undefined) probedAtMs.push(time.trueMs());
+          if (!losesNextProbe) return store.read(key, intent);
+          losesNextProbe = false;
+          throw new BackendError("BACKEND_TIMEOUT", { backend: "a", detail: "its connection was abandoned" });
+        },
+      };
+    },
+  };
+  const locker = createLocker({ backends: [backend], system: time.process() });
+  await time.until(locker.acquire("key", { ttlMs: 30_000 }), { limitMs: 10_000 });
+
+  probedAtMs.length = 0;
+  losesNextProbe = true;
+  await time.advance(3_000);
+  expect(losesNextProbe).toBe(false);
+  expect(probedAtMs[1]).toBe(probedAtMs[0]);
+});

@@ -1,0 +1,83 @@
+/** The process's clocks, with a fake Linux boot clock: a reading must be cheap, and still never miss a suspend. */
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import type { System } from "../../../../src/protocol/time.js";
+
+const clocks = { monotonicMs: 0, wallMs: 0, bootMs: 0, reads: 0 };
+
+vi.mock("node:fs", () => ({
+  openSync: () => 3,
+  readSync: (_file: number, into: Buffer) => {
+    clocks.reads++;
+    return into.write(`${(clocks.bootMs / 1000).toFixed(2)} 0.00\n`);
+  },
+}));
+
+/** The boot clock, as Linux shows it. */
+const GRAIN_MS = 10;
+
+/** Advances all clocks. */
+function pass(ms: number): void {
+  clocks.monotonicMs += ms;
+  clocks.wallMs += ms;
+  clocks.bootMs += ms;
+}
+
+/** Suspends the host. */
+function suspend(ms: number): void {
+  clocks.wallMs += ms;
+  clocks.bootMs += ms;
+}
+
+describe.runIf(process.platform === "linux")("reading the clocks", () => {
+  let system: System;
+
+  beforeEach(async () => {
+    Object.assign(clocks, { monotonicMs: 5_000, wallMs: 1_795_000_000_000, bootMs: 9_000, reads: 0 });
+    vi.stubGlobal("performance", { now: () => clocks.monotonicMs });
+    vi.stubGlobal("Date", { now: () => clocks.wallMs });
+    vi.resetModules();
+    ({ processSystem: system } = await import("../../../../src/locker/time/system.js"));
+    vi.unstubAllGlobals();
+    system.nowIncludingSuspend();
+  });
+
+  afterEach(() => {
+    vi.unstubAllGlobals();
+  });
+
+  it("reads the boot clock once per ten milliseconds while the wall clock keeps pace with the monotonic clock", () => {
+    const from = clocks.reads;
+    for (let i = 0; i < 40; i++) {
+      pass(0.25);
+      expect(system.nowIncludingSuspend()).toBe(clocks.monotonicMs);
+    }
+    expect(clocks.reads - from).toBe(0);
+    pass(0.25);
+    system.nowIncludingSuspend();
+    expect(clocks.reads - from).toBe(1);
+  });
+
+  it("notices a suspend at once, however recent the last reading was", () => {
+    const before = system.nowIncludingSuspend();
+    suspend(30);
+    expect(system.nowIncludingSuspend() - before).toBe(30);
+    suspend(3_600_000);
+    pass(0.1);
+    expect(Math.abs(system.nowIncludingSuspend() - before - 3_600_030.1)).toBeLessThanOrEqual(GRAIN_MS);
+  });
+
+  it("notices a suspend within ten milliseconds even if the wall clock was set back to hide it", () => {
+    const before = system.nowIncludingSuspend();
+    suspend(500);
+    clocks.wallMs -= 500;
+    pass(10.5);
+    expect(Math.abs(system.nowIncludingSuspend() - before - 510.5)).toBeLessThanOrEqual(GRAIN_MS);
+  });
+
+  it("does not mistake a change of the wall clock for a suspend", () => {
+    const before = system.nowIncludingSuspend();
+    clocks.wallMs += 10_000;
+    pass(1);
+    expect(system.nowIncludingSuspend() - before).toBe(1);
+  });
+});

@@ -1,0 +1,158 @@
+/** More concurrent calls than the backends can answer within one deadline. */
+import { describe, expect, it } from "vitest";
+import { USUAL_LIMIT } from "../../../../src/locker/wait/attempt-limit.js";
+import { createStage, startedClient, type Client } from "../stage.js";
+
+const CALLS = 4 * USUAL_LIMIT;
+const TTL_MS = 10_000;
+
+/** Each attempt takes 1.2 s of its 2 s, so four waves take longer than a deadline. */
+async function slowStage(roundTripMs = 1_200) {
+  const stage = createStage({ n: 1 });
+  const client = await startedClient(stage, { ttlMs: TTL_MS });
+  client.links[0]?.setDelay({ toMs: [roundTripMs, roundTripMs], backMs: [0, 0] });
+  return { stage, client };
+}
+
+function burst({ locker }: Client, waitMs: number) {
+  return Array.from({ length: CALLS }, (_, i) => locker.acquire(`key-${i}`, { waitMs }));
+}
+
+describe("a burst of calls", () => {
+  it.each([0, 50, 20_000])(
+    "gets its locks in order, each with one attempt and a fresh lease (waitMs: %i)",
+    async (waitMs) => {
+      const { stage, client } = await slowStage();
+      const remaining = await stage.wait(
+        Promise.all(burst(client, waitMs).map(async (call) => (await call).remainingMs)),
+      );
+
+      expect(Math.min(...remaining)).toBeGreaterThan(TTL_MS - 1_500);
+      const acquired = client.events("acquired").slice(-CALLS);
+      expect(acquired.map(({ key, attempts }) => [key, attempts])).toEqual(
+        remaining.map((_, i) => [`key-${i}`, 1]),
+      );
+      expect(client.events("backendError")).toEqual([]);
+    },
+  );
+
+  it("does not extend a wait, and says where the call has spent it", async () => {
+    const { stage, client } = await slowStage();
+    const ahead = Promise.all(burst(client, 0));
+    const last = client.locker.acquire("last", { waitMs: 3_000 });
+
+    expect(await stage.lasting(last)).toBeLessThanOrEqual(3_001);
+    const error = await stage.error(last);
+    expect(error).toMatchObject({ code: "NO_QUORUM", attempts: 0, votes: [{ vote: "not-asked" }] });
+    expect(error.message).toMatch(/this call's wait ended in its queue/);
+    expect(client.events("acquireFailed")).toMatchObject([{ key: "last", reason: "no-quorum" }]);
+    await stage.wait(ahead);
+  });
+
+  it("lets an abort end a queued call at once, and loses no slot to it", async () => {
+    // This is too quick to lower the limit.
+    const { stage, client } = await slowStage(80);
+    const controller = new AbortController();
+    const aborted = Array.from({ length: CALLS }, (_, i) =>
+      client.locker.acquire(`aborted-${i}`, { waitMs: 0, signal: controller.signal }),
+    );
+    await stage.time.advance(10);
+    controller.abort();
+    expect(await stage.lasting(Promise.allSettled(aborted))).toBe(0);
+
+    await stage.time.advance(5_000);
+    expect(await stage.lasting(Promise.all(burst(client, 0)))).toBeLessThan(4 * 80 + 10);
+  });
+
+  it("is not followed by a pause if its replies were late only because the process was blocked", async () => {
+    const { stage, client } = await slowStage(10);
+    const calls = Promise.all(["a", "b", "c"].map((key) => client.locker.acquire(key)));
+    await stage.time.advance(1);
+    client.process.stall(1_900);
+    await stage.wait(calls);
+
+    expect(await stage.lasting(client.locker.acquire("next"))).toBeLessThan(100);
+  });
+
+  it("retries at a bounded rate while the backend refuses connections, and succeeds when it returns", async () => {
+    const { stage, client } = await slowStage(0);
+    const [link = expect.fail()] = client.links;
+    link.kill();
+    const calls = Array.from({ length: 2_000 }, (_, i) =>
+      client.locker.acquire(`key-${i}`, { waitMs: 20_000 }),
+    );
+    await stage.time.advance(1_000);
+
+    const before = link.calls.acquire;
+    await stage.time.advance(1_000);
+    expect(link.calls.acquire - before).toBeGreaterThan(0);
+    expect(link.calls.acquire - before).toBeLessThan(3_000);
+
+    link.revive();
+    expect(await stage.lasting(Promise.all(calls))).toBeLessThan(1_500);
+  });
+
+  it("fails after five seconds if the backend hangs", async () => {
+    const { stage, client } = await slowStage();
+    client.links[0]?.hang();
+    const calls = [...burst(client, 0), ...burst(client, 0)];
+    expect(await stage.lasting(Promise.allSettled(calls))).toBeLessThanOrEqual(5_000 + 100);
+    expect(await stage.error(calls.at(-1) as Promise<unknown>)).toMatchObject({ code: "NO_QUORUM" });
+  });
+});
+
+describe("a steady stream of calls", () => {
+  const SECONDS = 8;
+
+  /** The share of the calls in the second half that get their lock, and the backend's errors. */
+  async function stream({
+    perSecond,
+    roundTripMs,
+  }: {
+    readonly perSecond: number;
+    readonly roundTripMs: number;
+  }) {
+    const { stage, client } = await slowStage(roundTripMs);
+    const calls: Promise<boolean>[] = [];
+    for (let tick = 0; tick < 10 * SECONDS; tick++) {
+      for (let i = 0; i < perSecond / 10; i++) {
+        calls.push(
+          client.locker.acquire(`${tick} ${i}`, { waitMs: 4_000 }).then(
+            () => true,
+            () => false,
+          ),
+        );
+      }
+      await stage.time.advance(100);
+    }
+    const late = (await stage.wait(Promise.all(calls))).slice(calls.length / 2);
+    return { granted: late.filter(Boolean).length / late.length, errors: client.events("backendError") };
+  }
+
+  it("is not capped by the distance to a backend that keeps up", async () => {
+    expect(await stream({ perSecond: 900, roundTripMs: 400 })).toEqual({ granted: 1, errors: [] });
+  });
+
+  it("still gets as many locks as the limit allows if it is too fast, and blames no backend", async () => {
+    const { granted, errors } = await stream({ perSecond: 400, roundTripMs: 1_000 });
+    expect(granted).toBeGreaterThan((0.9 * USUAL_LIMIT) / 400);
+    expect(errors).toEqual([]);
+  });
+});
+
+it("an extension on a slow backend gives up as soon as a confirmation would be too late to count", async () => {
+  const { stage, client } = await slowStage(1_800);
+  const lease = await stage.wait(client.locker.acquire("k", { keepAlive: false }));
+  client.links[0]?.hang();
+  expect(await stage.lasting(Promise.allSettled([lease.extend()]))).toBeLessThan(2_100);
+});
+
+it("calls that don't wait learn of an outage that follows an overload", async () => {
+  const { stage, client } = await slowStage(3_000);
+  const tryAll = (count: number) =>
+    Promise.allSettled(Array.from({ length: count }, (_, i) => client.locker.tryAcquire(`key-${i}`)));
+  for (let i = 0; i < 4; i++) await stage.wait(tryAll(1));
+
+  client.links[0]?.hang();
+  expect(await stage.lasting(tryAll(100))).toBeLessThan(45_000);
+});

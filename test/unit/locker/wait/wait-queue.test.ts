@@ -1,0 +1,108 @@
+/** The tickets and delays of waiters in the backends' queues. */
+import { openSession } from "../../../../src/store/session.js";
+import { describe, expect, it } from "vitest";
+import { WaitQueue } from "../../../../src/locker/wait/wait-queue.js";
+import { createLocker } from "../../../../src/api/create-locker.js";
+import { memory } from "../../../../src/backends/memory.js";
+import type { Ticket } from "../../../../src/protocol/key-queue.js";
+import type { FastPath } from "../../../../src/store/store.js";
+import type { Backend } from "../../../../src/store/backend.js";
+import { processSystem } from "../../../../src/locker/time/system.js";
+import { instant } from "../../../../src/protocol/time.js";
+import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
+import { createVirtualTime } from "../../../../src/testing/index.js";
+import { ANY_DEPLOYMENT, drain } from "../stage.js";
+
+const LINK = { wakes: true, watch: () => () => undefined } as unknown as Endpoint;
+const NOBODY = { interrupted: () => false, listen: () => () => undefined };
+const TICKETS = 12;
+
+function namesOf(random: number): readonly string[] {
+  const calls = new WaitQueue([LINK], { quorum: 1 }, { ...processSystem, random: () => random });
+  return Array.from({ length: TICKETS }, () => calls.enter("k", processSystem.now())?.ticket(1_000).id ?? "");
+}
+
+describe("the names of waiters", () => {
+  it("are digits, and those of one locker all sort before those of another, on any backend", () => {
+    const [one, other] = [namesOf(0.000_000_012_3), namesOf(0.2)] as const;
+    for (const name of [...one, ...other]) expect(name).toMatch(/^\d{10,}$/);
+    expect(new Set([...one, ...other]).size).toBe(2 * TICKETS);
+    expect([...other, ...one].sort().slice(0, TICKETS).toSorted()).toEqual(one.toSorted());
+  });
+});
+
+describe("an attempt that is lost", () => {
+  it("releases its votes with its ticket while its wait continues", async () => {
+    const released: (Ticket | undefined)[] = [];
+    const seen = (backend: Backend): Backend => ({
+      ...backend,
+      open(deployment) {
+        const store = backend.open(deployment);
+        const { fast } = store as { readonly fast: FastPath };
+        return {
+          ...store,
+          fast: {
+            ...fast,
+            release(key, owner, ticket) {
+              if (key === "k") released.push(ticket);
+              return fast.release(key, owner, ticket);
+            },
+          },
+        };
+      },
+    });
+    const stores = [memory(), memory()];
+    const holder = createLocker({ backends: stores });
+    const waiter = createLocker({ backends: stores.map(seen), maxRetryDelayMs: 10 });
+    await (await waiter.acquire("start")).release();
+    const lease = await holder.acquire("k");
+    // The lock is gone on one of two backends, so the waiter gets one grant and one "held".
+    await openSession(stores[0] as Backend, ANY_DEPLOYMENT).forceRelease("k");
+    const abort = new AbortController();
+    const waits = waiter
+      .acquire("k", { waitMs: 60_000, signal: abort.signal })
+      .catch((error: unknown) => error);
+    const until = performance.now() + 10_000;
+    while (!released.some((ticket) => ticket !== undefined) && performance.now() < until) {
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    expect(released.find((ticket) => ticket !== undefined)).toMatchObject({
+      id: expect.stringMatching(/^\d+\|/) as unknown,
+      // The ticket doesn't cover the whole wait, because a waiter that dies must leave the queue soon.
+      waitsMs: 1_500,
+    });
+    abort.abort();
+    expect(await waits).toMatchObject({ code: "ABORTED" });
+    await waiter.close();
+    await lease.release();
+    await holder.close();
+  });
+});
+
+describe("a sleep in the queue", () => {
+  it("takes a millisecond, even if only a rounding error is left of the wait", () => {
+    const started: number[] = [];
+    const system = {
+      ...processSystem,
+      now: () => instant(1_000_000.1),
+      startTimer(_purpose: unknown, delayMs: number) {
+        started.push(delayMs);
+        return undefined as never;
+      },
+    };
+    void new WaitQueue([LINK], { quorum: 1 }, system)
+      .enter("k", system.now())
+      ?.sleep(1e-12, NOBODY, () => false);
+    expect(started).toEqual([expect.closeTo(1, 6)]);
+  });
+
+  it("ends with the previous waiter's reservation, even if this waiter has retried in the meantime", async () => {
+    const time = createVirtualTime({ seed: 1, drain });
+    const system = time.process();
+    const wait = new WaitQueue([LINK], { quorum: 1 }, system).enter("k", system.now());
+    wait?.woken(LINK, 100);
+    wait?.ticket(1_500);
+    await time.until(wait?.sleep(1_000, NOBODY, () => false) ?? Promise.reject(), { limitMs: 2_000 });
+    expect(time.trueMs()).toBeLessThan(150);
+  });
+});
