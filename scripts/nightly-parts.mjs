@@ -24,13 +24,13 @@ const KINDS = list("test/stores/kinds")
 
 /** A file belongs to the first part that matches it. The last part matches every file. */
 const PATTERNS = {
-  conformance: /^test\/stores\/conformance\./,
-  faults: /^test\/stores\/faults\./,
+  conformance: /^test\/stores\/(nightly\/)?conformance\./,
+  faults: /^test\/stores\/(nightly\/)?faults\./,
   // The first keeps both cores busy, and the second measures rates.
   volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
   weather: /^test\/stores\/nightly\/slow-commits\./,
-  adapters: /^test\/stores\/nightly\//,
+  adapters: /^test\/stores\/nightly\/(?!deployment|examples|recipes|waiting)/,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
   chaos: /^test\/chaos\//,
@@ -56,7 +56,7 @@ export function runsOf(part) {
   switch (part) {
     case "conformance":
     case "faults":
-      // These are single files, which would otherwise go through more than twenty stores, one at a time.
+      // These files would otherwise go through more than twenty stores, one at a time.
       return KINDS.map((kind) => ({ kind, files }));
     case "oldest-drivers":
       // The ordinary tests cover the older Redis clients, and the other drivers have one supported version.
@@ -71,6 +71,8 @@ export function runsOf(part) {
 
 /** The tests that depend most on a driver: its connections, its settings and its errors. @param {string} kind */
 function driverRun(kind) {
-  const pattern = new RegExp(`^test/stores/((nightly/)?${kind}/)?(faults|clients|deployment|node-redis)\\.`);
+  const pattern = new RegExp(
+    `^test/stores/(nightly/)?(${kind}/(nightly/)?)?(faults|clients|deployment|node-redis|versions)\\.`,
+  );
   return { kind, files: FILES.filter((file) => pattern.test(file)) };
 }

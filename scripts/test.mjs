@@ -52,7 +52,7 @@ async function runRest() {
 }
 
 async function runNightly() {
-  process.env.QUORUM_LOCK_NIGHTLY = "1";
+  process.env.QUORUM_LOCK_RANDOM_SEEDS = "1";
   const projects = ["core", "rest", "nightly", "site"];
   if (!others.every((part) => NIGHTLY_PARTS.includes(part))) {
     console.log(

@@ -9,7 +9,7 @@ export interface Removal extends Edit {
   readonly needs: readonly [file: string, name?: string];
 }
 
-const OVERLOAD = "test/simulation/slow/overload.test.ts";
+const OVERLOAD = "test/simulation/nightly/overload.test.ts";
 const WEATHER = "test/simulation/slow/weather.test.ts";
 
 const ACQUIRE = "src/locker/wait/acquire";

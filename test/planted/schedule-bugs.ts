@@ -96,7 +96,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
 
 const REQUEST = "src/jobs/rules/run-request";
 
-/** One bug for each rule of run requests, for the worlds of `simulation/slow/requests.test.ts`. */
+/** One bug for each rule of run requests, for the worlds of `simulation/request-world.ts`. */
 export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a request is marked as taken": [{ file: TRACKER, find: "{ ...request, isTaken: true }", put: "request" }],
   "a stale copy can't make a request untaken": [

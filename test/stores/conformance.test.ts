@@ -1,7 +1,6 @@
-/** The conformance suite on every store, except those in `core/conformance.test.ts`. */
 import { itConforms } from "./every/conformance.ts";
-import { allStores, describeStore } from "./every/store.ts";
+import { dayStores, describeStore } from "./every/store.ts";
 
-for (const store of await allStores()) {
+for (const store of await dayStores("conformance")) {
   if (store.runs !== "core") await describeStore(store, "conformance", () => itConforms(store));
 }

@@ -1,86 +1,13 @@
-/** Every kind of lock works on every store, and on a mixed quorum. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, it } from "vitest";
-import { loadConfig } from "../../src/config/index.js";
-import { createLocker } from "../../src/index.js";
-import { detachCases } from "./every/detach.cases.ts";
-import { killedHolderCases } from "./every/killed-holder.cases.ts";
-import type { Holder, Hosts, RecipeCase } from "./every/recipe-case.ts";
-import { severalKeysCases } from "./every/several-keys.cases.ts";
-import { sharingCases } from "./every/sharing.cases.ts";
-import { allStores, describeStore, start, type Running, type StoreOfKind } from "./every/store.ts";
+import { describe } from "vitest";
+import { itRunsRecipes, itRunsRecipesOn } from "./every/recipes.ts";
+import { allStores, dayStores, describeStore } from "./every/store.ts";
 
-const CASES: readonly RecipeCase[] = [
-  ...severalKeysCases,
-  ...sharingCases,
-  ...killedHolderCases,
-  ...detachCases,
-];
-
-const HOLDING = fileURLToPath(new URL("every/holding.mjs", import.meta.url));
+for (const store of await dayStores("recipes")) {
+  await describeStore(store, "recipes", () => itRunsRecipes(store));
+}
 
 const stores = await allStores();
-for (const store of stores) {
-  const count = store.kind === "redis" ? 3 : 1;
-  await describeStore(store, "recipes", () => itWorksOn(Array.from({ length: count }, () => store)));
-}
 const mixed = ["redis", "postgres", "sqlite"].flatMap(
   (name) => stores.find(({ kind }) => kind === name) ?? [],
 );
-describe("a mixed quorum: recipes", () => itWorksOn(mixed));
-
-function itWorksOn(quorum: readonly StoreOfKind[]): void {
-  let servers: readonly Running[] = [];
-  beforeAll(async () => {
-    servers = await Promise.all(quorum.map((store) => start(store)));
-  });
-  afterAll(() => Promise.all(servers.map((server) => server.stop())));
-  for (const [i, { name, run }] of CASES.entries()) {
-    it(name, async () => {
-      const urls = servers.map(({ url }) => url);
-      const { hosts, close } = open(urls, `case-${i}:`);
-      try {
-        await run(hosts);
-      } finally {
-        await close();
-      }
-    });
-  }
-}
-
-function open(urls: readonly string[], prefix: string): { hosts: Hosts; close: () => Promise<void> } {
-  const closing: (() => Promise<void>)[] = [];
-  const hosts: Hosts = {
-    prefix,
-    async locker(options) {
-      const config = await loadConfig({ file: false, env: {}, backends: urls });
-      const locker = createLocker({ ...config.options, waitMs: 60_000, ...options });
-      closing.push(async () => {
-        await locker.close();
-        await config.close();
-      });
-      return locker;
-    },
-    async holder() {
-      const holder = await startHolder([prefix, ...urls]);
-      closing.push(() => holder.kill());
-      return holder;
-    },
-  };
-  return { hosts, close: async () => void (await Promise.all(closing.map((each) => each()))) };
-}
-
-async function startHolder(args: readonly string[]): Promise<Holder> {
-  const child = spawn(process.execPath, [HOLDING, ...args], { stdio: ["ignore", "pipe", "inherit"] });
-  const ended = once(child, "exit");
-  const early = ended.then(() => Promise.reject(new Error("the holder has ended")));
-  const kill = async (): Promise<void> => {
-    child.kill("SIGKILL");
-    await ended;
-  };
-  early.catch(() => undefined);
-  await Promise.race([once(child.stdout, "data"), early]);
-  return { kill };
-}
+describe("a mixed quorum: recipes", () => itRunsRecipesOn(mixed));

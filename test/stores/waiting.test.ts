@@ -1,4 +1,6 @@
 import { itHandsOver } from "./every/waiting.ts";
-import { allStores, describeStore } from "./every/store.ts";
+import { dayStores, describeStore } from "./every/store.ts";
 
-for (const store of await allStores()) await describeStore(store, "waiting", () => itHandsOver(store));
+for (const store of await dayStores("waiting")) {
+  await describeStore(store, "waiting", () => itHandsOver(store));
+}

@@ -1,6 +1,6 @@
-/** fast-check with one seed by day: a test that passed passes again. By night each run draws its own, and a failure prints it. */
+/** fast-check with a fixed seed, so that a test that passed passes again. The nightly run asks for random seeds, and a failure prints its seed. */
 import * as fc from "fast-check";
 
-if (process.env["QUORUM_LOCK_NIGHTLY"] !== "1") fc.configureGlobal({ seed: 1 });
+if (process.env["QUORUM_LOCK_RANDOM_SEEDS"] !== "1") fc.configureGlobal({ seed: 1 });
 
 export { fc };

@@ -3,7 +3,6 @@ import { openSession } from "../../src/store/session.js";
 import { inspect } from "node:util";
 import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
 import { afterAll, expect, test as plainTest } from "vitest";
-import type { ServerName } from "../../scripts/servers.mjs";
 import { redis, type RedisBackendOptions } from "../../src/backends/redis.js";
 import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/store/backend.js";
 import { quarantineMs } from "../../src/protocol/validity.js";
@@ -11,7 +10,6 @@ import { BackendError, type BackendErrorCode } from "../../src/errors/errors.js"
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import type { LockerOptions } from "../../src/options/locker.js";
-import { isNightly } from "./servers/needs.ts";
 import { startRedis, startRedises, type RedisOptions, type RunningRedis } from "./servers/redis-server.ts";
 import type { RunningServer } from "./servers/running-server.ts";
 import { startTcpProxy, type TcpProxy } from "./servers/tcp-proxy.ts";
@@ -300,10 +298,3 @@ export function backendsOn(
 ): Backend[] {
   return servers.map((server) => redis(client(server), options));
 }
-
-/** By day, Redis 6 only runs the conformance list and the tests that name it. */
-const REDIS_6: readonly ServerName[] = isNightly ? ["redis-6"] : [];
-/** For what depends on the words of a server. */
-export const SERVERS: readonly ServerName[] = [...REDIS_6, "redis-7", "redis-8", "valkey-8"];
-/** For what does not: one version of each product. */
-export const PRODUCTS: readonly ServerName[] = [...REDIS_6, "redis-7", "valkey-8"];

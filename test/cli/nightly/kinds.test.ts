@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer, isDue } from "../../tools/servers/needs.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
@@ -122,7 +122,7 @@ test("sqlite: shows who holds a lock, and since when", async ({ cli }) => {
   await rm(folder, { recursive: true });
 });
 
-for (const [kind, name] of [...SERVER_OF].filter(([, server]) => isDue(server))) {
+for (const [kind, name] of SERVER_OF) {
   await describeWithServer(name, `${kind} URLs`, () => {
     let server: RunningServer;
     beforeAll(async () => {

@@ -6,7 +6,7 @@ import { createServer } from "node:tls";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { certificate as pem, requirePostgresTls } from "../../tools/servers/certificates.ts";
-import { describeWithServer, describeWithServers, isDue } from "../../tools/servers/needs.ts";
+import { describeWithServer, describeWithServers } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { RunningCli } from "../running-cli.ts";
 import { test as plainTest } from "../with-servers.ts";
@@ -83,7 +83,7 @@ const PLAIN: readonly (readonly [name: ServerName, scheme: string])[] = [
   ["consul", "consuls"],
 ];
 
-for (const [name, scheme] of PLAIN.filter(([server]) => isDue(server))) {
+for (const [name, scheme] of PLAIN) {
   await describeWithServer(name, `${scheme}: over TLS`, () => {
     test("locks with the right certificates, and fails with a one-line error otherwise", async ({
       cli,

@@ -13,6 +13,12 @@ itKeepsThePromises([
 ]);
 
 test.for(EXHAUSTIVE_BUGS)("without $without, the small search fails", async ({ edits }) => {
-  const failed = await failedWith(edits, ["test/exhaustive", "--bail", "1", "-t", "identical lists"]);
+  const failed = await failedWith(edits, [
+    "test/exhaustive/membership.test.ts",
+    "--bail",
+    "1",
+    "-t",
+    "identical lists",
+  ]);
   expect(failed).not.toEqual([]);
 });

@@ -3,14 +3,12 @@ import { expect, test } from "vitest";
 import { ADDRESS_BUGS } from "../../planted/address-bugs.ts";
 import { failedWith } from "../../tools/vitest/run-planted.ts";
 
-const SIMULATION = "test/simulation/slow/addresses.test.ts";
+const SIMULATION = "test/simulation/nightly/addresses.test.ts";
 
 test.each(Object.entries(ADDRESS_BUGS))(
   "without the rule that %s, the simulation fails",
   async (_, edits) => {
-    const failed = await failedWith(edits, [SIMULATION, "--bail=1"], {
-      QUORUM_LOCK_ADDRESS_WORLDS: "324",
-    });
+    const failed = await failedWith(edits, [SIMULATION, "--bail=1"]);
     expect(failed).not.toEqual([]);
   },
 );

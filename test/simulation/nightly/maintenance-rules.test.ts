@@ -4,5 +4,7 @@ import { MAINTENANCE_BUGS } from "../../planted/maintenance-bugs.ts";
 import { failedWith } from "../../tools/vitest/run-planted.ts";
 
 test.for(Object.entries(MAINTENANCE_BUGS))("a world goes wrong if %s", async ([, edits]) => {
-  expect(await failedWith(edits, ["test/simulation/slow/maintenance.test.ts", "--bail=1"])).not.toEqual([]);
+  expect(await failedWith(edits, ["test/simulation/nightly/maintenance.test.ts", "--bail=1"])).not.toEqual(
+    [],
+  );
 });

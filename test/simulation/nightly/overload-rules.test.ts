@@ -7,6 +7,6 @@ test.each(Object.entries(OVERLOAD_BUGS))(
   "without the rule that %s, a test fails",
   async (_, { needs: [file, name = "."], ...edit }) => {
     const only = [file, `--testNamePattern=${name}`, "--bail=1"];
-    expect(await failedWith([edit], only, { QUORUM_LOCK_NIGHTLY: "1" })).not.toEqual([]);
+    expect(await failedWith([edit], only)).not.toEqual([]);
   },
 );

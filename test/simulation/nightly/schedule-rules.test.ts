@@ -9,8 +9,6 @@ const BUGS = [
 ];
 
 test.for(BUGS)("without the rule that $rule, the simulation of $seenBy fails", async ({ edits, seenBy }) => {
-  const failed = await failedWith(edits, [`test/simulation/slow/${seenBy}.test.ts`, "--bail=1"], {
-    QUORUM_LOCK_SCHEDULE_WORLDS: "40",
-  });
+  const failed = await failedWith(edits, [`test/simulation/nightly/${seenBy}.test.ts`, "--bail=1"]);
   expect(failed).not.toEqual([]);
 });

@@ -1,12 +1,3 @@
-/** Judges the worlds of `maintenance-world.ts`. `nightly/maintenance-rules.test.ts` plants bugs, and expects them to be found here. */
-import { expect, test } from "vitest";
-import { runMaintenanceWorld } from "../maintenance-world.js";
+import { itJudgesMaintenanceWorlds } from "../maintenance.cases.js";
 
-const WORLDS = process.env["QUORUM_LOCK_NIGHTLY"] === "1" ? 60 : 3;
-
-test.each(Array.from({ length: WORLDS }, (_, i) => i + 1))(
-  "in world %i, routine maintenance costs only its outage, and no failover gives two holders or repeats a run",
-  async (seed) => {
-    expect(await runMaintenanceWorld(seed)).toEqual([]);
-  },
-);
+itJudgesMaintenanceWorlds(3);

@@ -4,10 +4,11 @@
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
+import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
 import type { Kit } from "../../tools/kit.ts";
-import { describeWithServer, isNightly } from "../../tools/servers/needs.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 
@@ -26,7 +27,7 @@ export interface Address {
   readonly connectTimeoutMs?: number | undefined;
 }
 
-/** "deployment": the tests of `deployment.test.ts`, which need to run on only one variant of each kind. */
+/** "deployment": the tests of `deployment.ts`, which need to run on only one variant of each kind. */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export interface Store {
@@ -114,14 +115,27 @@ export async function allStores(): Promise<readonly StoreOfKind[]> {
   return modules.flatMap(({ stores }, i) => stores.map((store) => ({ ...store, kind: kinds[i] ?? "" })));
 }
 
+/** The stores for a list's file in `test/stores`. */
+export async function dayStores(list: List): Promise<readonly StoreOfKind[]> {
+  return (await allStores()).filter((store) => runsByDay(store, list));
+}
+
+/** The other stores, for the list's file in `test/stores/nightly`. */
+export async function nightlyStores(list: List): Promise<readonly StoreOfKind[]> {
+  return (await allStores()).filter((store) => !runsByDay(store, list));
+}
+
+function runsByDay({ runs, server }: Store, list: List): boolean {
+  if (server !== undefined && nightlyServers.has(server)) return false;
+  return runs === "conformance by day" ? list === "conformance" : runs !== undefined;
+}
+
 /** Registers the tests of a list for a store, unless QUORUM_LOCK_KIND names another kind. */
 export async function describeStore(store: StoreOfKind, list: List, define: () => void): Promise<void> {
   if (store.lists?.includes(list) === false) return;
   if ((process.env["QUORUM_LOCK_KIND"] ?? store.kind) !== store.kind) return;
   const title = `${store.kind}: ${list}${store.variant === undefined ? "" : `, ${store.variant}`}`;
-  const runsByDay = store.runs === "conformance by day" ? list === "conformance" : store.runs !== undefined;
-  if (!runsByDay && !isNightly) describe.skip(`${title}: nightly`, define);
-  else if (store.server === undefined) describe(title, define);
+  if (store.server === undefined) describe(title, define);
   else await describeWithServer(store.server, title, define);
 }
 

@@ -1,51 +1,17 @@
 /** A reconfiguration on servers that write snapshots. No restart may bring back a previous membership. */
 import { describe, expect } from "vitest";
 import type { ChangeProgress } from "../../../src/admin/index.js";
-import type { ServerName } from "../../../scripts/servers.mjs";
-import { isNightly } from "../../tools/servers/needs.ts";
 import type { RunningRedis } from "../../tools/servers/redis-server.ts";
 import { backendsOn, test } from "../../tools/kit.ts";
-
-const QUICK = { maxValidityMs: 1_000, clockSkewMs: 0 } as const;
-const SNAPSHOTS = ["--save", "3600", "1"];
+import { itSavesMemberships, QUICK, setOf, SNAPSHOTS } from "./change-servers.cases.ts";
 
 async function field(server: RunningRedis, name: string): Promise<string | undefined> {
   const info = String(await server.cli("INFO", "persistence"));
   return new RegExp(`^${name}:(\\S+)`, "m").exec(info)?.[1];
 }
 
-/** The version and size of the membership that the server has stored. */
-async function setOf(server: RunningRedis): Promise<string> {
-  const [, , , , set = "-"] = String(await server.cli("GET", "ql:meta")).split(" ");
-  const [, version = "", , ids = ""] = set.split("/");
-  return `${version.split(".")[0]} of ${ids.split(".").length}`;
-}
-
 describe("changeServers() on servers with snapshots", () => {
-  const all: readonly ServerName[] = isNightly
-    ? ["redis-6", "redis-7", "redis-8", "valkey-8"]
-    : ["redis-6", "redis-7"];
-  test.for(all)(
-    "has each %s save it, also one that was taken out",
-    async (server, { servers, client, locker }) => {
-      const three = await servers(3, { server, args: SNAPSHOTS });
-      await locker({ ...QUICK, backends: backendsOn(three.slice(0, 1), client) }).withLock(
-        "a",
-        () => undefined,
-      );
-      const all = locker({ ...QUICK, backends: backendsOn(three, client) });
-      await all.admin.changeServers();
-      for (const server of three) {
-        await server.restart("kept");
-        expect(await setOf(server)).toBe("4 of 3");
-      }
-      await all.admin.changeServers({ without: [`127.0.0.1:${three[2]?.port}`] });
-      for (const server of three) {
-        await server.restart("kept");
-        expect(await setOf(server)).toBe("5 of 2");
-      }
-    },
-  );
+  itSavesMemberships(["redis-6", "redis-7"]);
 
   test("says which one may not save, and goes on", async ({ servers, client, locker }) => {
     const two = await servers(2, {

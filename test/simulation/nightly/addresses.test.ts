@@ -1,0 +1,3 @@
+import { itJudgesAddressWorlds } from "../addresses.cases.js";
+
+itJudgesAddressWorlds(324);

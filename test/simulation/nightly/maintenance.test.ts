@@ -1,0 +1,3 @@
+import { itJudgesMaintenanceWorlds } from "../maintenance.cases.js";
+
+itJudgesMaintenanceWorlds(60);

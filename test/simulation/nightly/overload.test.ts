@@ -1,0 +1,45 @@
+/** Hosts ask for more locks than the servers can grant. `overload-rules.test.ts` expects planted bugs to fail here. */
+import { expect, test } from "vitest";
+import { type OverloadPlan } from "../overload-world.js";
+import { DISTANT, expectNoHarm, itSurvivesTwiceTheCapacity, run, SLOW, USUAL } from "../overload.cases.js";
+
+itSurvivesTwiceTheCapacity();
+
+test.each<[string, Partial<OverloadPlan>]>([
+  ["one host at six times the capacity", { hosts: 1, callsPerSecond: 150 }],
+  ["calls that don't wait", { waitMs: 0, callsPerSecond: 75 }],
+  ["a store without a fast path", { store: "memcached", callsPerSecond: 33 }],
+  ["five minutes of overload", { hosts: 3, store: "memcached", callsPerSecond: 33, slowMs: 300_000 }],
+  ["three servers", { servers: [SLOW, SLOW, SLOW] }],
+])("the same goes for %s", (_, changes) => expectNoHarm(changes));
+
+for (const store of ["postgres", "mysql", "mongodb"] as const) {
+  test.each<[string, Partial<OverloadPlan>]>([
+    ["calls that wait for ten seconds", {}],
+    ["calls with the default wait", { waitMs: undefined }],
+    ["calls that don't wait", { waitMs: 0 }],
+    [
+      "one host, whose leases have the default TTL",
+      { hosts: 1, callsPerSecond: 100, holderTtlMs: undefined },
+    ],
+  ])(`${store}, whose late votes count, survives overload by %s`, (_, changes) =>
+    expectNoHarm({ store, ...changes }),
+  );
+}
+
+test.each(["redis", "postgres"] as const)(
+  "locking on %s goes on even if one attempt from each host is too many",
+  async (store) => {
+    expect((await run({ store, hosts: 100, callsPerSecond: 150 })).share).toBeGreaterThan(0.4);
+  },
+);
+
+test("no server is blamed for the time that a call has spent in the queue", async () => {
+  expect((await run({ store: "memcached", slowMs: 300_000 })).earlyTimeouts).toBe(0);
+});
+
+test("one slow server of three slows nobody down", async () => {
+  const { slowRate, lostLeases } = await run({ servers: [SLOW, DISTANT, DISTANT] });
+  expect(slowRate).toBeGreaterThan(0.99 * USUAL.callsPerSecond);
+  expect(lostLeases).toBe(0);
+});

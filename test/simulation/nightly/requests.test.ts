@@ -1,0 +1,3 @@
+import { itJudgesRequestWorlds } from "../requests.cases.js";
+
+itJudgesRequestWorlds(80);

@@ -1,0 +1,219 @@
+/** The tests of `redis.test.ts` that `nightly/redis.test.ts` repeats on other servers. */
+import { Redis } from "ioredis";
+import { afterAll, beforeAll, expect } from "vitest";
+import type { ServerName } from "../../../scripts/servers.mjs";
+import { StaleTokenError } from "../../../src/errors/errors.js";
+import {
+  guardRedis,
+  guardRedisScript,
+  redisMarkKey,
+  redisMarks,
+  type GuardedLease,
+} from "../../../src/guard/redis.js";
+import { figure, test } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.ts";
+import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.ts";
+
+/** SET with a log of the writes, in one script. */
+const WRITE = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])";
+const SEVEN_DAYS_MS = 604_800_000;
+
+export async function describeRedisGuards(name: ServerName): Promise<void> {
+  await describeWithServer(name, "guards in Redis", () => {
+    let server: RunningRedis;
+    let client: Redis;
+    beforeAll(async () => {
+      server = await startRedis({ server: name });
+      client = new Redis({ host: "127.0.0.1", port: server.port });
+      client.on("error", () => undefined);
+    });
+    afterAll(async () => {
+      client?.disconnect();
+      await server?.stop();
+    });
+
+    /** `pause` runs between the two steps of a guard that is not atomic. */
+    type Guarded = (
+      on: Redis,
+      lease: GuardedLease,
+      rest: { readonly keys: readonly [string, string]; readonly pause: () => Promise<void> },
+    ) => Promise<unknown>;
+    const script = guardRedisScript(WRITE);
+    const properly: Guarded = async (on, lease, { keys, pause }) => {
+      await pause();
+      return script.run(on, lease, { keys, args: [lease.token.toString()] });
+    };
+
+    function resource(id: string, close: (client: Redis) => void, write: Guarded = properly): Resource {
+      const keys = [`data ${id}`, `history ${id}`] as const;
+      const writers: Write[] = Array.from({ length: HOLDER_COUNT }, () => {
+        const own = new Redis({ host: "127.0.0.1", port: server.port });
+        close(own);
+        return async (lease, pauseAt) => {
+          await pauseAt("before-guard");
+          const pause = async (): Promise<void> => {
+            await pauseAt("before-write");
+            await pauseAt("before-commit");
+          };
+          await write(own, lease, { keys, pause });
+        };
+      });
+      return { writers, history: async () => (await client.lrange(keys[1], 0, -1)).map(Number) };
+    }
+
+    test("no stale holder writes and no current holder is refused, with eight holders and fifty pauses", async ({
+      after,
+    }) => {
+      const plan = planOf("holders", name === "redis-7" ? 10_000 : 1000);
+      const verdict = await runHolders(
+        resource("holders", (own) => after(() => own.disconnect())),
+        plan,
+      );
+      figure(`guardRedisScript ${name}`, `${JSON.stringify(verdict)}, seed ${plan.seed}`);
+      expect(verdict.violations, `seed ${plan.seed}`).toEqual([]);
+      expect(verdict.refused).toBeGreaterThan(50);
+    }, 900_000);
+
+    const stale = async (lease: GuardedLease): Promise<unknown> =>
+      guardRedis(client, lease, { key: "data", value: "stale" }).then(
+        () => undefined,
+        (error: unknown) => error,
+      );
+
+    test("refuses a stale token without changing the value, and accepts an equal one", async () => {
+      await guardRedis(client, { key: "k", token: 34 }, { key: "data", value: "b" });
+      const error = await stale({ key: "k", token: 33 });
+      expect(error).toBeInstanceOf(StaleTokenError);
+      expect(error).toMatchObject({ key: "k", token: 33, highest: 34 });
+      expect(await client.get("data")).toBe("b");
+      await guardRedis(
+        client,
+        { key: "k", token: 34 },
+        { key: "data", value: Buffer.from([0, 255]), expireMs: 5000 },
+      );
+      expect(await client.getBuffer("data")).toEqual(Buffer.from([0, 255]));
+      expect(await client.pttl("data")).toBeGreaterThan(4000);
+      await guardRedis(client, { key: "k", token: 35 }, { key: "data", value: 5 });
+      expect(await client.get("data")).toBe("5");
+      expect(await client.pttl("data")).toBe(-1);
+    });
+
+    test("keeps a mark for seven days after the last write, or for retentionMs", async () => {
+      await guardRedis(client, { key: "lives", token: 1 }, { key: "data", value: "v" });
+      expect(await client.pttl(redisMarkKey("lives"))).toBeGreaterThan(SEVEN_DAYS_MS - 60_000);
+      await guardRedis(
+        client,
+        { key: "lives", token: 1 },
+        { key: "data", value: "v" },
+        { retentionMs: 5_000 },
+      );
+      expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(5_000);
+      await redisMarks(client, { retentionMs: 60_000 }).advance({ key: "lives", token: 2 });
+      expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
+      expect(await client.get(redisMarkKey("lives"))).toBe("2");
+    });
+
+    test("a guarded script gets its own KEYS and ARGV, and its result is returned", async () => {
+      const echo = guardRedisScript(
+        "return {#KEYS, #ARGV, KEYS[1] or '', KEYS[#KEYS] or '', ARGV[#ARGV] or ''}",
+      );
+      const lease = { key: "echo", token: 1 };
+      expect(await echo.run(client, lease)).toEqual([0, 0, "", "", ""]);
+      const many = Array.from({ length: 9000 }, (_, i) => `a${i}`);
+      expect(await echo.run(client, lease, { keys: ["x", "y"], args: many })).toEqual([
+        2,
+        9000,
+        "x",
+        "y",
+        "a8999",
+      ]);
+      expect(await guardRedisScript("return nil").run(client, lease)).toBe(null);
+      await expect(
+        guardRedisScript("return redis.error_reply('MINE no')").run(client, lease),
+      ).rejects.toThrow("MINE no");
+      await expect(guardRedisScript("\n\nerror('here')").run(client, lease)).rejects.toThrow(
+        /user_script:3: here/,
+      );
+      // Script flags came with Redis 7.
+      if (name !== "redis-6")
+        expect(await guardRedisScript("#!lua flags=allow-oom\nreturn 7").run(client, lease)).toBe(7);
+    });
+
+    test("a stale script does not run at all", async () => {
+      const count = guardRedisScript("return redis.call('INCR', KEYS[1])");
+      expect(await count.run(client, { key: "runs", token: 34 }, { keys: ["count"] })).toBe(1);
+      await expect(count.run(client, { key: "runs", token: 33 }, { keys: ["count"] })).rejects.toThrow(
+        StaleTokenError,
+      );
+      expect(await client.get("count")).toBe("1");
+    });
+
+    test("works after the script cache of the server was flushed", async () => {
+      await guardRedis(client, { key: "flush", token: 1 }, { key: "data", value: "1" });
+      await client.script("FLUSH");
+      await guardRedis(client, { key: "flush", token: 1 }, { key: "data", value: "2" });
+      expect(await client.get("data")).toBe("2");
+    });
+
+    test("a client that dies before the answer leaves both mark and write, or neither", async () => {
+      for (let i = 1; i <= 20; i++) {
+        const own = new Redis({ host: "127.0.0.1", port: server.port, retryStrategy: () => null });
+        own.on("error", () => undefined);
+        await own.ping();
+        const write = guardRedis(own, { key: "dies", token: i }, { key: "dying", value: i });
+        if (i % 2 === 0) await new Promise((resolve) => setImmediate(resolve));
+        own.disconnect();
+        await write.catch(() => undefined);
+        expect(await client.get("dying")).toBe(await client.get(redisMarkKey("dies")));
+      }
+    });
+
+    test("all keys are stored exactly", async () => {
+      for (const [i, key] of ODD_KEYS.entries()) {
+        await guardRedis(client, { key, token: 1000 - i }, { key: `data of ${key}`, value: key });
+      }
+      for (const [i, key] of ODD_KEYS.entries()) {
+        expect(await client.get(`data of ${key}`)).toBe(key);
+        expect(await client.get(redisMarkKey(key))).toBe(String(1000 - i));
+        expect(await stale({ key, token: 999 - i })).toMatchObject({ code: "STALE_TOKEN", key });
+      }
+      expect(new Set(ODD_KEYS.map(redisMarkKey)).size).toBe(ODD_KEYS.length);
+      expect(await stale({ key: "x".repeat(513), token: 1 })).toMatchObject({ code: "INVALID_KEY" });
+    });
+
+    test("tokens up to 2^63 - 1 are exact and compared as numbers", async () => {
+      for (const token of [9, 10, 99, 100, 1e15, 1e15 + 1, 2 ** 53 - 3, 2 ** 53 - 2]) {
+        await guardRedis(client, { key: "large", token }, { key: "data", value: "v" });
+        expect(await stale({ key: "large", token: token - 1 })).toMatchObject({
+          code: "STALE_TOKEN",
+          highest: token,
+        });
+      }
+      for (const token of [-1, 2 ** 53, 1.5, "9007199254740993"]) {
+        expect(await stale({ key: "large", token: token as number })).toMatchObject({
+          code: "INVALID_OPTION",
+        });
+      }
+    });
+
+    test("a malformed mark is refused with its own error", async () => {
+      await client.set(redisMarkKey("broken"), "34abc");
+      expect(await stale({ key: "broken", token: 35 })).toMatchObject({ code: "MARK_CORRUPT" });
+      await client.del(redisMarkKey("broken"));
+      await client.lpush(redisMarkKey("broken"), "34");
+      expect(String(await stale({ key: "broken", token: 35 }))).toContain("WRONGTYPE");
+    });
+
+    test("invalid options are refused", async () => {
+      const lease = { key: "k", token: 99 };
+      await expect(guardRedis(client, lease, { key: "d", value: "v", expireMs: 0 })).rejects.toMatchObject({
+        code: "INVALID_OPTION",
+      });
+      expect(() => guardRedisScript(5 as unknown as string)).toThrow(/text of a script/);
+      for (const retentionMs of [0, 1.5, Number.POSITIVE_INFINITY]) {
+        expect(() => guardRedisScript("return 1", { retentionMs })).toThrow(/retentionMs/);
+      }
+    });
+  });
+}

@@ -1,0 +1,176 @@
+/** The tests of `data-loss.test.ts` that `nightly/versions.test.ts` repeats on other servers. */
+import { expect } from "vitest";
+import type { ServerName } from "../../../scripts/servers.mjs";
+import { redis } from "../../../src/backends/redis.js";
+import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant, putInService, test } from "../../tools/kit.ts";
+
+export async function describeDataLoss(name: ServerName): Promise<void> {
+  await describeWithServer(name, "a single server that loses data", (serverName) => {
+    test.concurrent("counts the delay of a bootstrap from its request, even while an older read is unanswered", async ({
+      server,
+      proxyTo,
+      client,
+      session,
+    }) => {
+      const redisServer = await server({ server: serverName });
+      const proxy = await proxyTo(redisServer);
+      const opened = session(redis(client(proxy)));
+      const { identity } = await quarantined(opened);
+      const serverMs = async (): Promise<number> => {
+        const [seconds, micros] = (await redisServer.cli("TIME")) as [string, string];
+        return Number(seconds) * 1_000 + Math.floor(Number(micros) / 1_000);
+      };
+      await redisServer.cli("CONFIG", "RESETSTAT");
+      proxy.cut("to-client");
+      const looked = opened.status();
+      await eventually("the read", async () =>
+        String(await redisServer.cli("INFO", "commandstats")).includes("cmdstat_evalsha"),
+      );
+      const lookedBy = await serverMs();
+      await eventually("a later time", async () => (await serverMs()) > lookedBy + 20);
+      const askedAt = await serverMs();
+      const ended = opened.endQuarantine(identity.incarnation, { inMs: 1_000 });
+      proxy.heal();
+      await Promise.all([looked, ended]);
+      const [, , , until] = String(await redisServer.cli("GET", "ql:meta")).split(" ");
+      expect(Number(until)).toBeGreaterThanOrEqual(askedAt + 1_000);
+    });
+
+    test.concurrent("is quarantined within a second after an eviction", async ({
+      server,
+      client,
+      session,
+    }) => {
+      const redisServer = await server({ server: serverName });
+      const opened = session(redis(client(redisServer)), { quarantineMs: 60_000 });
+      await putInService(opened);
+      await grant(opened, "k", { ttlMs: 60_000 });
+      await redisServer.cli("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
+      const evict = async (): Promise<void> => {
+        await redisServer.cli("SET", "victim", "v", "EX", "60");
+        await redisServer.cli("CONFIG", "SET", "maxmemory", "1");
+        await redisServer.cli("CONFIG", "SET", "maxmemory", "0");
+        expect(await redisServer.cli("EXISTS", "victim", "ql:meta")).toBe(1);
+      };
+      await evict();
+      expect((await opened.inspect("k")).lock, "evicted").toBeUndefined();
+      await eventually("a quarantine", async () => {
+        const reply = await acquire(opened, `other-${performance.now()}`, { ttlMs: 100 });
+        return reply.kind === "quarantined";
+      });
+      const { identity } = await opened.status();
+      await evict();
+      expect((await opened.status()).identity, "one that evicts all the time").toEqual(identity);
+      const secondHalf = session(redis(client(redisServer)), { quarantineMs: 180_000 });
+      expect((await secondHalf.status()).identity).not.toEqual(identity);
+    });
+
+    test.concurrent("is quarantined after a restart with its data, also for a session that inspected a key first", async ({
+      server,
+      inService,
+    }) => {
+      const redisServer = await server({ server: serverName, appendOnly: "always" });
+      const session = await inService(redisServer);
+      await grant(session, "k", { ttlMs: 1_900 });
+      await grant(session, "free", { ttlMs: 1 });
+      await redisServer.restart({ empty: false });
+      await eventually("it answers", () => session.inspect("k"));
+      expect((await acquire(session, "free", { owner: BOB })).kind).toBe("quarantined");
+    });
+
+    test.concurrent("is quarantined after a failover, and again after the failback", async ({
+      server,
+      client,
+      session,
+      after,
+    }) => {
+      const first = await server({ server: serverName });
+      const onFirst = session(redis(client(first)));
+      await putInService(onFirst);
+      const second = await startReplica(first);
+      after(() => second.stop());
+      const before = await onFirst.status();
+
+      await second.cli("REPLICAOF", "NO", "ONE");
+      const onSecond = session(redis(client(second)));
+      await quarantined(onSecond);
+      await makeReplica(first, second);
+      await expectFault(acquire(onFirst, "k"), "BACKEND_READONLY", /read-only replica/);
+      await first.cli("REPLICAOF", "NO", "ONE");
+      const back = await quarantined(onFirst);
+      expect(back.identity.serverId, "the same process").toBe(before.identity.serverId);
+      expect(back.identity.incarnation).not.toBe(before.identity.incarnation);
+    });
+
+    test.concurrent("is quarantined when its first replica is attached, since that looks like a failover", async ({
+      server,
+      inService,
+      after,
+    }) => {
+      const first = await server({ server: serverName });
+      const session = await inService(first);
+      const fence = await grant(session, "k");
+      const second = await startReplica(first);
+      after(() => second.stop());
+      await quarantined(session);
+      const reply = await session.extend({
+        key: "k",
+        owner: ALICE,
+        ttlMs: 15_000,
+        token: fence,
+        mayHeal: false,
+      });
+      expect(reply.kind, "what lives may go on").toBe("extended");
+    });
+
+    test.concurrent("is quarantined after a failover and back that a connected client did not notice", async ({
+      server,
+      inService,
+      after,
+    }) => {
+      const first = await server({ server: serverName });
+      const second = await startReplica(first);
+      after(() => second.stop());
+      const session = await inService(first);
+      await second.cli("REPLICAOF", "NO", "ONE");
+      // Held on the first only: the second never saw it, and its data replaces that of the first.
+      await grant(session, "k");
+      await makeReplica(first, second);
+      await first.cli("REPLICAOF", "NO", "ONE");
+      expect(await first.cli("EXISTS", "{ql:k}:l"), "the lock is lost").toBe(0);
+      await new Promise((resolve) => setTimeout(resolve, 1_100));
+      expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+    });
+  });
+}
+
+interface Asked {
+  status(): Promise<StatusReply>;
+}
+
+/** Its status, as soon as it is connected again. */
+async function statusSoon(session: Asked): Promise<StatusReply> {
+  let status: StatusReply | undefined;
+  await eventually("an answer", async () => {
+    status = await session.status();
+  });
+  if (status === undefined) throw new Error("no answer");
+  return status;
+}
+
+async function quarantined(session: Asked): Promise<Quarantined> {
+  const status = await statusSoon(session);
+  if (status.kind !== "quarantined") throw new Error(`the status is ${status.kind}`);
+  return status;
+}
+
+async function makeReplica(of: RunningRedis, master: RunningRedis): Promise<void> {
+  await master.cli("CONFIG", "SET", "repl-diskless-sync-delay", "0");
+  await of.cli("REPLICAOF", "127.0.0.1", master.port);
+  await eventually("in sync", async () =>
+    String(await of.cli("INFO", "replication")).includes("master_link_status:up"),
+  );
+}

@@ -1,0 +1,3 @@
+import { describeReasons, isNewest } from "../reasons.cases.ts";
+
+await describeReasons((client) => !isNewest(client));
