@@ -34,7 +34,7 @@ process.exitCode = (await runChosen()) ? 0 : 1;
 async function runChosen() {
   switch (first) {
     case undefined:
-      return (await findServers([...coreServers.keys()])) && vitest(["core"], []);
+      return (await findServers([...coreServers.keys()])) && vitest(["core:*"], []);
     case "--rest":
       return runRest();
     case "--nightly":
@@ -47,13 +47,13 @@ async function runChosen() {
 
 async function runRest() {
   if (!(await findServers(dueServers(false))) || !(await buildOnce())) return false;
-  const passed = await vitest(["rest"], others);
+  const passed = await vitest(["rest:*"], others);
   return (!isCi() || (await run(["scripts/test-newest-node.mjs"]))) && passed;
 }
 
 async function runNightly() {
   process.env.QUORUM_LOCK_RANDOM_SEEDS = "1";
-  const projects = ["core", "rest", "nightly", "site"];
+  const projects = ["core:*", "rest:*", "nightly:*", "site"];
   if (!others.every((part) => NIGHTLY_PARTS.includes(part))) {
     console.log(
       `Passing the arguments to vitest, since they aren't among the parts: ${NIGHTLY_PARTS.join(", ")}`,

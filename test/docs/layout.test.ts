@@ -1,4 +1,5 @@
 /** The tests are where test/README.md says. */
+import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -46,4 +47,19 @@ test("a unit test that is named after a source file is in that file's folder", (
 
   const tests = filesIn("test/unit").filter((file) => file.endsWith(".test.ts"));
   expect(tests.filter(isMisplaced).toSorted()).toEqual(NAMESAKES);
+});
+
+test("every test file is either CPU-bound or a test of servers, and belongs to one run", () => {
+  const projects = ["*:cpu", "*:servers", "site"].flatMap((name) => ["--project", name]);
+  const args = ["node_modules/vitest/vitest.mjs", "list", "--filesOnly", "--json", ...projects];
+  const listed = JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: "utf8" })) as {
+    file: string;
+  }[];
+
+  const tests = ["test", "bench"].flatMap((folder) =>
+    filesIn(folder).map((file) => join(ROOT, folder, file)),
+  );
+  expect(listed.map(({ file }) => file).toSorted()).toEqual(
+    tests.filter((file) => file.endsWith(".test.ts")).toSorted(),
+  );
 });

@@ -2,5 +2,5 @@ import { itConforms } from "./every/conformance.ts";
 import { dayStores, describeStore } from "./every/store.ts";
 
 for (const store of await dayStores("conformance")) {
-  if (store.runs !== "core") await describeStore(store, "conformance", () => itConforms(store));
+  await describeStore(store, "conformance", () => itConforms(store));
 }

@@ -2,7 +2,7 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import pg from "pg";
-import { expect } from "vitest";
+import { describe, expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
 import type { Locker } from "../../../src/index.js";
@@ -13,41 +13,44 @@ import type { After } from "../every/store.ts";
 
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 
-await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", () => {
-  test.concurrent.for(QUORUM)("goes on locking after kill -9 of %s", async (victim, { after }) => {
-    const { servers, urls, locker: ada } = await startQuorum(after);
-    const ben = await open(urls, after);
-    const adas = await ada.acquire("account", { keepAlive: true });
+// These tests mostly wait, and `npm test` has little else to run beside them.
+describe.concurrent("on real servers,", async () => {
+  await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", () => {
+    test.for(QUORUM)("goes on locking after kill -9 of %s", async (victim, { after }) => {
+      const { servers, urls, locker: ada } = await startQuorum(after);
+      const ben = await open(urls, after);
+      const adas = await ada.acquire("account", { keepAlive: true });
 
-    await servers[QUORUM.indexOf(victim)]?.kill();
+      await servers[QUORUM.indexOf(victim)]?.kill();
 
-    await adas.extend();
-    await expect(ben.acquire("account", { waitMs: 2_000 })).rejects.toMatchObject({ code: "LOCK_HELD" });
-    await adas.release();
-    expect((await ben.acquire("account")).token).toBeGreaterThan(adas.token);
+      await adas.extend();
+      await expect(ben.acquire("account", { waitMs: 2_000 })).rejects.toMatchObject({ code: "LOCK_HELD" });
+      await adas.release();
+      expect((await ben.acquire("account")).token).toBeGreaterThan(adas.token);
+    });
   });
-});
 
-await describeWithAllServers([...QUORUM, "postgres"], "a PostgreSQL guard", () => {
-  test("rejects the write of a holder that was frozen while a server died", async ({ after }) => {
-    const [{ servers, urls }, postgres] = await Promise.all([startQuorum(after), start("postgres", after)]);
-    const database = new pg.Client({ connectionString: postgres.url });
-    await database.connect();
-    after(() => database.end());
-    await database.query(`${postgresMarksSchema()} CREATE TABLE writes (id serial, name text)`);
+  await describeWithAllServers([...QUORUM, "postgres"], "a PostgreSQL guard", () => {
+    test("rejects the write of a holder that was frozen while a server died", async ({ after }) => {
+      const [{ servers, urls }, postgres] = await Promise.all([startQuorum(after), start("postgres", after)]);
+      const database = new pg.Client({ connectionString: postgres.url });
+      await database.connect();
+      after(() => database.end());
+      await database.query(`${postgresMarksSchema()} CREATE TABLE writes (id serial, name text)`);
 
-    const ada = await startWriter(["Ada", postgres.url, ...urls], after);
-    expect(await ada.write()).toBe("written");
-    ada.child.kill("SIGSTOP");
-    await servers[0]?.kill();
+      const ada = await startWriter(["Ada", postgres.url, ...urls], after);
+      expect(await ada.write()).toBe("written");
+      ada.child.kill("SIGSTOP");
+      await servers[0]?.kill();
 
-    const ben = await startWriter(["Ben", postgres.url, ...urls], after);
-    expect(await ben.write()).toBe("written");
-    ada.child.kill("SIGCONT");
+      const ben = await startWriter(["Ben", postgres.url, ...urls], after);
+      expect(await ben.write()).toBe("written");
+      ada.child.kill("SIGCONT");
 
-    expect(await ada.write()).toBe("STALE_TOKEN");
-    const { rows } = await database.query("SELECT name FROM writes ORDER BY id");
-    expect(rows).toEqual([{ name: "Ada" }, { name: "Ben" }]);
+      expect(await ada.write()).toBe("STALE_TOKEN");
+      const { rows } = await database.query("SELECT name FROM writes ORDER BY id");
+      expect(rows).toEqual([{ name: "Ada" }, { name: "Ben" }]);
+    });
   });
 });
 

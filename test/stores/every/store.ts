@@ -38,8 +38,8 @@ export interface Store {
   readonly args?: readonly string[];
   /** Default: the `server`, as durable as it can be. */
   readonly start?: () => Promise<Running>;
-  /** "core": the conformance list in `npm test`, the others by day. "conformance by day": the others at night. Default: only at night. */
-  readonly runs?: "core" | "day" | "conformance by day";
+  /** Which lists run in `test:rest`: all, or only "conformance". Default: none. The others run at night. */
+  readonly runs?: "day" | "conformance by day";
   /** Default: all lists. */
   readonly lists?: readonly List[];
   /** Creates a backend with a client that is configured as users would. */
@@ -145,7 +145,7 @@ export function start(
 ): Promise<Running> {
   if (own !== undefined) return own();
   if (server === undefined) throw new Error("a store without a server needs `start`");
-  return startServer(server, { ...(args.length > 0 && { args }), tables, hasPriority: true });
+  return startServer(server, { ...(args.length > 0 && { args }), tables });
 }
 
 let made = 0;

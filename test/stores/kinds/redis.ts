@@ -44,7 +44,7 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
 }
 
 const durable = storeWith("ioredis 6", {
-  runs: "core",
+  runs: "day",
   example: { packages: ["ioredis"], addresses: /127\.0\.0\.1:63\d\d/g, servers: 3 },
 });
 

@@ -27,7 +27,7 @@ async function startFolder(): Promise<Running> {
 
 export const stores: readonly Store[] = (["normal", "full"] as const).map((synchronous) => ({
   variant: `synchronous ${synchronous}`,
-  ...(synchronous === "normal" && { runs: "core" as const }),
+  ...(synchronous === "normal" && { runs: "day" as const }),
   lists: synchronous === "normal" ? ["conformance", "recipes", "deployment"] : ["conformance"],
   start: startFolder,
   connect({ dir, place }, after) {

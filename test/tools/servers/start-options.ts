@@ -6,8 +6,6 @@ export interface StartOptions {
   port?: number;
   /** Laid over this process's environment, for instance `LD_PRELOAD`. */
   env?: Readonly<Record<string, string>>;
-  /** Runs MongoDB ahead of other processes, if this user may arrange that. */
-  hasPriority?: boolean;
   /** Tables of DynamoDB that are there after every start, beside the default one. */
   tables?: readonly string[];
 }

@@ -14,7 +14,7 @@ export async function failedWith(
   edits: readonly Edit[],
   only: readonly string[],
 ): Promise<readonly string[]> {
-  const projects = ["--project", "core", "--project", "rest", "--project", "nightly"];
+  const projects = ["--project", "*:cpu", "--project", "*:servers"];
   const args = ["node_modules/vitest/vitest.mjs", "run", ...projects, "--reporter", "json", ...only];
   const env = { ...process.env, QUORUM_LOCK_PLANTED: JSON.stringify(edits) };
   const said = await new Promise<string>((resolve) => {
