@@ -2,7 +2,7 @@
 import { expect, type TestAPI } from "vitest";
 import type { Locker } from "../../../src/api/locker.js";
 import type { Backend } from "../../../src/store/backend.js";
-import { eventually, timed, type Kit } from "../../tools/kit.ts";
+import { eventually, IN_TIME_MS, timed, type Kit } from "../../tools/kit.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { freshKey } from "./kit.ts";
@@ -18,8 +18,6 @@ export type Connect = (address: Omit<Address, "place">, after: Kit["after"]) => 
 const ASLEEP_MS = 3_000;
 const CONNECT_TIMEOUT_MS = 3_000;
 const DEFAULT_CONNECT_TIMEOUT_MS = 10_000;
-/** For a busy machine, and for the request that follows a failed dial. */
-const SLACK_MS = 3_000;
 
 export function itLocksOverSlowNetworks(
   serverTest: TestAPI<Kit & SlowSetup>,
@@ -73,10 +71,6 @@ export function itLocksOverSlowNetworks(
     );
     expect(String(first.error)).not.toContain("may still execute");
     expect(first.ms).toBeGreaterThanOrEqual(timeoutMs - 300);
-
-    // The server has already failed, so the next call doesn't wait for it.
-    const second = await timed(tryWithDetails(locker, freshKey()));
-    expect(second.ms).toBeLessThan(CONNECT_TIMEOUT_MS - 300);
   });
 
   test("that is silent extends no positive wait, and an abort ends the wait for it", async ({
@@ -91,7 +85,7 @@ export function itLocksOverSlowNetworks(
     ]);
     expect([waited.error, aborted.error]).toMatchObject([{ code: "NO_QUORUM" }, { code: "ABORTED" }]);
     expect(String(waited.error)).not.toContain("may still execute");
-    expect(Math.max(waited.ms, aborted.ms)).toBeLessThan(2_500 + SLACK_MS);
+    expect(Math.max(waited.ms, aborted.ms)).toBeLessThan(IN_TIME_MS);
 
     await locker.close();
     proxy.heal();

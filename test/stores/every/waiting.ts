@@ -17,7 +17,6 @@ import { processSystem } from "../../../src/locker/time/system.js";
 import { changed } from "../../tools/vitest/changed.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { freshPlace, start, type Running, type StoreOfKind } from "./store.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
 
 interface Place {
   readonly port: number;
@@ -105,7 +104,7 @@ export function itHandsOver(store: StoreOfKind): void {
       ]);
       if (reply.kind === "held") {
         stood++;
-        await waitUntil({ what: `${key} is called`, timeoutMs: 2_000 }, async () => called.has(id));
+        await eventually(`${key} is called`, async () => called.has(id));
       }
       await waiter.leave?.(key, id);
     }

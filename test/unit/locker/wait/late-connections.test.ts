@@ -28,10 +28,14 @@ function slowToConnect({ time }: Stage, backend: Backend, connectMs: number): Ba
     return undefined;
   });
 
+  const redialed = ended.then(() => time.sleep(CONNECT_TIMEOUT_MS)).then(() => fault);
+
   const state = (): ConnectionState => {
     const forMs = time.trueMs() - startedMs;
     if (!hasEnded) return { kind: "dialing", forMs, waitingFor: "the login", isPresumedDown: false, ended };
-    if (connectMs === NEVER) return { kind: "closed" };
+    if (connectMs === NEVER) {
+      return { kind: "dialing", forMs: 0, waitingFor: "the login", isPresumedDown: true, ended: redialed };
+    }
     return { kind: "open", forMs: forMs - connectMs, connectMs, connectTimeoutMs: CONNECT_TIMEOUT_MS };
   };
   const connectivity = { state, connect: () => undefined };
@@ -64,6 +68,12 @@ it.for([
     expect(await trying).toHaveProperty("token");
   },
 );
+
+it("once a dial has timed out, the next call doesn't wait for the next dial", async () => {
+  const { stage, locker } = await lockerWith([NEVER, NEVER, NEVER]);
+  expect(await stage.lasting(tryWithDetails(locker, "key"))).toBeCloseTo(CONNECT_TIMEOUT_MS, -2);
+  expect(await stage.lasting(tryWithDetails(locker, "key"))).toBeLessThan(100);
+});
 
 it("the first lock on new servers waits for all of them", async () => {
   const { stage, locker } = await lockerWith([0, 0, 5_000], { areNew: true });
