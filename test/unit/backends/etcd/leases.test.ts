@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import type { EtcdConnection } from "../../../../src/backends/etcd/connection.ts";
 import { isMemberDown } from "../../../../src/backends/etcd/faults.ts";
 import { Leases } from "../../../../src/backends/etcd/leases.ts";
+import { fakeClock } from "../fake-clock.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -16,6 +17,28 @@ test("counters get a new lease after a suspend, during which only the wall clock
   onTestFinished(() => wallClock.mockRestore());
   expect(await leases.forCounter(0)).toBe("2");
 });
+
+test.each([0, HOUR_MS, 30 * HOUR_MS])(
+  "a shared lease outlasts the retention of every counter whose lock has %i ms left",
+  async (lockMs) => {
+    const advance = fakeClock();
+    const endsAt: number[] = [];
+    const leases = new Leases({} as EtcdConnection, 20 * HOUR_MS);
+    vi.spyOn(leases, "grant").mockImplementation(async (ttlMs) =>
+      String(endsAt.push(performance.now() + ttlMs) - 1),
+    );
+
+    // A lease is shared for a twentieth of the retention, counted from its grant.
+    const given: string[] = [];
+    for (const ms of [0, HOUR_MS / 2, HOUR_MS / 2, 1, 100 * HOUR_MS]) {
+      advance(ms);
+      const lease = await leases.forCounter(lockMs);
+      expect(endsAt[Number(lease)]).toBeGreaterThanOrEqual(performance.now() + lockMs + 20 * HOUR_MS);
+      given.push(lease);
+    }
+    expect(given).toEqual(["0", "0", "0", "1", "2"]);
+  },
+);
 
 test("a waiter's estimate of a lease counts down, but never shows a restarted lease as expired", async () => {
   const call = vi.fn(async () => ({ TTL: "9" }));

@@ -50,3 +50,25 @@ test("a connection that ends during LISTEN is opened again", async () => {
   expect(asked).toHaveLength(before);
   expect(vi.getTimerCount()).toBe(0);
 });
+
+test.each([
+  { what: "has left", waitsMs: 60_000, leaves: true },
+  { what: "has let its ticket expire", waitsMs: 5_500, leaves: false },
+])("the connection stays open for a few seconds after the last waiter $what", async ({ waitsMs, leaves }) => {
+  const inbox = createInbox({
+    make: () => ({ ...leavingClient([]), on: () => undefined }),
+    name: "h:1/d",
+    connectTimeout: () => 0,
+    address: "h:1/d",
+  });
+  inbox.watch(() => undefined);
+  inbox.joined?.({ id: "1", since: 1n, waitsMs });
+  await vi.advanceTimersByTimeAsync(11_000);
+  if (leaves) inbox.left?.("1");
+
+  // The inbox checks every two seconds, and last saw the waiter after ten.
+  await vi.advanceTimersByTimeAsync(4_999);
+  expect(vi.getTimerCount()).toBeGreaterThan(0);
+  await vi.advanceTimersByTimeAsync(1);
+  expect(vi.getTimerCount()).toBe(0);
+});

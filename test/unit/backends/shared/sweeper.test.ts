@@ -1,6 +1,7 @@
 /** The sweeper on a model of a table, in virtual time. `stores/nightly/cleanup.test.ts` runs it on real servers. */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { createSweeper } from "../../../../src/backends/shared/sweeper.js";
+import { fakeClock } from "../fake-clock.js";
 
 const RETENTION_MS = 10_000;
 const STEP_MS = 50;
@@ -58,4 +59,23 @@ it("continues after a page that it can't purge", async () => {
 
 it("scans a small table no more often because its keys are busy", async () => {
   expect((await play(10, 10_000, (n) => ascending(n % 10))).scans).toBeLessThanOrEqual(10);
+});
+
+it("scans a page a second under light traffic, and pauses for a tenth of the retention at the end of the table", async () => {
+  const advance = fakeClock();
+  let scans = 0;
+  const sweep = createSweeper({
+    retentionMs: 100_000,
+    scan: async () => ({ keys: [], next: ++scans < 2 ? Buffer.from("next") : undefined }),
+    purge: async () => undefined,
+  });
+
+  const counted: number[] = [];
+  for (const ms of [999, 1, 999, 1, 9_999, 1]) {
+    advance(ms);
+    sweep("key", 1);
+    await new Promise(setImmediate);
+    counted.push(scans);
+  }
+  expect(counted).toEqual([0, 1, 1, 2, 2, 3]);
 });
