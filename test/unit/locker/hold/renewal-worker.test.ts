@@ -252,3 +252,25 @@ it("the worker renews a long lock to its full TTL", async () => {
   await stage.time.advance(39_000);
   expect((await stage.session(0).inspect("job")).lock?.remainingMs).toBeGreaterThan(55_000);
 });
+
+it.each([
+  [9_900, true],
+  [10_000 + 2 * TTL_MS, false],
+  [600_000, false],
+])(
+  "with maxBlockMs of ten seconds, a job that blocks for %i ms keeps its lock: %s",
+  async (blockMs, isKept) => {
+    const stage = createStage();
+    const { first, locker } = withThread(stage, { maxBlockMs: 10_000 });
+    const warnings: string[] = [];
+    locker.on("warning", ({ code, message }) => code === "EVENT_LOOP_BLOCKED" && warnings.push(message));
+    const lease = await stage.wait(jobOf(locker, "job"));
+    first.stall(blockMs);
+    await stage.time.advance(blockMs + 1);
+
+    expect(lease.remainingMs > 0).toBe(isKept);
+    expect((await stage.owners("job")).includes(undefined)).toBe(!isKept);
+    expect(warnings).toEqual([expect.stringContaining(isKept ? "extended 1 lock" : "1 lock expired")]);
+    if (!isKept) expect(lease.signal.reason).toMatchObject({ blockedMs: expect.closeTo(blockMs, -4) });
+  },
+);
