@@ -160,3 +160,18 @@ it("the option must be true or false, and belongs to withLock", async () => {
   });
   expect(await stage.error(locker.acquire("a", REENTRANT))).toMatchObject({ option: "reentrant" });
 });
+
+it("an inner call doesn't start if the lease that it borrows is lost while it waits for another key", async () => {
+  const { stage, locker } = await start();
+  const other = await startedClient(stage);
+  await stage.wait(other.locker.acquire("b", { ttlMs: 1_500 }));
+  let hasStarted = false;
+  const job = locker.withLock("a", REENTRANT, async () => {
+    const inner = locker.withLock(["a", "b"], REENTRANT, () => (hasStarted = true));
+    await stage.time.sleep(10);
+    await other.locker.admin.forceRelease("a");
+    await inner;
+  });
+  expect(await stage.error(job)).toMatchObject({ code: "LEASE_LOST" });
+  expect(hasStarted).toBe(false);
+});

@@ -2,6 +2,7 @@
 import { expect, it, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
+import { MAX_RESERVED_MS } from "../../../src/protocol/key-queue.js";
 import { openSession } from "../../../src/store/session.js";
 import type { Store } from "../../../src/store/store.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
@@ -39,6 +40,27 @@ it("doesn't pass on the fast path's not-owner during a quarantine, where it woul
   await session.status();
   expect(await session.extend({ ...LOCK, token: 1n, mayHeal: false })).toMatchObject({ kind: "quarantined" });
 });
+
+it.each([
+  { what: "a lock", held: {}, limitMs: DEPLOYMENT.quarantineMs },
+  { what: "a long lock", held: { longTtlMs: 3_600_000 }, limitMs: DEPLOYMENT.quarantineMs + 3_600_000 },
+  { what: "a reservation", held: { reserved: true as const }, limitMs: MAX_RESERVED_MS },
+])(
+  "takes the slow path if $what has more time left than it can have been given",
+  async ({ held, limitMs }) => {
+    const { store, session } = await setUp();
+    await session.status();
+    const fast = vi.spyOn(store.fast ?? expect.fail("no fast path"), "acquire");
+
+    const replies: string[] = [];
+    for (const remainingMs of [limitMs, limitMs + 1, 100 * limitMs]) {
+      fast.mockResolvedValue({ kind: "held", remainingMs, ...held });
+      // The slow path finds the key free.
+      replies.push((await session.acquire({ ...LOCK, key: `k${remainingMs}` })).kind);
+    }
+    expect(replies).toEqual(["held", "granted", "granted"]);
+  },
+);
 
 it("never grants a lock whose write keeps conflicting", async () => {
   const { session } = await setUp({ fast: undefined, swap: async () => "conflict" });

@@ -244,3 +244,19 @@ describe("a lease", () => {
     },
   );
 });
+
+it.each([
+  [900, []],
+  [1_000, ["LOST_BEFORE_RELEASE"]],
+  [600_000, ["LOST_BEFORE_RELEASE"]],
+])(
+  "a lease of one second that is released %i ms after its locker was closed warns of %j",
+  async (ms, codes) => {
+    const { stage, locker, events } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
+    const closing = locker.close();
+    await stage.time.advance(ms);
+    await stage.wait(Promise.all([closing, lease.release()]));
+    expect(events("warning").map(({ code }) => code)).toEqual(codes);
+  },
+);

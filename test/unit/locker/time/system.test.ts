@@ -1,14 +1,17 @@
 /** The process's clocks, with a fake Linux boot clock: a reading must be cheap, and still never miss a suspend. */
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import type { System } from "../../../../src/protocol/time.js";
 
-const clocks = { monotonicMs: 0, wallMs: 0, bootMs: 0, reads: 0 };
+const clocks = { monotonicMs: 0, wallMs: 0, bootMs: 0, reads: 0, stallMs: 0 };
 
 vi.mock("node:fs", () => ({
   openSync: () => 3,
   readSync: (_file: number, into: Buffer) => {
     clocks.reads++;
-    return into.write(`${(clocks.bootMs / 1000).toFixed(2)} 0.00\n`);
+    const bytes = into.write(`${(clocks.bootMs / 1000).toFixed(2)} 0.00\n`);
+    pass(clocks.stallMs);
+    clocks.stallMs = 0;
+    return bytes;
   },
 }));
 
@@ -28,17 +31,22 @@ function suspend(ms: number): void {
   clocks.bootMs += ms;
 }
 
+async function startSystem(): Promise<System> {
+  Object.assign(clocks, { monotonicMs: 5_000, wallMs: 1_795_000_000_000, bootMs: 9_000, reads: 0 });
+  vi.stubGlobal("performance", { now: () => clocks.monotonicMs });
+  vi.stubGlobal("Date", { now: () => clocks.wallMs });
+  vi.resetModules();
+  const { processSystem: system } = await import("../../../../src/locker/time/system.js");
+  vi.unstubAllGlobals();
+  system.nowIncludingSuspend();
+  return system;
+}
+
 describe.runIf(process.platform === "linux")("reading the clocks", () => {
   let system: System;
 
   beforeEach(async () => {
-    Object.assign(clocks, { monotonicMs: 5_000, wallMs: 1_795_000_000_000, bootMs: 9_000, reads: 0 });
-    vi.stubGlobal("performance", { now: () => clocks.monotonicMs });
-    vi.stubGlobal("Date", { now: () => clocks.wallMs });
-    vi.resetModules();
-    ({ processSystem: system } = await import("../../../../src/locker/time/system.js"));
-    vi.unstubAllGlobals();
-    system.nowIncludingSuspend();
+    system = await startSystem();
   });
 
   afterEach(() => {
@@ -74,6 +82,21 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     expect(Math.abs(system.nowIncludingSuspend() - before - 510.5)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
+  it("does not mistake a stall between its readings of two clocks for a suspend", () => {
+    clocks.stallMs = 3_000;
+    for (let i = 0; i < 3; i++) {
+      pass(100);
+      expect(system.nowIncludingSuspend()).toBe(clocks.monotonicMs);
+    }
+  });
+
+  it("does not mistake the grain of the boot clock for a suspend", () => {
+    for (let i = 0; i < 10; i++) {
+      pass(GRAIN_MS + 3);
+      expect(system.nowIncludingSuspend()).toBe(clocks.monotonicMs);
+    }
+  });
+
   it("does not mistake a change of the wall clock for a suspend", () => {
     const before = system.nowIncludingSuspend();
     clocks.wallMs += 10_000;
@@ -81,3 +104,25 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     expect(system.nowIncludingSuspend() - before).toBe(1);
   });
 });
+
+it.each([
+  [100, 0],
+  [101, 101],
+  [3_600_000, 3_600_000],
+  [-3_600_000, 0],
+])(
+  "without a boot clock, two jumps of the wall clock by %i ms each count as a suspend of %i ms",
+  async (jumpMs, suspendMs) => {
+    const { platform } = process;
+    Object.defineProperty(process, "platform", { value: "darwin" });
+    onTestFinished(() => void Object.defineProperty(process, "platform", { value: platform }));
+    const system = await startSystem();
+
+    for (const jumps of [1, 2]) {
+      clocks.wallMs += jumpMs;
+      pass(1_000);
+      expect(system.nowIncludingSuspend()).toBe(clocks.monotonicMs + jumps * suspendMs);
+      expect(system.now()).toBe(clocks.monotonicMs + jumps * suspendMs);
+    }
+  },
+);

@@ -1,0 +1,47 @@
+/** For how long a locker believes what it has last heard from a backend. */
+import { expect, it } from "vitest";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
+import { createStage, makeVolatile, startedClient, startedStage } from "../stage.js";
+
+const RECENT_FAULT_MS = 5_000;
+const MAX_FAULT_MS = 900_000;
+
+it.each([
+  [RECENT_FAULT_MS - 1, "faulty", true],
+  [RECENT_FAULT_MS, "faulty", false],
+  [MAX_FAULT_MS - 1, "faulty", false],
+  [MAX_FAULT_MS, "unknown", false],
+  [10 * MAX_FAULT_MS, "unknown", false],
+])(
+  "%i ms after its latest fault, a backend is %s, and the fault is recent: %s",
+  async (ms, state, isRecent) => {
+    const { stage, locker, links } = await startedStage();
+    links[0]?.kill();
+    await stage.wait(locker.admin.inspect("key"));
+    await stage.time.advance(MAX_FAULT_MS / 2);
+    await stage.wait(locker.admin.inspect("key"));
+
+    await stage.time.advance(ms);
+    expect(locker.status().backends[0]?.state).toBe(state);
+    expect(QuorumLocker.coreOf(locker).endpoints[0]?.recentFault() !== undefined).toBe(isRecent);
+  },
+);
+
+/** The first backend has lost its data. The locker has just seen its quarantine. */
+async function inQuarantine() {
+  const stage = createStage();
+  makeVolatile(stage);
+  const { locker } = await startedClient(stage, { waitMs: 120_000 });
+  stage.memoryBackends[0]?.restart("lost");
+  await stage.wait(locker.withLock("key", () => undefined));
+  const { remainingMs } = (await stage.session(0).status()) as { readonly remainingMs: number };
+  return { stage, locker, remainingMs, state: () => locker.status().backends[0]?.state };
+}
+
+it("an idle locker reports a quarantine until it ends, and then doesn't claim to know", async () => {
+  const { stage, remainingMs, state } = await inQuarantine();
+  await stage.time.advance(remainingMs - 1_000);
+  expect(state()).toBe("quarantined");
+  await stage.time.advance(2_000);
+  expect(state()).toBe("unknown");
+});
