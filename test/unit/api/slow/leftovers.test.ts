@@ -134,7 +134,7 @@ interface Ending {
   readonly job?: (lease: Pick<Lease, "signal">, world: World) => unknown;
   readonly hasOutage?: boolean;
   readonly needs?: keyof Options;
-  /** If so, the call has finished all its writes when it settles. Otherwise it may clean up in the background. */
+  /** If so, the call has finished its writes when it settles. A call that fails to get its lock may clean up in the background. */
   readonly startsJob: boolean;
 }
 
@@ -188,6 +188,10 @@ describe.each(Object.entries(CALLS))("%s", (_, call) => {
 const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promise<unknown>>> = {
   "detach and releaseDetached": async ({ locker }, key) =>
     locker.releaseDetached(await (await locker.acquire(key, { ttlMs: 3_000 })).detach()),
+  async "runOnce of a run that is done"({ locker, other }, key) {
+    for (const each of [other, locker])
+      await each.runOnce(key, { everyMs: LONG_MS, waitMs: 0 }, () => undefined);
+  },
   inspect: ({ locker }, key) => locker.admin.inspect(key),
   async list({ locker }) {
     for await (const _ of locker.admin.list());
