@@ -48,7 +48,7 @@ export type BackendErrorCode =
   | "BACKEND_DISCONNECTED"
   /** The circuit breaker is open: too many requests are unanswered, so no more are sent until the backend responds. */
   | "BACKEND_UNRESPONSIVE"
-  /** The request was dropped in this process, because its caller had stopped waiting. It says nothing about the backend. */
+  /** The request was dropped in this process, because its caller had stopped waiting or the process is overloaded. It says nothing about the backend. */
   | "BACKEND_NOT_SENT"
   /** The credentials are missing or wrong. */
   | "BACKEND_AUTH"

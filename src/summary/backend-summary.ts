@@ -1,13 +1,8 @@
 /** The status and order of backends, for the terminal and the dashboard. */
 import { formatMs } from "../config/duration.js";
 import { groupedByText } from "../errors/messages.js";
-import {
-  findingsOf,
-  type BackendReport,
-  type CheckFinding,
-  type CheckedState,
-  type CheckReport,
-} from "./diagnose.js";
+import { findingsOf, type BackendReport, type CheckFinding, type CheckReport } from "./diagnose.js";
+import type { BackendClass } from "../locker/query/classify.js";
 import { printable } from "./text.js";
 import type { Status } from "./tone.js";
 
@@ -19,7 +14,7 @@ const VOTING_TOPICS: ReadonlySet<CheckFinding["topic"]> = new Set([
   "access",
   "test-lock",
 ]);
-const STATUSES: Readonly<Record<CheckedState, Status>> = {
+const STATUSES: Readonly<Record<BackendClass, Status>> = {
   voting: { text: "healthy", tone: "good" },
   quarantined: { text: "quarantined", tone: "doubtful" },
   new: { text: "new", tone: "neutral" },

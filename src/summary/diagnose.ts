@@ -18,6 +18,7 @@ import { trustedTtlMs } from "../protocol/validity.js";
 import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../errors/errors.js";
 import type { BackendHealth } from "../admin/check-health.js";
+import { classify, type BackendClass, type Evidence } from "../locker/query/classify.js";
 import { movedText } from "../locker/membership/problems.js";
 import { formatMs } from "../config/duration.js";
 import { GRANT_PERMISSIONS, specificRemedy, STOP_EVICTIONS } from "../errors/remedies.js";
@@ -50,17 +51,10 @@ export interface CheckFinding extends Pick<Finding, "rejectsWrites"> {
   readonly remedy: string | undefined;
 }
 
-/**
- * - "new": never used, removed, or wiped.
- * - "refused": it responds, but rejects these options or this user.
- * - "duplicate": it is the same server as an earlier backend.
- */
-export type CheckedState = "voting" | "quarantined" | "new" | "refused" | "unreachable" | "duplicate";
-
 export interface BackendReport extends BackendHealth {
   /** Product and version, if known. */
   readonly server: string | undefined;
-  readonly state: CheckedState;
+  readonly state: BackendClass;
   readonly findings: readonly CheckFinding[];
 }
 
@@ -92,7 +86,7 @@ interface Overview {
   readonly deployment: CheckedDeployment;
   readonly membership: StoredMembership | undefined;
   /** In the order of `examined`. */
-  readonly states: readonly CheckedState[];
+  readonly states: readonly BackendClass[];
   readonly votes: number;
   readonly quorum: number;
   /** The number of members, which may differ from the number of configured backends. */
@@ -145,11 +139,10 @@ function overviewOf(
   const quorum = membership === undefined ? deployment.quorum : quorumOf(membership);
   const size = membership?.ids.length ?? examined.length;
 
-  // A member that failed its test lock cannot contribute to a quorum.
-  const states = examined.map((each) => stateOf(each, examined, membership));
-  const votes = examined.filter(
-    (each, i) => states[i] === "voting" && canGrant(each, testLocks.get(each.backend)?.error),
-  ).length;
+  const states = examined.map((each) =>
+    classify(evidenceOf(each, testLocks.get(each.backend), { examined, membership })),
+  );
+  const votes = states.filter((state) => state === "voting").length;
 
   const clocks = examined
     .flatMap(({ backend, clock }): readonly NamedClock[] =>
@@ -162,33 +155,53 @@ function overviewOf(
   return { examined, deployment, membership, states, votes, quorum, size, clocks, hostOffsetMs };
 }
 
-/** The dashboard takes no test lock, so only the server's own report shows that it is full or read-only. */
-function canGrant({ health }: BackendHealth, testLockError: BackendError | undefined): boolean {
-  const findings = health.kind === "reply" ? health.reply.findings : [];
-  const isUnwritable = findings.some(
-    ({ level, topic, rejectsWrites }) => rejectsWrites === true || (topic === "role" && level === "problem"),
-  );
-  return testLockError === undefined && !isUnwritable;
+function evidenceOf(
+  each: BackendHealth,
+  testLock: TestLock | undefined,
+  { examined, membership }: Pick<Overview, "examined" | "membership">,
+): Evidence {
+  const { status, sameServerAs } = each;
+  const before = examined.slice(0, examined.indexOf(each));
+  const reply = status.kind === "reply" ? status.reply.kind : undefined;
+  return {
+    isDuplicate: before.some(({ backend }) => sameServerAs.includes(backend)),
+    fault: status.kind === "fault" && !isNotAMember(each) ? status.error : undefined,
+    rejectsWrites: writeErrorOf(each, testLock) !== undefined || reportsNoWrites(each),
+    // Every new server starts out quarantined, but that doesn't delay a bootstrap.
+    isQuarantined: reply === "quarantined" && !examined.every(isNew),
+    isVoter: reply === "in-service" && (membership === undefined || isVoter(membership, storedBy(each))),
+  };
 }
 
-function diagnoseBackend(
-  each: BackendHealth,
-  { error: testLockError, writeMs }: TestLock,
-  overview: Overview,
-): BackendReport {
-  const { examined, deployment, membership, states, votes, quorum, hostOffsetMs } = overview;
-  const state = stateOf(each, examined, membership);
+/** The dashboard and `check --read-only` take no test lock. */
+function writeErrorOf(
+  { writeDenial }: BackendHealth,
+  testLock: TestLock | undefined,
+): BackendError | undefined {
+  return testLock?.error ?? writeDenial;
+}
+
+/** True if the server's own report shows that it is full or read-only, or that this user may not write. */
+function reportsNoWrites({ health }: BackendHealth): boolean {
+  return (health.kind === "reply" ? health.reply.findings : []).some(
+    ({ level, topic, rejectsWrites }) =>
+      rejectsWrites === true || (level === "problem" && (topic === "role" || topic === "access")),
+  );
+}
+
+function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Overview): BackendReport {
+  const { examined, deployment, states, votes, quorum, hostOffsetMs } = overview;
+  const state = states[examined.indexOf(each)] as BackendClass;
   const isInUse = states.includes("voting") || states.includes("quarantined");
+  const testLockError = writeErrorOf(each, testLock);
   const reply = each.health.kind === "reply" ? each.health.reply : undefined;
   const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, testLockError));
   const findings: CheckFinding[] = [];
 
-  // A member that failed its test lock must not be described as voting.
-  if (state !== "voting" || canGrant(each, testLockError))
-    findings.push(...stateFindings(each, state, isInUse));
+  findings.push(...stateFindings(each, state, isInUse));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
-  findings.push(...latencyFindings(each, writeMs, deployment), ...connectFindings(each, deployment));
+  findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each, deployment));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
   if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
@@ -298,23 +311,6 @@ function bySeverity(findings: readonly CheckFinding[]): readonly CheckFinding[] 
   );
 }
 
-function stateOf(
-  each: BackendHealth,
-  all: readonly BackendHealth[],
-  membership: StoredMembership | undefined,
-): CheckedState {
-  const { status, sameServerAs } = each;
-  const before = all.slice(0, all.indexOf(each));
-  if (before.some(({ backend }) => sameServerAs.includes(backend))) return "duplicate";
-  if (all.every(isNew) || isUnused(each) || isNotAMember(each)) return "new";
-
-  if (status.kind === "reply") {
-    if (status.reply.kind !== "in-service") return "quarantined";
-    return membership === undefined || isVoter(membership, storedBy(each)) ? "voting" : "new";
-  }
-  return each.latencyMs === undefined ? "unreachable" : "refused";
-}
-
 /** True if the backend is unused, or is quarantined and has never stored a membership. */
 export function isNew(each: BackendHealth): boolean {
   const { status } = each;
@@ -334,7 +330,7 @@ function isUnused({ status }: BackendHealth): boolean {
   return status.kind === "reply" && status.reply.kind === "unused";
 }
 
-function stateFindings(each: BackendHealth, state: CheckedState, isInUse: boolean): readonly CheckFinding[] {
+function stateFindings(each: BackendHealth, state: BackendClass, isInUse: boolean): readonly CheckFinding[] {
   switch (state) {
     case "voting":
       return [good("state", "voting")];

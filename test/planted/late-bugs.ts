@@ -23,23 +23,45 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a later release spares a lost lease",
-    edits: [{ file: ATTEMPT, find: "this.#footprint.released", put: "this.#footprint.over" }],
+    edits: [
+      {
+        file: ATTEMPT,
+        find: 'this.#footprint.stage === "released"',
+        put: 'this.#footprint.stage !== "live"',
+      },
+    ],
     history: "keeps the long lock of a lease that was lost but not released",
   },
   {
     without: "a late grant spares a lost lease",
-    edits: [{ file: ATTEMPT, find: "this.#footprint.released", put: "this.#footprint.over" }],
+    edits: [
+      {
+        file: ATTEMPT,
+        find: 'this.#footprint.stage === "released"',
+        put: 'this.#footprint.stage !== "live"',
+      },
+    ],
     history: "to a lease that was lost but not released keeps its lock",
   },
   {
     without: "a late grant spares an abandoned lease",
-    edits: [{ file: ATTEMPT, find: "this.#footprint.released", put: "this.#footprint.over" }],
+    edits: [
+      {
+        file: ATTEMPT,
+        find: 'this.#footprint.stage === "released"',
+        put: 'this.#footprint.stage !== "live"',
+      },
+    ],
     history: "to an abandoned lease keeps its lock",
   },
   {
     without: "a late extension spares a lost lease",
     edits: [
-      { file: "src/locker/vote/extend", find: "footprint.released && reply", put: "footprint.over && reply" },
+      {
+        file: "src/locker/vote/extend",
+        find: 'footprint.stage === "released" && reply',
+        put: 'footprint.stage !== "live" && reply',
+      },
     ],
     history: "that recreated the long lock of a lost lease keeps it until the lease is released",
   },

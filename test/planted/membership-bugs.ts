@@ -83,8 +83,24 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a win waits for servers that have not replied recently",
-    edits: [edit(SPLIT_BRAIN_CHECK, "if (!missing.some(isDue)) return false;", "return false;")],
+    edits: [edit(SPLIT_BRAIN_CHECK, "if (awaited.length === 0) return false;", "return false;")],
     history: "an idle client gets no lock that a stale client holds on a restarted server, 5 ms away",
+  },
+  {
+    without: "a win waits longer for a server that has reconnected",
+    edits: [edit(SPLIT_BRAIN_CHECK, "membership.hasReconnected(each, now)", "false")],
+    history: "is awaited for longer if its connection is new",
+  },
+  {
+    without: "only a current silence ends the wait for a server",
+    edits: [
+      edit(
+        SPLIT_BRAIN_CHECK,
+        "membership.isAwaited(endpoint, now)",
+        "!endpoint.isFailing && membership.isAwaited(endpoint, now)",
+      ),
+    ],
+    history: "is awaited, although a request to it once timed out",
   },
   {
     without: "a late answer that shows another holder ends the lease",

@@ -242,8 +242,8 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
   },
   "a silent backend gets a bounded number of requests": {
     file: "src/locker/endpoint/circuit-breaker",
-    find: "pending < MAX_IF_SILENT ||",
-    put: "true ||",
+    find: "pending < MAX_IF_SILENT",
+    put: "true",
     needs: ["test/unit/locker/membership/tracker.test.ts", "a silent backend"],
   },
   "a failed release is repeated": {

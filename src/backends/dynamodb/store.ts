@@ -212,6 +212,10 @@ export class DynamoStore implements Store<string> {
     return { keys: names, next: textIn(LastEvaluatedKey, "key") };
   }
 
+  probeWrite(): Promise<unknown> {
+    return this.#write({ key: { S: METADATA_KEY } }, randomUUID());
+  }
+
   async checkHealth(): Promise<HealthCheck> {
     const { name, table } = this.#options;
     // If the client lacks this permission, the rest is still reported.

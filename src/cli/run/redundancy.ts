@@ -138,8 +138,8 @@ export class Redundancy {
     } = conditionsOf(this.#locker).find(({ backend }) => backend === name) ?? {};
     if (cause === "eviction") return `backend ${name} evicts keys and is quarantined`;
     if (vote === "quarantined") return `backend ${name} may have lost its data and is quarantined`;
-    // A backend is only faulty without a fault if its address now resolves to another backend's server.
-    return `backend ${name} failed (${fault === undefined ? "same server as another" : messageWithoutBackend(fault)})`;
+    // A backend is only faulty without a fault if another deployment has taken it over.
+    return `backend ${name} failed (${fault === undefined ? "it belongs to another deployment" : messageWithoutBackend(fault)})`;
   }
 
   #outlook(left: number, all: number): string {

@@ -36,7 +36,7 @@ import {
   unsuccessfulMs,
 } from "../rules/run-request.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
-import { noQuorumText } from "../../locker/query/condition.js";
+import { conditionOf, noQuorumText } from "../../locker/query/condition.js";
 import type { JobCore } from "../records/job-core.js";
 import { checkPerson, learnMembership, noQuorumError, readFromAll } from "./jobs.js";
 
@@ -382,7 +382,7 @@ class PendingRequest {
     if (pollMs >= waitMs)
       return `${label} only looks for requests every ${seconds(pollMs)}; use a longer --wait`;
     if (await mayBeHeld(this.#core, this.#name)) return "its lock is held; see quorum-lock inspect";
-    if (this.#core.endpoints.some((endpoint) => endpoint.state() === "quarantined")) {
+    if (this.#core.endpoints.some((endpoint) => conditionOf(this.#core, endpoint).vote === "quarantined")) {
       return "a backend is quarantined, so no host may have been able to get its lock; run quorum-lock check";
     }
     const last = latestStarted(this.#record.runs);

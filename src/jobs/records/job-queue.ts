@@ -97,7 +97,7 @@ export class JobQueue {
   async #waitForSlowBackends(interruption: Interruption): Promise<void> {
     const { endpoints, system } = this.#core;
     const startedAt = system.now();
-    while (endpoints.some((endpoint) => endpoint.inFlight > MAX_BACKLOG && endpoint.state() !== "faulty")) {
+    while (endpoints.some((endpoint) => endpoint.inFlight > MAX_BACKLOG && !endpoint.isFailing)) {
       if (interruption.interrupted() || elapsedMs(startedAt, system.now()) >= MAX_BACKLOG_WAIT_MS) return;
       await sleep(system, BACKLOG_POLL_INTERVAL_MS, interruption);
     }

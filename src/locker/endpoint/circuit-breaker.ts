@@ -20,6 +20,9 @@ export interface BreakerOptions {
   readonly isSpare: boolean;
 }
 
+/** Why a request is not sent: the backend has stopped replying, or this process sends more than it can answer. */
+export type Refusal = "silent" | "overloaded";
+
 export class CircuitBreaker {
   readonly #system: System;
   readonly #options: BreakerOptions;
@@ -32,24 +35,25 @@ export class CircuitBreaker {
     this.#options = options;
   }
 
-  /** True if no further request may be sent while `pending` requests are unanswered. */
-  refuses(pending: number): boolean {
-    if (pending >= MAX_PENDING) return true;
-    if (pending < MAX_IF_SILENT || !this.#options.isSpare) return false;
+  /** Undefined if a further request may be sent while `pending` requests are unanswered. */
+  refusal(pending: number): Refusal | undefined {
+    if (pending < MAX_IF_SILENT) return undefined;
 
     const now = this.#system.now();
-    if (this.#options.silentMs(now) < SILENCE_MS) return false;
+    const isSilent = this.#options.silentMs(now) >= SILENCE_MS;
+    if (pending >= MAX_PENDING) return isSilent ? "silent" : "overloaded";
+    if (!isSilent || !this.#options.isSpare) return undefined;
 
     if (this.#probedAt === undefined) {
       // After a stall of this process, the replies may have arrived without having been read.
       this.#opening ??= this.#system.startTimer("watch", READ_MS, () => (this.#probedAt = now));
-      return false;
+      return undefined;
     }
 
     // If the pending requests were lost, only a probe can close the breaker.
-    if (elapsedMs(this.#probedAt, now) <= PROBE_EVERY_MS) return true;
+    if (elapsedMs(this.#probedAt, now) <= PROBE_EVERY_MS) return "silent";
     this.#probedAt = now;
-    return false;
+    return undefined;
   }
 
   /** Call this for every reply, and when the endpoint is closed. */

@@ -4,10 +4,13 @@
  */
 import type { BackendError, VoteReport } from "../../errors/errors.js";
 import { adviceText, causesText, isSilence } from "../../errors/messages.js";
-import { elapsedMs } from "../../protocol/time.js";
+import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
-import { causeOf } from "../report/status.js";
-import { CONNECTION_FAULTS, type Endpoint } from "../endpoint/endpoint.js";
+import { causeOf, type BackendState, type BackendStatus } from "../report/status.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import { has } from "../endpoint/endpoint-set.js";
+import { sameServer } from "../membership/problems.js";
+import { classify, isUnreachable, type Evidence } from "./classify.js";
 
 /** A backend's condition, in the form of the vote that it would probably cast now. */
 export interface Condition extends VoteReport {
@@ -23,21 +26,72 @@ export interface Availability {
   readonly counts: string;
 }
 
-export function conditionOf({ membership, system }: LockerCore, endpoint: Endpoint): Condition {
-  const error = membership.mismatchOf(endpoint) ?? endpoint.standingFault;
-  if (error !== undefined) return failed(endpoint, error);
+/** After this long without a request, a failed backend's state is reported as "unknown". */
+const MAX_FAULT_MS = 900_000;
 
-  const now = system.now();
-  const { quarantine } = endpoint;
+export function conditionOf(core: LockerCore, endpoint: Endpoint): Condition {
+  const now = core.system.now();
+  const evidence = evidenceOf(core, endpoint, now);
+  const { quarantine, duplicateOf } = endpoint;
   const common = { backend: endpoint.backend.name, elapsedMs: 0 };
-  if (quarantine !== undefined && now < quarantine.endsAt) {
-    const remainingMs = elapsedMs(now, quarantine.endsAt);
-    return { ...common, vote: "quarantined", remainingMs, ...causeOf(quarantine) };
-  }
 
-  // In a new process, a healthy server may still be connecting when the others have already refused.
-  const isOverdue = endpoint.suspectInMs(now, true) <= 0;
-  return { ...common, vote: isOverdue ? "no-answer" : "not-awaited" };
+  switch (classify(evidence)) {
+    case "duplicate":
+      return failed(endpoint, sameServer(endpoint, duplicateOf as Endpoint));
+    case "unreachable":
+    case "refused":
+      return failed(endpoint, evidence.fault as BackendError);
+    case "quarantined": {
+      const remainingMs = elapsedMs(now, quarantine?.endsAt ?? now);
+      return { ...common, vote: "quarantined", remainingMs, ...causeOf(quarantine) };
+    }
+    case "new":
+    case "voting":
+      // In a new process, a healthy server may still be connecting when the others have already refused.
+      return { ...common, vote: endpoint.suspectInMs(now, true) <= 0 ? "no-answer" : "not-awaited" };
+  }
+}
+
+/** A backend's entry in `locker.status()`. */
+export function statusOf(core: LockerCore, endpoint: Endpoint): BackendStatus {
+  const state = stateOf(core, endpoint);
+  return {
+    backend: endpoint.backend.name,
+    state,
+    latencyMs: endpoint.peakLatencyMs === undefined ? undefined : endpoint.latencyMs,
+    ...(state === "quarantined" && causeOf(endpoint.quarantine)),
+  };
+}
+
+/** An idle locker sends nothing, so trouble that may have ended since is reported as "unknown". */
+function stateOf(core: LockerCore, endpoint: Endpoint): BackendState {
+  const now = core.system.now();
+  switch (classify(evidenceOf(core, endpoint, now))) {
+    case "duplicate":
+      return "faulty";
+    case "unreachable":
+    case "refused":
+      // A connection that is merely slow to open hasn't failed yet.
+      return endpoint.isFailing && endpoint.sinceFaultMs(now) < MAX_FAULT_MS ? "faulty" : "unknown";
+    case "quarantined":
+      return "quarantined";
+    case "new":
+      return core.membership.view.isForeign(endpoint.index) ? "faulty" : "unknown";
+    case "voting":
+      return endpoint.quarantine === undefined ? "voting" : "unknown";
+  }
+}
+
+function evidenceOf({ membership }: LockerCore, endpoint: Endpoint, now: Instant): Evidence {
+  const { duplicateOf, quarantine, standingFault, index } = endpoint;
+  return {
+    isDuplicate: duplicateOf !== undefined,
+    fault: membership.mismatchOf(endpoint) ?? standingFault,
+    // A locker only learns of that from the fault of a write.
+    rejectsWrites: false,
+    isQuarantined: quarantine !== undefined && now < quarantine.endsAt,
+    isVoter: has(membership.view.voters, index),
+  };
 }
 
 export function availabilityOf(core: LockerCore): Availability {
@@ -60,11 +114,8 @@ export function availabilityAtFailure(core: LockerCore): Availability {
 
 /** The kinds of trouble behind a failure, sorted. A warning is only worth repeating if these have changed. */
 export function causeKinds(core: LockerCore): readonly string[] {
-  // A server that is down alternates between several codes.
   const kinds = availabilityAtFailure(core).impaired.map(({ code, vote }) =>
-    code !== undefined && (CONNECTION_FAULTS.has(code) || code === "BACKEND_UNRESPONSIVE")
-      ? "unreachable"
-      : (code ?? vote),
+    isUnreachable(code) ? "unreachable" : (code ?? vote),
   );
   return [...new Set(kinds)].sort();
 }

@@ -23,6 +23,17 @@ import type { Delivery } from "../endpoint/retry-queue.js";
 import { add, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
 
 /**
+ * What may still happen to an attempt's locks. The stages follow each other in this order.
+ *
+ * - "live": requests may create and extend them.
+ * - "ended": the lease is over, so no further request may create a lock. Those that exist must stay, since the job may
+ *   still be running. If a late reply released them, the next holder could start alongside that job, long before the TTL
+ *   that was meant to cover it had ended.
+ * - "released": the release has been sent, so any further grant must be released too.
+ */
+export type Stage = "live" | "ended" | "released";
+
+/**
  * The locks that one attempt may have left on the backends. This is all that a lease keeps of its attempt. It must
  * stay small, because a process may hold a hundred thousand leases.
  */
@@ -43,14 +54,7 @@ export interface Footprint {
   extended: boolean;
   /** The endpoints where two requests could each create the lock, so that one release may not be enough. */
   recreated: EndpointSet;
-  /** The lease was lost or released, so no further request may create the lock. */
-  over: boolean;
-  /**
-   * The release has been sent, so any further grant must be released too. A lease that was only lost keeps its locks,
-   * since its job may still be running. If a late reply released them, the next holder could start alongside that job,
-   * long before the TTL that was meant to cover it had ended.
-   */
-  released: boolean;
+  stage: Stage;
   /** When the lock that each endpoint has confirmed expires, or NaN if it has confirmed none. Read it with {@link confirmation}. */
   readonly confirmedUntil: number[];
   /** The incarnation that gave each of those confirmations. */
@@ -73,8 +77,7 @@ export function createFootprint(
     deferral: undefined,
     extended: false,
     recreated: NO_ENDPOINTS,
-    over: false,
-    released: false,
+    stage: "live",
     confirmedUntil: new Array<number>(n).fill(Number.NaN),
     confirmedBy: new Array<string | undefined>(n).fill(undefined),
     lease: undefined,

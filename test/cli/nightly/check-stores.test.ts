@@ -52,6 +52,18 @@ async function expectAdvice(
   expect(await checkPermissions(cli, urls.advised)).toMatchObject({ code: 0 });
 }
 
+/** The dashboard takes no test lock either. */
+async function expectNoQuorumForReader(cli: Cli, urls: { reader: string; writer: string }): Promise<void> {
+  const votesOf = async (url: string): Promise<unknown> => {
+    const run = cli(["check", "--read-only", "--json", "--backend", url]);
+    await run.exited;
+    const { backends, votes } = JSON.parse(run.stdout()) as { backends: { state: string }[]; votes: number };
+    return [backends[0]?.state, votes];
+  };
+  expect(await votesOf(urls.writer)).toEqual(["voting", 1]);
+  expect(await votesOf(urls.reader)).toEqual(["refused", 0]);
+}
+
 await describeWithServer("mongodb-8", "check on MongoDB", () => {
   test("has no complaint about a healthy replica set", async ({ cli, onTestFinished }) => {
     const set = await startReplicaSet("mongodb-8");
@@ -90,6 +102,14 @@ await describeWithServer("mongodb-8", "check on MongoDB", () => {
 
     const denied = `${server.url.replace("//", "//app:secret@")}/shop?authSource=admin`;
     await expectAdvice(cli, { denied, advised: `${denied}&database=shop` }, "readWrite role on quorum_lock");
+
+    await adminCommand(asRoot, {
+      createUser: "reader",
+      pwd: "secret",
+      roles: [{ role: "read", db: "shop" }],
+    });
+    const writer = `${denied}&database=shop`;
+    await expectNoQuorumForReader(cli, { writer, reader: writer.replace("//app:", "//reader:") });
   });
 });
 
@@ -102,16 +122,20 @@ await describeWithServer("etcd-3.5", "check on etcd", () => {
     const { port } = await started("etcd-3.5", { args: ["--bcrypt-cost", "4"] });
     const admin = new Etcd3({ hosts: `http://127.0.0.1:${port}` });
     onTestFinished(() => admin.close());
-    for (const name of ["root", "billing"]) {
+    for (const name of ["root", "billing", "reader"]) {
       await (await admin.user(name).create("secret")).addRole(await admin.role(name).create());
     }
     await admin
       .role("billing")
       .grant({ permission: "Readwrite", range: admin.range({ prefix: "billing/" }) });
+    await admin.role("reader").grant({ permission: "Read", range: admin.range({ prefix: "billing/" }) });
     await admin.auth.authEnable();
 
     const denied = `etcd://billing:secret@127.0.0.1:${port}`;
     await expectAdvice(cli, { denied, advised: `${denied}?prefix=billing` }, 'the keys under "ql/"');
+
+    const writer = `${denied}?prefix=billing`;
+    await expectNoQuorumForReader(cli, { writer, reader: writer.replace("//billing:", "//reader:") });
   });
 });
 
@@ -135,6 +159,14 @@ await describeWithServer("consul", "check on Consul", () => {
 
     const denied = `consul://:${SecretID}@127.0.0.1:${port}`;
     await expectAdvice(cli, { denied, advised: `${denied}?prefix=billing` }, 'the keys under "quorum-lock/"');
+
+    await put("policy", { Name: "reader", Rules: Rules.replaceAll("write", "read") });
+    const reader = await put("token", { Policies: [{ Name: "reader" }] });
+    const writer = `${denied}?prefix=billing`;
+    await expectNoQuorumForReader(cli, {
+      writer,
+      reader: writer.replace(`${SecretID}`, `${reader["SecretID"]}`),
+    });
   });
 });
 
@@ -153,5 +185,10 @@ await describeWithServer("zookeeper", "check on ZooKeeper", () => {
     await new Promise((resolve) => admin.setACL("/", readOnly, resolve));
 
     await expectAdvice(cli, { denied: url, advised: `${url}/billing` }, 'the znode "/quorum-lock"');
+
+    const reader = `${url}/billing?prefix=other`;
+    await lock(cli, reader);
+    await new Promise((resolve) => admin.setACL("/billing/other/keys", readOnly, resolve));
+    await expectNoQuorumForReader(cli, { writer: `${url}/billing`, reader });
   });
 });

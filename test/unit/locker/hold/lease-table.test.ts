@@ -85,7 +85,7 @@ it("a lease whose texts are too long is not shared", () => {
 it("the other thread sleeps while the table is empty, and a new lease wakes it", async () => {
   const table = new LeaseTable();
   table.add(LOCKER, LEASE, instant(1))?.leave();
-  const built = new URL("../../../dist/locker/hold/lease-table.js", import.meta.url);
+  const built = new URL("../../../../dist/locker/hold/lease-table.js", import.meta.url);
   const script = `
     import { parentPort, workerData } from "node:worker_threads";
     import { LeaseTable } from "${built.href}";

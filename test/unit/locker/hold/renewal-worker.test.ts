@@ -1,5 +1,5 @@
 /** Leases that the renewal worker extends while the main thread is blocked (`src/locker/hold/worker-extender.ts`). */
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { createLockerWith } from "../../../../src/api/create-locker.js";
 import {
   WorkerExtender,
@@ -7,6 +7,7 @@ import {
   LEASE_POLL_INTERVAL_MS,
   openCore,
 } from "../../../../src/locker/hold/worker-extender.js";
+import type { HeldLease } from "../../../../src/locker/hold/held-lease.js";
 import { LeaseTable } from "../../../../src/locker/hold/lease-table.js";
 import type { RenewalWorker } from "../../../../src/locker/hold/renewal-worker.js";
 import type { LockerCore } from "../../../../src/locker/core.js";
@@ -251,4 +252,47 @@ it("the worker renews a long lock to its full TTL", async () => {
   first.stall(40_000);
   await stage.time.advance(39_000);
   expect((await stage.session(0).inspect("job")).lock?.remainingMs).toBeGreaterThan(55_000);
+});
+
+describe("an extension of the worker that is still on its way when the block ends", () => {
+  /** Resolves when the block ends. The worker's extension then still has to recreate the lock on the third server. */
+  async function blockedJob() {
+    const stage = createStage();
+    const { first, locker, links } = withThread(stage, { ttlMs: 10_000 });
+    const lease = await stage.wait(jobOf(locker, "job"));
+    await stage.wait(stage.session(2).forceRelease("job"));
+    first.stall(5_600);
+    await stage.time.advance(2_000);
+
+    links[2]?.setDelay({ toMs: [700, 700], backMs: [20, 20] });
+    await stage.wait(first.awake());
+    return { stage, lease: lease as HeldLease, link: links[2] as FaultyBackend };
+  }
+
+  it("leaves no orphan if the lease is released", async () => {
+    const { stage, lease } = await blockedJob();
+    void lease.release();
+    await stage.time.advance(4_000);
+    expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
+  });
+
+  it("leaves no orphan either if its reply is lost", async () => {
+    const { stage, lease, link } = await blockedJob();
+    await stage.wait(lease.release());
+    while ((await stage.owners("job"))[2] === undefined) await stage.time.advance(10);
+    link.kill();
+    link.revive();
+    await stage.time.advance(4_000);
+    expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
+  });
+
+  it.each<[string, (lease: HeldLease) => void]>([
+    ["lost", (lease) => lease.lose("expired")],
+    ["abandoned", (lease) => lease.abandon()],
+  ])("frees no lock if the lease is only %s", async (_, end) => {
+    const { stage, lease } = await blockedJob();
+    end(lease);
+    await stage.time.advance(4_000);
+    expect(await stage.owners("job")).not.toContain(undefined);
+  });
 });

@@ -2,7 +2,16 @@
 import { describe, expect, it } from "vitest";
 import { openSession } from "../../../../src/store/session.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
-import { createLocker, type Lease, type Locker, type LockHeldError } from "../../../../src/index.js";
+import type { Backend } from "../../../../src/store/backend.js";
+import type { Connectivity } from "../../../../src/store/connectivity.js";
+import type { FaultyBackend } from "../../../../src/testing/index.js";
+import {
+  BackendError,
+  createLocker,
+  type Lease,
+  type Locker,
+  type LockHeldError,
+} from "../../../../src/index.js";
 import { ANY_DEPLOYMENT, createStage, makeVolatile, startedClient, type Stage } from "../stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.ts";
 
@@ -385,3 +394,62 @@ it.each([0, 1_900])(
     await stage.wait(young.withLock("other", () => undefined));
   },
 );
+
+describe("a restarted server whose reply trails the quorum", () => {
+  async function takeOver(stage: Stage): Promise<void> {
+    stage.memoryBackends[0]?.restart("lost");
+    const old = stage.client({ ...OPTIONS, of: [0] });
+    await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
+  }
+
+  it("is awaited, although a request to it once timed out", async () => {
+    const stage = createForgetfulStage();
+    const { locker, links } = await startedClient(stage, OPTIONS);
+    links[0]?.refuse(new BackendError("BACKEND_TIMEOUT", { backend: "b1", detail: "timed out" }));
+    await stage.wait(locker.withLock("other", () => undefined));
+    await stage.time.advance(120_000);
+    links[0]?.refuse(undefined);
+    await takeOver(stage);
+
+    links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+    expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
+  });
+
+  /** A client whose connection to the first server can be replaced. */
+  async function reconnectingClient(stage: Stage) {
+    const { links } = stage.client(OPTIONS);
+    const system = stage.time.process();
+    let openedAt = system.now();
+    const connectivity: Connectivity = {
+      connect: () => undefined,
+      state: () => ({ kind: "open", forMs: system.now() - openedAt, connectMs: 1, connectTimeoutMs: 10_000 }),
+    };
+    const [link, ...others] = links as [FaultyBackend, ...FaultyBackend[]];
+    const first: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
+    const locker = createLocker({ ...OPTIONS, backends: [first, ...others], fanOut: "all", system });
+    await stage.wait(locker.withLock("warm", () => undefined));
+    await stage.time.advance(5_000);
+    return { locker, link, reconnect: () => (openedAt = system.now()) };
+  }
+
+  it("is awaited for longer if its connection is new", async () => {
+    const stage = createForgetfulStage();
+    const { locker, link, reconnect } = await reconnectingClient(stage);
+    reconnect();
+    await takeOver(stage);
+
+    link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
+  });
+
+  it("delays only one lock if it hangs after reconnecting", async () => {
+    const stage = createForgetfulStage();
+    const { locker, link, reconnect } = await reconnectingClient(stage);
+    reconnect();
+    link.hang();
+
+    expect(await stage.lasting(locker.acquire("first"))).toBe(100);
+    await stage.time.advance(10);
+    expect(await stage.lasting(locker.acquire("second"))).toBe(0);
+  });
+});

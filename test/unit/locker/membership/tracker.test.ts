@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import type { FastPath } from "../../../../src/store/store.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
@@ -241,6 +242,22 @@ describe("a backend whose address starts to lead to another backend's server", (
     expect((await stage.error(lease.extend())).code).toBe("NO_QUORUM");
     expect((await stage.wait(tryWithDetails(other, "key"))).acquired).toBe(false);
   });
+});
+
+it("a backend that replies isn't called unresponsive because this process has too many requests in flight", async () => {
+  const { stage, locker } = await startedStage();
+  const [endpoint] = QuorumLocker.coreOf(locker).endpoints;
+  const codes = new Set<string>();
+  const never = (): Promise<never> => new Promise(() => undefined);
+  for (let i = 0; i < 20_000; i++)
+    endpoint?.call(
+      never,
+      () => undefined,
+      ({ code }) => codes.add(code),
+    );
+
+  await stage.time.advance(1);
+  expect([...codes]).toEqual(["BACKEND_NOT_SENT"]);
 });
 
 describe("a silent backend", () => {

@@ -6,9 +6,10 @@ import { notConnectedFault, stuckDialFault } from "../../../../src/store/backend
 import type { Backend } from "../../../../src/store/backend.js";
 import type { Connectivity } from "../../../../src/store/connectivity.js";
 import { findLocks, locksStatus } from "../../../../src/summary/lock-summary.js";
-import { outageOf } from "../../../../src/summary/outage.js";
+import { diagnose } from "../../../../src/summary/diagnose.js";
+import { conditionsOf, outageOf } from "../../../../src/summary/outage.js";
 import type { FaultyBackend } from "../../../../src/testing/index.js";
-import { startedStage } from "../stage.js";
+import { ANY_DEPLOYMENT, createStage, startedClient, startedStage, type Stage } from "../stage.js";
 
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
@@ -136,4 +137,40 @@ it("a statement to copy stays at the end of the line", async () => {
 
   const error = explainedByOutage(locker, new CommandLineError(EXIT.unavailable, "locks may be missing"));
   expect(String(error)).toMatch(/b1: denied.*locks may be missing.*GRANT ALL$/);
+});
+
+it.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly string[]]>([
+  ["is healthy", () => undefined, ["voting", "voting", "not-awaited"]],
+  ["is down", (_, link) => link.kill(), ["unreachable", "faulty", "fault"]],
+  ["rejects the password", (_, link) => link.refuse(WRONG_PASSWORD), ["refused", "faulty", "fault"]],
+  [
+    "has restarted",
+    (stage) => stage.memoryBackends[0]?.restart("lost"),
+    ["quarantined", "quarantined", "quarantined"],
+  ],
+])("check, status() and errors agree about a backend that %s", async ([, harm, expected]) => {
+  const { stage, locker, links } = await startedStage();
+  harm(stage, links[0] as FaultyBackend);
+  await stage.time.advance(5_000);
+  await stage.wait(locker.withLock("k", () => undefined));
+
+  const [checked] = diagnose(
+    await stage.wait(locker.admin.checkHealth()),
+    ANY_DEPLOYMENT,
+    new Map(),
+  ).backends;
+  expect([checked?.state, locker.status().backends[0]?.state, conditionsOf(locker)[0]?.vote]).toEqual(
+    expected,
+  );
+});
+
+it("status() doesn't call a listed server of another deployment a voter", async () => {
+  const stage = createStage({ n: 2 });
+  await startedClient(stage, { of: [0] });
+  const { locker } = await startedClient(stage);
+  await stage.time.advance(5_000);
+  await startedClient(stage, { of: [1] });
+
+  await stage.wait(locker.admin.checkHealth());
+  expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "faulty"]);
 });

@@ -1,0 +1,52 @@
+/**
+ * Classifies a backend. Errors, `locker.status()`, metrics, `check` and the dashboard all call {@link classify}, so they
+ * agree whenever they have seen the same. A locker passes its latest replies, and `check` those of its own probes. The
+ * protocol never depends on the result.
+ */
+import type { BackendError, BackendErrorCode } from "../../errors/errors.js";
+
+/**
+ * - "duplicate": it is the same server as an earlier backend.
+ * - "unreachable": it doesn't respond.
+ * - "refused": it responds, but rejects these options, this user, or all writes.
+ * - "quarantined": it may have lost locks, and doesn't vote yet.
+ * - "new": it doesn't store the membership, because it was never used, was removed or wiped, or has another deployment's.
+ */
+export type BackendClass = "voting" | "quarantined" | "new" | "refused" | "unreachable" | "duplicate";
+
+export interface Evidence {
+  readonly isDuplicate: boolean;
+  /** The fault of its latest request, unless that only concerned one key. */
+  readonly fault: BackendError | undefined;
+  /** It answers reads, but a health check or a test lock has shown that it can't grant locks. */
+  readonly rejectsWrites: boolean;
+  readonly isQuarantined: boolean;
+  /** Its vote counts under the membership that the client follows. */
+  readonly isVoter: boolean;
+}
+
+/** A server that is down alternates between these codes. */
+const UNREACHABLE: ReadonlySet<BackendErrorCode | undefined> = new Set([
+  "BACKEND_TIMEOUT",
+  "BACKEND_NOT_CONNECTED",
+  "BACKEND_DISCONNECTED",
+  "BACKEND_UNRESPONSIVE",
+]);
+
+export function classify({
+  isDuplicate,
+  fault,
+  rejectsWrites,
+  isQuarantined,
+  isVoter,
+}: Evidence): BackendClass {
+  if (isDuplicate) return "duplicate";
+  if (isUnreachable(fault?.code)) return "unreachable";
+  if (fault !== undefined || rejectsWrites) return "refused";
+  if (isQuarantined) return "quarantined";
+  return isVoter ? "voting" : "new";
+}
+
+export function isUnreachable(code: BackendErrorCode | undefined): boolean {
+  return UNREACHABLE.has(code);
+}
