@@ -4,6 +4,8 @@
  */
 import { maxAttemptMs } from "./deadlines.js";
 
+type RestartGuard = "auto" | "strict" | "off";
+
 /** How often a process that holds a lease checks for backends that it hasn't heard from. */
 export function heartbeatIntervalMs(maxValidityMs: number): number {
   return Math.min(500, maxValidityMs / 20);
@@ -31,4 +33,48 @@ export function bootstrapPauseMs(
 /** The part of the bootstrap pause that is meant for a lease holder's new connection. */
 export function reconnectAllowanceMs(maxValidityMs: number): number {
   return 2 * heartbeatIntervalMs(maxValidityMs);
+}
+
+/**
+ * Only "auto" pauses before it bootstraps. Under "strict" an operator bootstraps, and "off" gives up this protection.
+ *
+ * A durable store, or one inside this process, would still know its deployment, so being empty proves that it is new.
+ * One such store is not enough to skip the pause, since it may just have been added to the list.
+ */
+export function needsBootstrapPause(
+  restartGuard: RestartGuard,
+  stores: readonly { readonly durable: boolean; readonly inProcess?: boolean | undefined }[],
+): boolean {
+  return restartGuard === "auto" && stores.some(({ durable, inProcess }) => !durable && inProcess !== true);
+}
+
+/**
+ * How much longer an empty server must stay empty before it counts as unused. Its quarantine began when any client first
+ * found it empty, so measuring from there means that the pause is served once per server, not once per process. Under
+ * "strict", where clients never bootstrap, an empty server counts as unused only after its whole quarantine.
+ */
+export function unusedInMs(
+  { restartGuard, quarantineMs }: { readonly restartGuard: RestartGuard; readonly quarantineMs: number },
+  { pauseMs, quarantineLeftMs }: { readonly pauseMs: number; readonly quarantineLeftMs: number },
+): number {
+  const servedMs = Math.max(0, quarantineMs - quarantineLeftMs);
+  return Math.max(0, (restartGuard === "strict" ? quarantineMs : pauseMs) - servedMs);
+}
+
+/**
+ * True if a client may not end a server's quarantine by bootstrapping it. Under "strict" only an operator may. And a
+ * quarantined server that stores a membership, or the marker of a manual quarantine, is known not to be new.
+ */
+export function isQuarantineBinding(restartGuard: RestartGuard, membership: string | undefined): boolean {
+  return restartGuard === "strict" || membership !== undefined;
+}
+
+/**
+ * For how long a member that has confirmed the membership can't have granted a key to a client with a stale list.
+ *
+ * That client would first have to find the server empty for a whole bootstrap pause. Trusting only half of it leaves the
+ * other half for the new holder's heartbeat to reach the member before such a client bootstraps it.
+ */
+export function confirmationMs(pauseMs: number): number {
+  return pauseMs / 2;
 }

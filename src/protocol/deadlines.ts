@@ -66,6 +66,11 @@ export function lateVoteMs(
   return isRenewed ? ttlMs / 2 : ttlMs / 5;
 }
 
+/** For how long after its request a vote counts, given the results of {@link maxAttemptMs} and {@link lateVoteMs}. */
+export function voteWindowMs(attemptMs: number, lateMs: number): number {
+  return Math.max(attemptMs, lateMs);
+}
+
 export function isOneDurableServer(listed: readonly Listed[]): boolean {
   return listed.length === 1 && listed.every(({ capabilities }) => capabilities.durable);
 }

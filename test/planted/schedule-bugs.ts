@@ -5,6 +5,7 @@ const PRECHECK = "src/jobs/rules/start-precheck";
 const SCHEDULE = "src/jobs/schedule/schedule";
 const START = "src/jobs/run/start";
 const RUN_OPTIONS = "src/jobs/run/run-options";
+const CLAIM = "src/jobs/rules/claim";
 const TRACKER = "src/jobs/run/run-tracker";
 const JOB_VIEW = "src/jobs/schedule/job-view";
 const JOB_RECORD = "src/jobs/rules/job-record";
@@ -58,7 +59,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: TRACKER, find: "refutesClaim(stored, basis)", put: "false" },
   ],
   "a refuted claim gives way to the attempt that it had missed": [
-    { file: TRACKER, find: "missed.revision < revision", put: "false" },
+    { file: CLAIM, find: "missed.revision < revision", put: "false" },
   ],
   "a rollout starts no job": [
     { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },
@@ -98,7 +99,7 @@ const REQUEST = "src/jobs/rules/run-request";
 
 /** One bug for each rule of run requests, for the worlds of `simulation/slow/requests.test.ts`. */
 export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
-  "a request is marked as taken": [{ file: TRACKER, find: "{ ...request, isTaken: true }", put: "request" }],
+  "a request is marked as taken": [{ file: CLAIM, find: "{ ...request, isTaken: true }", put: "request" }],
   "a stale copy can't make a request untaken": [
     { file: JOB_RECORD, find: "a.isTaken || b.isTaken", put: "b.isTaken" },
   ],

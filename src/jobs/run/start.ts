@@ -33,9 +33,9 @@ import type { HeldLease } from "../../locker/hold/held-lease.js";
 import { lossOf } from "../../locker/hold/run-under.js";
 import { onCalendar } from "../../locker/time/system.js";
 import { createInterruption, either, sleep, type Interruption } from "../../locker/time/interruption.js";
-import { hasStarted } from "../rules/start-precheck.js";
+import { timeToClaim } from "../rules/claim.js";
 import { attemptsStarted, isPaused, runFor, type JobRecord } from "../rules/job-record.js";
-import { mayStartAgain, periodClaimMs, type RunIdentity } from "../rules/last-run.js";
+import type { RunIdentity } from "../rules/last-run.js";
 import { isTooEarly, type PendingRetry } from "../rules/retry.js";
 import {
   obstacleOf,
@@ -139,7 +139,8 @@ async function claimRun(run: Run, lease: HeldLease, turn: Turn): Promise<RunTrac
     return outcomeOf(obstacle, run, snapshot.record);
   }
 
-  const scheduledMs = cause.kind === "requested" ? undefined : timeToClaim(run, lease, snapshot);
+  const now = { wallMs: core.system.wallMs(), token: lease.token };
+  const scheduledMs = cause.kind === "requested" ? undefined : timeToClaim(run, snapshot, now);
   const waited = { awaited: run.awaited, nowMs: core.clockWatch.timeOfDayMs() };
   if (scheduledMs !== undefined && isTooEarly(snapshot.record, scheduledMs, waited))
     return { ran: false, reason: "retry-pending" };
@@ -272,23 +273,6 @@ function originOf(cause: StartCause): Pick<TrackerOptions, "claimedAt" | "manual
     case "requested":
       return { manual: { repeat: cause.request.repeat, request: cause.request } };
   }
-}
-
-function timeToClaim(
-  { core, identity, maxAttempts }: Run,
-  { token }: HeldLease,
-  { record, claimAgeMs }: JobSnapshot,
-): number {
-  if (identity.kind !== "period") return identity.atMs;
-
-  // A retry continues the period's run. With a claim of its own, it would count as a first attempt.
-  const claimedMs = record.claim?.scheduledMs;
-  const isSameRun =
-    claimedMs !== undefined &&
-    claimAgeMs < identity.apartMs &&
-    hasStarted(record, claimedMs) &&
-    mayStartAgain(record, claimedMs, maxAttempts);
-  return isSameRun ? claimedMs : periodClaimMs(record, { wallMs: core.system.wallMs(), token });
 }
 
 /**

@@ -12,7 +12,12 @@
 import type { BackendSession, StatusReply } from "../../store/backend.js";
 import { formatMembership, initialMembership, type Membership } from "../../protocol/membership.js";
 import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
-import { bootstrapPauseMs } from "../../protocol/bootstrap-pause.js";
+import {
+  bootstrapPauseMs,
+  isQuarantineBinding,
+  needsBootstrapPause,
+  unusedInMs,
+} from "../../protocol/bootstrap-pause.js";
 import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
 import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import { shortHash } from "../report/events.js";
@@ -47,8 +52,8 @@ export class Bootstrapper {
     this.#view = view;
     this.#requests = requests;
 
-    // Only "auto" pauses before it bootstraps. Under "strict" an operator bootstraps, and "off" gives up this protection.
-    const needsPause = deployment.restartGuard === "auto" && parts.endpoints.some(canLoseData);
+    const stores = parts.endpoints.map(({ backend }) => backend.capabilities);
+    const needsPause = needsBootstrapPause(deployment.restartGuard, stores);
     this.#pauseMs = needsPause ? bootstrapPauseMs(deployment, parts.clockBounds.driftPpm) : 0;
   }
 
@@ -58,15 +63,11 @@ export class Bootstrapper {
     return hasNoDeployment && !this.#hasBindingQuarantine;
   }
 
-  /**
-   * True if a client may not end some endpoint's quarantine by bootstrapping it. Under "strict" only an operator may.
-   * And a quarantined server that stores a membership, or the marker of a manual quarantine, is known not to be new.
-   */
   get #hasBindingQuarantine(): boolean {
-    const isStrict = this.#parts.resolved.deployment.restartGuard === "strict";
+    const { restartGuard } = this.#parts.resolved.deployment;
     return this.#parts.endpoints.some(
       ({ quarantine, identity }) =>
-        quarantine !== undefined && (isStrict || identity?.membership !== undefined),
+        quarantine !== undefined && isQuarantineBinding(restartGuard, identity?.membership),
     );
   }
 
@@ -164,19 +165,14 @@ export class Bootstrapper {
     return Math.min(this.#pauseMs, Math.ceil(this.#view.pauseLeftMs(this.#parts.system.now())));
   }
 
-  /**
-   * When an empty server starts to count as unused. Its quarantine began when any client first found it empty, so
-   * measuring from there means that the pause is served once per server, not once per process. Under "strict", where
-   * clients never bootstrap, an empty server counts as unused only after its whole quarantine.
-   */
+  /** When an empty server starts to count as unused. */
   pauseEndsAt({ quarantine }: Endpoint, askedAt: Instant): Instant {
     if (quarantine === undefined) return askedAt;
 
-    const { restartGuard, quarantineMs } = this.#parts.resolved.deployment;
     const now = this.#parts.system.now();
-    const pauseMs = restartGuard === "strict" ? quarantineMs : this.#pauseMs;
-    const servedMs = Math.max(0, quarantineMs - elapsedMs(now, quarantine.endsAt));
-    return pauseMs > servedMs ? after(now, pauseMs - servedMs) : askedAt;
+    const quarantineLeftMs = elapsedMs(now, quarantine.endsAt);
+    const leftMs = unusedInMs(this.#parts.resolved.deployment, { pauseMs: this.#pauseMs, quarantineLeftMs });
+    return leftMs > 0 ? after(now, leftMs) : askedAt;
   }
 
   /** The time between two instants, minus the pause. Otherwise a first lock with a short `waitMs` would always fail. */
@@ -187,12 +183,4 @@ export class Bootstrapper {
     const to = Math.min(until, this.#pausedUntil) as Instant;
     return elapsedMs(since, until) - Math.max(0, elapsedMs(latest(since, from), to));
   }
-}
-
-/**
- * A durable store, or one inside this process, would still know its deployment, so being empty proves that it is new.
- * One such store is not enough to skip the pause, since it may just have been added to the list.
- */
-function canLoseData({ backend: { capabilities } }: Endpoint): boolean {
-  return !capabilities.durable && capabilities.inProcess !== true;
 }

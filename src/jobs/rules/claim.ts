@@ -1,0 +1,83 @@
+/** What a host writes to claim an attempt, and to take that claim back. `start-rules.ts` says when it may. */
+import {
+  attemptsStarted,
+  mergeJobs,
+  repeatedMs,
+  runFor,
+  withAbandonedRuns,
+  withRun,
+  type JobRecord,
+  type RunEntry,
+  type RunRequest,
+} from "./job-record.js";
+import { mayStartAgain, periodClaimMs, type RunIdentity } from "./last-run.js";
+import { hasStarted } from "./start-precheck.js";
+
+/** The scheduled time to claim. A job with `everyMs` has none of its own. */
+export function timeToClaim(
+  { identity, maxAttempts }: { readonly identity: RunIdentity; readonly maxAttempts: number },
+  { record, claimAgeMs }: { readonly record: JobRecord; readonly claimAgeMs: number },
+  now: { readonly wallMs: number; readonly token: number },
+): number {
+  if (identity.kind !== "period") return identity.atMs;
+
+  // A retry continues the period's run. With a claim of its own, it would count as a first attempt.
+  const claimedMs = record.claim?.scheduledMs;
+  const isSameRun =
+    claimedMs !== undefined &&
+    claimAgeMs < identity.apartMs &&
+    hasStarted(record, claimedMs) &&
+    mayStartAgain(record, claimedMs, maxAttempts);
+  return isSameRun ? claimedMs : periodClaimMs(record, now);
+}
+
+/** The record, as read under the lock, with the claim for `run`. A run that an operator has requested takes its request. */
+export function withClaim(record: JobRecord, run: RunEntry, request: RunRequest | undefined): JobRecord {
+  // This host holds the lock, so no other run is in progress.
+  const settled = withAbandonedRuns(record, () => true);
+  // Repeating a skipped run claims its time. Otherwise a host that was frozen until now could still start it.
+  const repeated = repeatedMs(run);
+  const claimedMs = repeated === undefined ? run.scheduledMs : runFor(record, repeated)?.scheduledMs;
+  return mergeJobs(settled, {
+    claim: claimedMs === undefined ? undefined : { scheduledMs: claimedMs, revision: run.revision },
+    request: request && { ...request, isTaken: true },
+  });
+}
+
+/** The changes to `run` which say that its job was not called after all, so that any host may still start it. */
+export function withdrawalOf(
+  run: RunEntry,
+  earlier: RunEntry | undefined,
+  reason: string,
+): Partial<RunEntry> {
+  if (earlier === undefined || run.attempt === 1) return { outcome: "skipped", reason };
+
+  // The entry of a retry also stands for the attempts before it, which did start, so it can't become "skipped". Nor can
+  // its number go down, since the higher one wins a merge.
+  const { outcome, startedMs, endedMs, retryMs, label } = earlier;
+  return {
+    outcome: outcome === "running" ? "interrupted" : outcome,
+    isWithdrawn: true,
+    startedMs,
+    endedMs,
+    ...(retryMs !== undefined && { retryMs }),
+    label,
+    reason: earlier.reason,
+  };
+}
+
+/**
+ * The record after a server has refuted the claim for `run` with `found`, while another may have stored it. There the claim
+ * outranks the attempt that this host had missed, and so would a plain withdrawal, which says that the run may still start.
+ * So that attempt is written again, above both.
+ */
+export function givingWay(
+  record: JobRecord,
+  { scheduledMs, revision }: RunEntry,
+  { read, found }: { readonly read: JobRecord; readonly found: JobRecord },
+): JobRecord {
+  const missed = scheduledMs === undefined ? undefined : runFor(mergeJobs(read, found), scheduledMs);
+  const merged = mergeJobs(record, found);
+  const isOutranked = missed !== undefined && attemptsStarted(missed) > 0 && missed.revision < revision;
+  return isOutranked ? withRun(merged, { ...missed, revision: revision + 1 }) : merged;
+}
