@@ -92,6 +92,11 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "is awaited for longer if its connection is new",
   },
   {
+    without: "a lock on a member that another deployment has taken is remembered",
+    edits: [edit(SPLIT_BRAIN_CHECK, "!isVoter && view.hasLostData(index)", "false")],
+    history: "is awaited for longer if its connection is new",
+  },
+  {
     without: "only a current silence ends the wait for a server",
     edits: [
       edit(

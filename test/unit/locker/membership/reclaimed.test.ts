@@ -438,7 +438,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     reconnect();
     await takeOver(stage);
 
-    link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
     expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
   });
 
