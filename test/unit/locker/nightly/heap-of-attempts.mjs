@@ -1,6 +1,6 @@
 /**
  * Prints how many bytes of an acquire and release that are over still lie in the heap, where only what is young was
- * collected: run by locker/heap.test.ts with --expose-gc, and with how long an acquire may wait, in milliseconds.
+ * collected: run by heap.test.ts with --expose-gc, and with how long an acquire may wait, in milliseconds.
  * Many at once, on backends that answer a little later, as in a busy process.
  */
 import { setImmediate as turn } from "node:timers/promises";

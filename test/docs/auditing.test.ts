@@ -1,0 +1,78 @@
+/** Keeps `docs/internals/auditing.md` true to the source. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { ALL_BUGS } from "../planted/stale-bugs.ts";
+import FINDINGS from "../simulation/mutant-findings.json" with { type: "json" };
+
+const SRC = new URL("../../src/", import.meta.url);
+const PAGE = readFileSync(new URL("../docs/internals/auditing.md", SRC), "utf8");
+const FILES = readdirSync(SRC, { recursive: true, encoding: "utf8" }).filter((name) =>
+  /\.(ts|lua)$/.test(name),
+);
+/** The checkers of the simulation that stand for a safety guarantee. */
+const SAFETY_CHECKERS = [
+  "exclusion",
+  "tokens",
+  "stale writes",
+  "resurrection",
+  "loss signal",
+  "runs",
+  "sharing",
+];
+
+function section(title: string): string {
+  return PAGE.split(/^## /m).find((text) => text.startsWith(title)) ?? "";
+}
+
+/** Each link into src/ whose text is code: a function, a file, or a folder with a trailing slash. */
+function linksIn(text: string): readonly { readonly name: string; readonly path: string }[] {
+  const links = [...text.matchAll(/\[`([^`]+)`\]\(\.\.\/\.\.\/src\/([^)]+)\)/g)];
+  return links.map(([, name = "", path = ""]) => ({ name, path }));
+}
+
+/** The length of the most specific path in a section that covers the file, or 0. */
+function coverage(title: string, file: string): number {
+  const covering = linksIn(section(title)).filter(({ path }) => `${file}/`.startsWith(`${path}/`));
+  return Math.max(0, ...covering.map(({ path }) => path.length));
+}
+
+const isTrusted = (file: string): boolean =>
+  coverage("Trusted files", file) > coverage("Why nothing else", file);
+
+test("every link leads to the file that it names, or to one that declares the function", () => {
+  const wrong = linksIn(PAGE).filter(({ name, path }) => {
+    if (!existsSync(new URL(path, SRC))) return true;
+    if (/(\.ts|\/)$/.test(name)) return name.replace(/\/$/, "") !== path;
+    const declaration = new RegExp(`(function|class|type) ${name}\\b|^ +(async )?${name}[(<].*[{(]$`, "m");
+    return !declaration.test(readFileSync(new URL(path, SRC), "utf8"));
+  });
+  expect(wrong).toEqual([]);
+  expect(linksIn(PAGE).length).toBeGreaterThan(100);
+});
+
+test("every source file is either trusted, or has a reason not to be", () => {
+  const undecided = FILES.filter(
+    (file) => coverage("Trusted files", file) === coverage("Why nothing else", file),
+  );
+  expect(undecided).toEqual([]);
+});
+
+test("every rule is in a trusted file, and names a planted bug that exists", () => {
+  const rules = section("The rules behind");
+  expect(linksIn(rules).filter(({ path }) => !isTrusted(path))).toEqual([]);
+
+  const rows = rules.split("\n").filter((line) => line.startsWith("|") && line.includes("../../src/"));
+  const bugs = new Set(ALL_BUGS.map(({ name }) => name));
+  expect(rows.filter((row) => !bugs.has(/\| _(.+)_ +\|$/.exec(row)?.[1] ?? ""))).toEqual([]);
+  expect(rows.length).toBeGreaterThan(30);
+});
+
+test("every planted bug that violates a safety guarantee edits a trusted file", () => {
+  const found = FINDINGS.filter(([, , checker]) => SAFETY_CHECKERS.includes(String(checker)));
+  const unsafe = ALL_BUGS.filter(({ name }) => found.some(([bug]) => bug === name));
+  const outside = unsafe.filter(({ edits }) =>
+    edits.every(({ file }) => file.startsWith("src/") && !isTrusted(`${file.slice("src/".length)}.ts`)),
+  );
+  expect(outside.map(({ name }) => name)).toEqual([]);
+  expect(unsafe.length).toBeGreaterThan(30);
+});

@@ -1,0 +1,32 @@
+import { expect, it } from "vitest";
+import { earlyEndMs, type Locks, type Testimony } from "../../../src/protocol/early-end.js";
+
+const EXACT = { driftPpm: 0, clockSkewMs: 0 };
+/** The resolution of the two clocks. */
+const GRAIN_MS = 2;
+
+function locks(leftMs: Readonly<Record<string, number>> = {}, quarantineMs = 0): Locks {
+  return { leftMs: new Map(Object.entries(leftMs)), quarantineMs };
+}
+
+it.each<[string, Omit<Testimony, "needed">, number]>([
+  ["nobody has a lock", { own: locks(), others: [locks(), locks()] }, 0],
+  ["it has lost locks", { own: locks(), others: [locks({ a: 300 }), locks({ b: 500 })] }, 500],
+  ["the holder has restored its lock", { own: locks({ a: 500 }), others: [locks({ a: 500 }), locks()] }, 0],
+  ["a witness has lost data too", { own: locks(), others: [locks({}, 900), locks()] }, 900],
+  ["only it has a lock", { own: locks({ stale: 700 }), others: [locks(), locks()] }, 700],
+  ["a witness is silent", { own: locks(), others: [undefined, locks()] }, Infinity],
+  ["its own locks are unknown", { own: undefined, others: [locks(), locks()] }, Infinity],
+])("one of three servers waits for the right time if %s", (_, testimony, expectedMs) => {
+  expect(earlyEndMs({ ...testimony, needed: 2 }, EXACT)).toBe(expectedMs + GRAIN_MS);
+});
+
+it("ignores the slowest witness if there are more than it needs", () => {
+  const others = [locks({ a: 100 }), undefined, locks({ b: 200 }), locks({ c: 300 })];
+  expect(earlyEndMs({ own: locks(), others, needed: 3 }, EXACT)).toBe(300 + GRAIN_MS);
+});
+
+it("adds two clock skews, and the drift of both clocks", () => {
+  const testimony = { own: locks(), others: [locks({ a: 7_000 })], needed: 1 };
+  expect(earlyEndMs(testimony, { driftPpm: 200_000, clockSkewMs: 500 })).toBe(12_000 + GRAIN_MS);
+});
