@@ -43,7 +43,8 @@ test("every link leads to the file that it names, or to one that declares the fu
   const wrong = linksIn(PAGE).filter(({ name, path }) => {
     if (!existsSync(new URL(path, SRC))) return true;
     if (/(\.ts|\/)$/.test(name)) return name.replace(/\/$/, "") !== path;
-    const declaration = new RegExp(`(function|class|type) ${name}\\b|^ +(async )?${name}[(<].*[{(]$`, "m");
+    const own = name.split(".").at(-1);
+    const declaration = new RegExp(`(function|class|type) ${own}\\b|^ +(async )?${own}[(<].*[{(]$`, "m");
     return !declaration.test(readFileSync(new URL(path, SRC), "utf8"));
   });
   expect(wrong).toEqual([]);
