@@ -4,11 +4,13 @@ import { createVirtualTime } from "../../../../src/testing/index.js";
 
 const MANY = 512;
 
+const refuses = (breaker: CircuitBreaker, pending: number): boolean => breaker.refusal(pending) === "silent";
+
 /** The breaker has been asked once, and the process has since had a moment to read its sockets. */
 async function breakerAfter(silentMs: number, { isSpare = true } = {}) {
   const time = createVirtualTime({ seed: 1 });
   const breaker = new CircuitBreaker(time.process(), { silentMs: () => silentMs, isSpare });
-  expect(breaker.refuses(MANY)).toBe(false);
+  expect(refuses(breaker, MANY)).toBe(false);
   await time.advance(1);
   return { time, breaker };
 }
@@ -19,15 +21,15 @@ it.each([
   [60_000, true],
 ])(
   "after %i ms of silence, a backend with many pending requests gets no more: %s",
-  async (silentMs, refuses) => {
+  async (silentMs, isRefused) => {
     const { breaker } = await breakerAfter(silentMs);
-    expect([breaker.refuses(MANY - 1), breaker.refuses(MANY)]).toEqual([false, refuses]);
+    expect([refuses(breaker, MANY - 1), refuses(breaker, MANY)]).toEqual([false, isRefused]);
   },
 );
 
 it("a backend that the quorum needs is asked however long it is silent", async () => {
   const { breaker } = await breakerAfter(60_000, { isSpare: false });
-  expect(breaker.refuses(MANY)).toBe(false);
+  expect(refuses(breaker, MANY)).toBe(false);
 });
 
 it("lets one probe through each second, however many requests it refuses", async () => {
@@ -35,7 +37,7 @@ it("lets one probe through each second, however many requests it refuses", async
   const refusals: boolean[] = [];
   for (const ms of [999, 1, 0, 1_000, 1, 60_000, 0]) {
     await time.advance(ms);
-    refusals.push(breaker.refuses(MANY));
+    refusals.push(refuses(breaker, MANY));
   }
   expect(refusals).toEqual([true, false, true, true, false, false, true]);
 });
@@ -43,5 +45,5 @@ it("lets one probe through each second, however many requests it refuses", async
 it("a reply closes it", async () => {
   const { breaker } = await breakerAfter(100);
   breaker.close();
-  expect(breaker.refuses(MANY)).toBe(false);
+  expect(refuses(breaker, MANY)).toBe(false);
 });
