@@ -23,6 +23,11 @@ export interface Testimony {
   readonly needed: number;
 }
 
+/** During a reconfiguration, a lease may be on fewer members than `witnessesNeeded` assumes. */
+export function mayTestify(isVoter: boolean, pendingStep: string | undefined): boolean {
+  return isVoter && pendingStep === undefined;
+}
+
 /** In how many milliseconds the quarantine may end. Infinity if there are too few witnesses. */
 export function earlyEndMs(
   { own, others, needed }: Testimony,

@@ -17,7 +17,7 @@ import { reconnectAllowanceMs } from "../protocol/bootstrap-pause.js";
 import { trustedTtlMs } from "../protocol/validity.js";
 import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../errors/errors.js";
-import type { BackendHealth } from "../admin/check-health.js";
+import { isNew, type BackendHealth } from "../admin/check-health.js";
 import { classify, type BackendClass, type Evidence } from "../locker/query/classify.js";
 import { movedText } from "../locker/membership/problems.js";
 import { formatMs } from "../config/duration.js";
@@ -311,23 +311,9 @@ function bySeverity(findings: readonly CheckFinding[]): readonly CheckFinding[] 
   );
 }
 
-/** True if the backend is unused, or is quarantined and has never stored a membership. */
-export function isNew(each: BackendHealth): boolean {
-  const { status } = each;
-  const isUnjoined =
-    status.kind === "reply" &&
-    status.reply.kind === "quarantined" &&
-    status.reply.identity.membership === undefined;
-  return isUnused(each) || isUnjoined;
-}
-
 /** True if the backend stores no membership, or has been removed from it. */
 function isNotAMember({ status }: BackendHealth): boolean {
   return status.kind === "fault" && status.error.code === "BACKEND_NOT_A_MEMBER";
-}
-
-function isUnused({ status }: BackendHealth): boolean {
-  return status.kind === "reply" && status.reply.kind === "unused";
 }
 
 function stateFindings(each: BackendHealth, state: BackendClass, isInUse: boolean): readonly CheckFinding[] {

@@ -93,8 +93,13 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a lock on a member that another deployment has taken is remembered",
-    edits: [edit(SPLIT_BRAIN_CHECK, "!isVoter && view.hasLostData(index)", "false")],
-    history: "is awaited for longer if its connection is new",
+    edits: [edit(SPLIT_BRAIN_CHECK, "view.isMember(index)", "false")],
+    history: "a new client respects a stale client's lock that it has seen long before its quorum",
+  },
+  {
+    without: "all clients agree on the length of a server's quarantine",
+    edits: [edit("src/locker/endpoint/endpoint", "deploymentOn(backend, resolved)", "resolved.deployment")],
+    history: "a holder doesn't restore its lock sooner because it also lists a store with a coarse clock",
   },
   {
     without: "only a current silence ends the wait for a server",

@@ -1,7 +1,7 @@
 /** The start of a deployment that is in service before the world begins. */
 import type { Deployment } from "../../src/store/backend.js";
 import { forcedMembership, formatMembership } from "../../src/protocol/membership.js";
-import { shortHash } from "../../src/locker/report/events.js";
+import { shortHash } from "../../src/locker/short-hash.js";
 import type { Running } from "./drain.js";
 import type { Kernel } from "./kernel.js";
 import type { Server } from "./server.js";

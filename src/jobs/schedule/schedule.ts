@@ -7,7 +7,7 @@
  * retried, by any host, until the next one is due.
  */
 import { ClosedError, describeError } from "../../errors/errors.js";
-import { shortHash } from "../../locker/report/events.js";
+import { shortHash } from "../../locker/short-hash.js";
 import type { JobReport } from "../records/job-report.js";
 import type { WarningCode } from "../../locker/report/warning.js";
 import { calendarOf } from "../../locker/time/system.js";

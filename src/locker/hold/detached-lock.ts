@@ -9,7 +9,7 @@ import type { LockerCore } from "../core.js";
 import { answersDeadlineMs } from "../endpoint/endpoint.js";
 import { awaitConnections } from "../query/await-connections.js";
 import { peekAt } from "../query/query.js";
-import { shortHash } from "../report/events.js";
+import { shortHash } from "../short-hash.js";
 import type { ReleaseOutcome } from "../lease.js";
 import { anyOf, createInterruption, sleep } from "../time/interruption.js";
 import { createFootprint } from "../vote/footprint.js";

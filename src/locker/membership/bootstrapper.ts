@@ -20,7 +20,7 @@ import {
 } from "../../protocol/bootstrap-pause.js";
 import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
 import type { EndpointSet } from "../endpoint/endpoint-set.js";
-import { shortHash } from "../report/events.js";
+import { shortHash } from "../short-hash.js";
 import { orTimeout, sleep } from "../time/interruption.js";
 import type { LockerParts } from "./parts.js";
 import type { MembershipView } from "./view.js";
@@ -166,12 +166,12 @@ export class Bootstrapper {
   }
 
   /** When an empty server starts to count as unused. */
-  pauseEndsAt({ quarantine }: Endpoint, askedAt: Instant): Instant {
+  pauseEndsAt({ quarantine, deployment }: Endpoint, askedAt: Instant): Instant {
     if (quarantine === undefined) return askedAt;
 
     const now = this.#parts.system.now();
     const quarantineLeftMs = elapsedMs(now, quarantine.endsAt);
-    const leftMs = unusedInMs(this.#parts.resolved.deployment, { pauseMs: this.#pauseMs, quarantineLeftMs });
+    const leftMs = unusedInMs(deployment, { pauseMs: this.#pauseMs, quarantineLeftMs });
     return leftMs > 0 ? after(now, leftMs) : askedAt;
   }
 

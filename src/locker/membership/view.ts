@@ -24,6 +24,7 @@ import {
   type Membership,
   type InstallEvidence,
 } from "../../protocol/membership.js";
+import { MAX_INSTALL_MS } from "../../protocol/split-brain.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import {
   add,
@@ -47,12 +48,6 @@ export interface QuorumConfig {
   /** The endpoints that have no vote, because another one reports the same member id. */
   readonly twins: EndpointSet;
 }
-
-/**
- * How long attempts wait for the membership to be installed on an outdated member. Without a limit, one member that
- * replies but can't be repaired would make every attempt fail.
- */
-const MAX_INSTALL_MS = 1_000;
 
 export class MembershipView {
   quorumConfig: QuorumConfig;

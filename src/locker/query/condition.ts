@@ -9,7 +9,7 @@ import type { LockerCore } from "../core.js";
 import { causeOf, type BackendState, type BackendStatus } from "../report/status.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import { has } from "../endpoint/endpoint-set.js";
-import { sameServer } from "../membership/problems.js";
+import { notAMember, sameServer } from "../membership/problems.js";
 import { classify, isUnreachable, type Evidence } from "./classify.js";
 
 /** A backend's condition, in the form of the vote that it would probably cast now. */
@@ -47,6 +47,7 @@ export function conditionOf(core: LockerCore, endpoint: Endpoint): Condition {
     }
     case "new":
     case "voting":
+      if (isTakenOver(core, endpoint)) return failed(endpoint, notAMember(endpoint));
       // In a new process, a healthy server may still be connecting when the others have already refused.
       return { ...common, vote: endpoint.suspectInMs(now, true) <= 0 ? "no-answer" : "not-awaited" };
   }
@@ -80,6 +81,10 @@ function stateOf(core: LockerCore, endpoint: Endpoint): BackendState {
     case "voting":
       return endpoint.quarantine === undefined ? "voting" : "unknown";
   }
+}
+
+function isTakenOver({ membership: { view } }: LockerCore, { index }: Endpoint): boolean {
+  return view.isForeign(index) && view.isMember(index);
 }
 
 function evidenceOf({ membership }: LockerCore, endpoint: Endpoint, now: Instant): Evidence {

@@ -14,7 +14,7 @@ import {
   Renewer,
   type Renewal,
 } from "../../../../src/locker/hold/renewer.js";
-import { lossInstant } from "../../../../src/locker/hold/renewer.js";
+import { lossInstant } from "../../../../src/protocol/validity.js";
 import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../../src/testing/index.js";
 import { drain } from "../stage.js";
 

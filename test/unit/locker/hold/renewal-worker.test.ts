@@ -320,3 +320,18 @@ describe("an extension of the worker that is still on its way when the block end
     expect(await stage.owners("job")).not.toContain(undefined);
   });
 });
+
+it("a job that blocks still repairs empty servers after its host's wall clock has jumped", async () => {
+  const stage = createStage();
+  makeVolatile(stage);
+  const { first, second, locker } = withThread(stage, { ttlMs: 30_000 });
+  await stage.wait(jobOf(locker, "job"));
+  first.stall(40_000);
+  await stage.time.advance(2_000);
+  for (const process of [first, second]) process.jumpWall(5_000);
+  await stage.time.advance(1_000);
+
+  for (const memory of stage.memoryBackends) memory.restart("lost");
+  const refused = await stage.error(stage.client().locker.acquire("job", { waitMs: 10_000 }));
+  expect(refused.code).toMatch(/LOCK_HELD|QUARANTINED/);
+});

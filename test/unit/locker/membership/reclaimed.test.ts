@@ -453,3 +453,43 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.lasting(locker.acquire("second"))).toBe(0);
   });
 });
+
+it("a new client respects a stale client's lock that it has seen long before its quorum", async () => {
+  const stage = createForgetfulStage();
+  await startedClient(stage, OPTIONS);
+  stage.memoryBackends[0]?.restart("lost");
+  const old = stage.client({ ...OPTIONS, of: [0] });
+  const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
+
+  const { locker, links } = stage.client(OPTIONS);
+  links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+  links[2]?.setDelay({ toMs: [0, 0], backMs: [600, 600] });
+  const second = await stage.wait(locker.acquire("job", { waitMs: 5_000 }).catch(() => undefined));
+  expect([lease.remainingMs > 0, second]).toEqual([true, undefined]);
+});
+
+it("a holder doesn't restore its lock sooner because it also lists a store with a coarse clock", async () => {
+  const stage = createForgetfulStage();
+  const { links } = stage.client(OPTIONS);
+  const [first, second, third] = links as [FaultyBackend, FaultyBackend, FaultyBackend];
+  const coarse = { ...third, capabilities: { ...third.capabilities, lateByMs: 4_000 } };
+  const holder = createLocker({
+    ...OPTIONS,
+    backends: [first, second, coarse],
+    system: stage.time.process(),
+  });
+  const lease = await stage.wait(holder.acquire("job", { ttlMs: 30_000 }));
+  const other = await startedClient(stage, { ...OPTIONS, of: [0, 1] });
+
+  // The other client starts the quarantine.
+  stage.memoryBackends[0]?.restart("lost");
+  await stage.wait(other.locker.withLock("other", { waitMs: 0 }, () => undefined).catch(() => undefined));
+  const isRestored = async (): Promise<boolean> => {
+    for (let i = 0; i < 2; i++) await stage.wait(lease.extend());
+    await stage.time.advance(10);
+    return (await stage.owners("job"))[0] !== undefined;
+  };
+  expect(await isRestored()).toBe(false);
+  await stage.time.advance(2_500);
+  expect(await isRestored()).toBe(true);
+});

@@ -174,3 +174,14 @@ it("status() doesn't call a listed server of another deployment a voter", async 
   await stage.wait(locker.admin.checkHealth());
   expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "faulty"]);
 });
+
+it("a member that another deployment has taken doesn't count towards the quorum", async () => {
+  const stage = createStage();
+  const { locker } = await startedClient(stage);
+  stage.memoryBackends[0]?.restart("lost");
+  await startedClient(stage, { of: [0] });
+
+  const report = diagnose(await stage.wait(locker.admin.checkHealth()), ANY_DEPLOYMENT, new Map());
+  expect(report.votes).toBe(2);
+  expect(outageOf(locker)?.text).toContain("2 of 3 voting");
+});

@@ -1,0 +1,50 @@
+/**
+ * When a member outside an attempt's quorum may have granted the key to a client of another deployment.
+ * `locker/vote/split-brain-check.ts` applies these rules to an attempt, and gives the scenario.
+ */
+import type { Membership } from "./membership.js";
+
+/**
+ * How long attempts wait for the membership to be installed on an outdated member. Without a limit, one member that
+ * replies but can't be repaired would make every attempt fail.
+ */
+export const MAX_INSTALL_MS = 1_000;
+/** The shortest wait for the remaining members, however fast the quorum was. */
+const MIN_GRACE_MS = 5;
+
+/** What a client knows about an endpoint that has replied to an acquire. */
+export interface Replier {
+  readonly isQuarantined: boolean;
+  readonly isMember: boolean;
+  /** The deployment whose membership it stores, if any. */
+  readonly deploymentId: string | undefined;
+}
+
+/**
+ * True if a lock on this endpoint may be another deployment's lease, and not just the passing vote of a rival attempt. A
+ * quarantined server grants nothing, and our rivals get no vote from a member that another deployment has taken.
+ *
+ * It doesn't matter whether we may reclaim that member. Suppose A is taken, and replies before C has completed our
+ * quorum. We can't reclaim A yet, but its lock is just as much a lease.
+ */
+export function hasSuspectLocks(replier: Replier, ours: Membership | undefined): boolean {
+  const { isQuarantined, isMember, deploymentId } = replier;
+  return isQuarantined || (isMember && deploymentId !== undefined && deploymentId !== ours?.deploymentId);
+}
+
+/**
+ * How long an attempt that has its quorum waits for the other members: as long again as the quorum took. With a longer
+ * wait, one hung server would slow down every lock.
+ *
+ * But a server that has just accepted a new connection isn't hung, and may have restarted. On a busy host its reply can
+ * easily trail the others by more than that, so it is awaited until it is overdue.
+ */
+export function graceMs(times: {
+  readonly tookMs: number;
+  /** For each member that has reconnected, the time until its reply is overdue. */
+  readonly overdueInMs: readonly number[];
+  /** The time that is left to win. */
+  readonly leftMs: number;
+}): number {
+  return Math.min(Math.max(times.tookMs, MIN_GRACE_MS, ...times.overdueInMs), times.leftMs / 2);
+}
