@@ -8,8 +8,8 @@ import { HttpAgent } from "./agent.js";
 import type { ConsulBackendOptions } from "./options.js";
 import { accessAdvice, ConsulStore } from "./store.js";
 
-/** The longest that an election takes with Consul's default timing (`raft_multiplier` 5). */
-const ELECTION_MS = 15_000;
+/** An election of two rounds with Consul's default timing (`raft_multiplier` 5). See `electionOf` in health-check.ts. */
+const ELECTION_MS = 25_000;
 
 export function createConsulBackend(
   address: string | URL,

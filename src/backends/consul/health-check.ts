@@ -32,10 +32,13 @@ function durabilityOf(devMode: unknown): readonly Finding[] {
   return [warning("durability", text, "run it with a data directory")];
 }
 
-/** Followers wait for up to twice the heartbeat timeout before they start an election. */
+/**
+ * A follower takes up to three heartbeat timeouts to miss its leader. The first round often fails, because the other
+ * follower still believes in that leader. The second round starts up to two election timeouts later.
+ */
 function electionOf(debug: unknown): { readonly failoverMs?: number } {
   const heartbeatMs = msOf(fieldOf(debug, "ConsulRaftHeartbeatTimeout"));
-  const failoverMs = 2 * heartbeatMs + msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
+  const failoverMs = 3 * heartbeatMs + 2 * msOf(fieldOf(debug, "ConsulRaftElectionTimeout"));
   return Number.isNaN(failoverMs) ? {} : { failoverMs };
 }
 
