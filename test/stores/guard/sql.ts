@@ -34,7 +34,7 @@ export interface SqlGuard<Client extends Connection> {
   /** Resolves when the client waits for a lock. */
   waiting(client: Client): Promise<void>;
   /** The code with which a transaction fails whose snapshot is older than the newest mark. */
-  oldSnapshot(level: string): string | undefined;
+  oldSnapshot(level: string, firstStatement: "guard" | "read"): string | undefined;
   /** The code of each statement after a refusal, where a refusal aborts the transaction. */
   readonly aborted?: string;
   /** Transactions that write the first mark of a key may end in a deadlock. */
@@ -143,7 +143,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
       await db.waiting(stale);
       await set(newer, id, 34);
       await newer.query("COMMIT");
-      expectRefusal(await outcome, db.oldSnapshot(level));
+      expectRefusal(await outcome, db.oldSnapshot(level, "guard"));
       if (db.aborted !== undefined)
         await expect(set(stale, id, 33)).rejects.toMatchObject({ code: db.aborted });
       await stale.query("COMMIT");
@@ -174,21 +174,21 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
       await db.begin(older, level);
       await db.guard(older, { key, token: 33 });
       await db.begin(newer, level);
-      const outcome = settled(db.guard(newer, { key, token: 34 }));
+      const read = (): Promise<unknown> =>
+        db.rows(`SELECT CAST(token AS CHAR(2)) AS token FROM data WHERE id = ${id}`, newer);
+      const outcome = settled(db.guard(newer, { key, token: 34 }).then(read));
       await db.waiting(newer);
       await set(older, id, 33);
       await older.query("COMMIT");
-      // An old snapshot may miss the write of the previous holder. The transaction then fails.
-      const failure = db.oldSnapshot(level);
+      // An old snapshot may miss the write of the previous holder. The guard then fails, or on MariaDB the read.
+      const failure = db.oldSnapshot(level, "guard");
       expect(Reflect.get(Object(await outcome), "code")).toBe(failure);
       if (failure !== undefined) {
         await newer.query("ROLLBACK");
         await db.begin(newer, level);
         await db.guard(newer, { key, token: 34 });
       }
-      expect(
-        await db.rows(`SELECT CAST(token AS CHAR(2)) AS token FROM data WHERE id = ${id}`, newer),
-      ).toEqual([{ token: "33" }]);
+      expect(await read()).toEqual([{ token: "33" }]);
       await set(newer, id, 34);
       await newer.query("COMMIT");
       expect(await row(id)).toBe(34);
@@ -204,7 +204,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
       await db.guard(newer, { key, token: 34 });
       await set(newer, id, 34);
       await newer.query("COMMIT");
-      expectRefusal(await settled(db.guard(stale, { key, token: 33 })), db.oldSnapshot(level));
+      expectRefusal(await settled(db.guard(stale, { key, token: 33 })), db.oldSnapshot(level, "read"));
       await stale.query("ROLLBACK");
       await db.begin(stale, level);
       expectRefusal(await settled(db.guard(stale, { key, token: 33 })), undefined);

@@ -6,14 +6,17 @@ import { startKind, type RunningServer, type Seat } from "./running-server.ts";
 import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
 import { textCall } from "./text-call.ts";
 
-export async function startZookeeper(options: StartOptions = {}): Promise<RunningServer> {
+export async function startZookeeper(
+  options: StartOptions = {},
+  server: "zookeeper" | "zookeeper-3.9" = "zookeeper",
+): Promise<RunningServer> {
   const { running } = await startKind({
-    server: "zookeeper",
+    server,
     port: options.port,
     keepsData: true,
     portTaken: /Address already in use/,
     url: ({ port }) => `zookeeper://127.0.0.1:${port}`,
-    args: (seat) => [...programOf(seat.found), confOf(seat), ...(options.args ?? [])],
+    args: (seat) => [...programOf(seat.found, "ZooKeeperServerMain"), confOf(seat), ...(options.args ?? [])],
     env: (seat) => ({ ZOO_LOG_DIR: seat.dir, ...options.env }),
     wipe,
     answers,
@@ -22,13 +25,13 @@ export async function startZookeeper(options: StartOptions = {}): Promise<Runnin
 }
 
 /** Packages bring Java and jars, an image a script. */
-function programOf(found: ResolvedServer): string[] {
+export function programOf(found: ResolvedServer, mainClass: string): string[] {
   if (found.origin !== "debian-packages") return ["start-foreground"];
   const jars = join(found.command.slice(0, found.command.indexOf(join("lib", "jvm"))), "share", "java", "*");
   // Quick to start and small, because a test has several of them and throws them away.
   const frugal = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
   const logging = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dzookeeper.jmx.log4j.disable=true"];
-  return [...frugal, ...logging, "-cp", jars, "org.apache.zookeeper.server.ZooKeeperServerMain"];
+  return [...frugal, ...logging, "-cp", jars, `org.apache.zookeeper.server.${mainClass}`];
 }
 
 async function wipe(seat: Seat): Promise<void> {

@@ -5,7 +5,7 @@ import { NoTransactionError } from "../../../../src/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../../src/guard/mysql.js";
 import { describeWithServers } from "../../../tools/servers/needs.ts";
 import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { MYSQL_SERVERS, startMysql } from "../../../tools/servers/start-sql.ts";
+import { isMariadb, MYSQL_SERVERS, startMysql } from "../../../tools/servers/start-sql.ts";
 import { DATA_TABLES, settled, testSqlGuard } from "../sql.ts";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
@@ -58,8 +58,13 @@ await describeWithServers(MYSQL_SERVERS, "guardMysql", (name) => {
     keyIs: (key) => `k = x'${Buffer.from(key).toString("hex")}'`,
     isRetryable: (error) => RETRYABLE.has(Number(Reflect.get(Object(error), "errno"))),
     waiting: () => waiting(1),
-    // The guard takes no snapshot, so reads after it see the newest data.
-    oldSnapshot: () => undefined,
+    oldSnapshot(level, firstStatement) {
+      // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of a row.
+      if (name !== "mariadb-11.8") return undefined;
+      const hasSnapshot =
+        level === "SERIALIZABLE" || (level === "REPEATABLE READ" && firstStatement === "read");
+      return hasSnapshot ? "ER_CHECKREAD" : undefined;
+    },
     firstMarksCollide: true,
     otherSchema: { table: "locks.my_marks", quoted: "locks.my_marks", create: "CREATE DATABASE locks" },
   });
@@ -83,7 +88,7 @@ await describeWithServers(MYSQL_SERVERS, "guardMysql", (name) => {
     await new Promise((resolve) => connection.end(resolve));
   });
 
-  test.runIf(name === "mariadb")(
+  test.runIf(isMariadb(name))(
     "after a read, snapshot isolation rejects with 1020, and the retry as stale",
     async () => {
       const older = await connect();
