@@ -18,6 +18,8 @@ export interface Host {
 
 /** Each of these keys is used once, so only an outage or a quarantine can delay its lock. */
 export const FREE_KEY_PREFIX = "free-";
+/** The hosts take this key in turns. */
+export const BUSY_KEY = "busy";
 /** A run is due at every multiple of this. Each job has one run a minute, so a run may start up to a minute late. */
 export const RUN_EVERY_MS = 3_000;
 export const STEP_MS = 200;
@@ -75,7 +77,7 @@ export async function startHost(name: string, url: string, folder: string): Prom
     );
   }
   repeat(() => hold(`${FREE_KEY_PREFIX}${name}-${attempts}`, 0));
-  repeat(() => hold("busy", STEP_MS));
+  repeat(() => hold(BUSY_KEY, STEP_MS));
 
   return {
     get file() {

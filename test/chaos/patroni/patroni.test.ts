@@ -16,7 +16,8 @@ import { checkLock } from "../checkers/linearizability.js";
 import { checkScheduledRuns } from "../checkers/recipes.js";
 import type { Violation } from "../history.js";
 import { bringPorcupine } from "../porcupine.ts";
-import { startWorkload, type Outcome, type Workload } from "./workload.ts";
+import { startSqlWriter } from "./sql-writer.ts";
+import { longestGapMs, startWorkload, UNRENEWED, type Outcome, type Workload } from "./workload.ts";
 
 interface Setup {
   readonly replication: Replication;
@@ -26,6 +27,10 @@ interface Setup {
 type Scenario = (cluster: PatroniCluster, workload: Workload) => Promise<void>;
 
 interface Judged extends Outcome {
+  /** The longest time in which plain SQL committed no write. */
+  readonly outageMs: number;
+  /** For each host, the longest time in which it got no lock on a free key. */
+  readonly pausesMs: readonly number[];
   /** Those that Porcupine and our own checkers have found. */
   readonly violations: readonly Violation[];
 }
@@ -37,8 +42,6 @@ const FALSE_PROMISE: Setup = { replication: "asynchronous", losslessFailover: tr
 const MAX_EXTRA_PAUSE_MS = 3_000;
 /** A key that is first requested at the time of the fault, so that its grant is the most likely to be lost. */
 const LATE_KEY = "late";
-/** A renewal could restore a lost lock before a rival takes it, and so hide the loss. */
-const UNRENEWED = { ttlMs: DEFAULTS.maxValidityMs, keepAlive: false };
 
 const porcupine = await bringPorcupine();
 if ("missing" in porcupine) addToSummary("skipped", porcupine.missing);
@@ -52,16 +55,23 @@ const test = kitTest.extend<{ play: (setup: Setup, scenario: Scenario) => Promis
       mkdirSync(folder, { recursive: true });
 
       const cluster = await startPatroniCluster(replication, after);
-      const workload = await startWorkload({ url: cluster.balancer.url, losslessFailover, folder }, after);
+      const { url } = cluster.balancer;
+      const urlFor = (): string => (losslessFailover ? `${url}?losslessFailover=true` : url);
+      const workload = await startWorkload({ urlFor, folder }, after);
+      const commitsMs = await startSqlWriter(url, after);
       await scenario(cluster, workload);
       const outcome = await workload.finish();
 
-      const { history, outageMs, pausesMs, lost } = outcome;
+      const { history, grantsMs, lost } = outcome;
+      const outageMs = longestGapMs(commitsMs);
+      const pausesMs = grantsMs.map(longestGapMs);
       const pauses = pausesMs.map(Math.round).join(", ");
       figure(name, `outage ${Math.round(outageMs)} ms, pauses ${pauses} ms, ${lost.length} leases lost`);
       const independent = "missing" in porcupine ? [] : await porcupine(folder);
       return {
         ...outcome,
+        outageMs,
+        pausesMs,
         violations: [...independent, ...checkLock(history, true), ...checkScheduledRuns(history)],
       };
     }),

@@ -1,16 +1,15 @@
-/** Three hosts that lock keys and run jobs on one database, and a plain SQL client that measures its outages. */
-import { setTimeout as sleep } from "node:timers/promises";
-import pg from "pg";
+/** Three hosts that lock keys and run jobs on one backend. The tests in ../clusters use them too. */
 import type { AcquireOptions } from "../../../src/index.js";
+import { DEFAULTS } from "../../../src/options/limits.js";
 import type { Kit } from "../../tools/kit.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { readHistory, type History } from "../history.js";
 import { writePhase } from "../porcupine.ts";
-import { FREE_KEY_PREFIX, RUN_EVERY_MS, startHost, STEP_MS, type Host } from "./host.ts";
+import { BUSY_KEY, FREE_KEY_PREFIX, RUN_EVERY_MS, startHost, STEP_MS, type Host } from "./host.ts";
 
 export interface WorkloadOptions {
-  readonly url: string;
-  readonly losslessFailover: boolean;
+  /** The backend's URL, for the host with this index. */
+  readonly urlFor: (host: number) => string;
   /** Where the histories are written. */
   readonly folder: string;
 }
@@ -24,36 +23,40 @@ export interface Workload {
   untilWorking(): Promise<void>;
   /** Waits until every run has started that was due between the start of the workload and now. */
   untilCaughtUp(): Promise<void>;
+  /** Waits until each long-held lease has been renewed again, or is lost. */
+  untilRenewed(): Promise<void>;
+  /** Waits until the key that the hosts take in turns has been granted again. */
+  untilHandedOver(): Promise<void>;
   /** Waits until the hosts work, and then stops them. */
   finish(): Promise<Outcome>;
 }
 
 export interface Outcome {
   readonly history: History;
-  /** The longest time in which plain SQL committed no write. */
-  readonly outageMs: number;
-  /** For each host, the longest time in which it got no lock on a free key. */
-  readonly pausesMs: readonly number[];
+  /** For each host, the times at which it got a lock on a free key. */
+  readonly grantsMs: readonly (readonly number[])[];
   /** The keys of the leases that were lost. */
   readonly lost: readonly string[];
   readonly quarantines: number;
 }
 
-const HOSTS = ["host-1", "host-2", "host-3"];
+export const HOSTS: readonly string[] = ["host-1", "host-2", "host-3"];
+const LONG_HELD_KEYS = [...HOSTS, "leader"];
+/** A renewal could restore a lost lock before a rival takes it, and so hide the loss. */
+export const UNRENEWED = { ttlMs: DEFAULTS.maxValidityMs, keepAlive: false };
 /** Enough for a quarantine, and for a lock whose release was lost. */
-const WAITING = { timeoutMs: 90_000, intervalMs: 500 };
+export const WAITING = { timeoutMs: 90_000, intervalMs: 500 };
 
 /** Resolves once each host holds a lease of its own, one of them is the leader, and jobs are running. */
 export async function startWorkload(options: WorkloadOptions, after: Kit["after"]): Promise<Workload> {
-  const { url, losslessFailover, folder } = options;
+  const { urlFor, folder } = options;
   const hosts: Host[] = [];
-  for (const name of HOSTS) {
-    const host = await startHost(name, losslessFailover ? `${url}?losslessFailover=true` : url, folder);
+  for (const [index, name] of HOSTS.entries()) {
+    const host = await startHost(name, urlFor(index), folder);
     after(() => host.stop());
     for (const key of [name, "leader"]) host.contendFor(key, { keepAlive: true });
     hosts.push(host);
   }
-  const commitsMs = await startSqlWriter(url, after);
 
   function historySoFar(): History {
     const files = hosts.map(({ file }) => file);
@@ -79,7 +82,7 @@ export async function startWorkload(options: WorkloadOptions, after: Kit["after"
     await until("a run starts", ({ runs }) => runs.some(({ scheduled = 0 }) => scheduled > sinceWallMs));
   }
 
-  for (const key of [...HOSTS, "leader"]) await untilGranted(key, 1);
+  for (const key of LONG_HELD_KEYS) await untilGranted(key, 1);
   await untilWorking();
   const firstDueMs = Math.ceil(Date.now() / RUN_EVERY_MS) * RUN_EVERY_MS;
 
@@ -95,6 +98,20 @@ export async function startWorkload(options: WorkloadOptions, after: Kit["after"
         await until(what, ({ runs }) => runs.some(({ scheduled }) => scheduled === dueMs));
       }
     },
+    async untilRenewed() {
+      const held = historySoFar().leases.filter(({ key }) => LONG_HELD_KEYS.includes(key));
+      for (const before of held) {
+        await until(`the lease on ${before.key} is renewed`, ({ leases }) => {
+          const now = leases.find(({ lease }) => lease === before.lease) ?? before;
+          // The recorded end varies a little even without a renewal.
+          return now.signal !== undefined || now.validUntilMs > before.validUntilMs + STEP_MS;
+        });
+      }
+    },
+    untilHandedOver() {
+      const grants = historySoFar().leases.filter(({ key }) => key === BUSY_KEY);
+      return untilGranted(BUSY_KEY, grants.length + 1);
+    },
     async finish() {
       await untilWorking();
       await Promise.all(hosts.map((host) => host.stop()));
@@ -102,40 +119,12 @@ export async function startWorkload(options: WorkloadOptions, after: Kit["after"
       writePhase(folder, history);
       return {
         history,
-        outageMs: longestGapMs(commitsMs),
-        pausesMs: HOSTS.map((host) => longestGapMs(freeGrantsMs(history, host))),
+        grantsMs: HOSTS.map((host) => freeGrantsMs(history, host)),
         lost: history.leases.filter(({ signal }) => signal !== undefined).map(({ key }) => key),
         quarantines: hosts.reduce((sum, { quarantines }) => sum + quarantines, 0),
       };
     },
   };
-}
-
-/** Writes as often as a host locks, and reconnects after each error. Resolves to the growing list of commit times. */
-async function startSqlWriter(url: string, after: Kit["after"]): Promise<readonly number[]> {
-  // Short timeouts, because a writer that is slow to notice the end of an outage would excuse a slow locker.
-  const pool = new pg.Pool({
-    connectionString: url,
-    max: 1,
-    connectionTimeoutMillis: 1_000,
-    query_timeout: 2_000,
-  });
-  // Errors are expected, and show as a gap between the commits.
-  const ignore = (): void => undefined;
-  pool.on("error", ignore).on("connect", (client) => client.on("error", ignore));
-  after(() => pool.end());
-
-  const commitsMs: number[] = [];
-  const write = async (): Promise<void> => {
-    while (!pool.ending) {
-      const committed = pool.query("CREATE TABLE IF NOT EXISTS writes (); INSERT INTO writes DEFAULT VALUES");
-      await committed.then(() => commitsMs.push(performance.now()), ignore);
-      await sleep(STEP_MS);
-    }
-  };
-  void write();
-  await waitUntil({ what: "plain SQL commits", ...WAITING }, async () => commitsMs.length > 0);
-  return commitsMs;
 }
 
 function freeGrantsMs({ leases }: History, host: string): readonly number[] {
@@ -144,6 +133,6 @@ function freeGrantsMs({ leases }: History, host: string): readonly number[] {
     .map(({ acquiredMs }) => acquiredMs);
 }
 
-function longestGapMs(timesMs: readonly number[]): number {
+export function longestGapMs(timesMs: readonly number[]): number {
   return Math.max(...timesMs.map((atMs, i) => atMs - (timesMs[i - 1] ?? atMs)));
 }
