@@ -9,6 +9,7 @@ import { cpus, loadavg } from "node:os";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { format } from "oxfmt";
+import { clusters } from "./cases/clusters.mjs";
 import { faults } from "./cases/faults.mjs";
 import { fleetCleanup, fleetContention, fleetLeaders, fleetOverload, fleetTick } from "./cases/fleet.mjs";
 import { guards } from "./cases/guards.mjs";
@@ -33,6 +34,7 @@ const CASES = {
   storesOverNetwork,
   overload,
   weather,
+  clusters,
   operations,
   leases,
   jobs,

@@ -33,6 +33,7 @@ const PATTERNS = {
   adapters: /^test\/stores\/nightly\//,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
+  clusters: /^test\/chaos\/clusters\//,
   chaos: /^test\/chaos\//,
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\//,

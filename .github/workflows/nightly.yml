@@ -19,6 +19,7 @@ jobs:
           - adapters
           - stores
           - patroni
+          - clusters
           - chaos
           - exhaustive
           - specification

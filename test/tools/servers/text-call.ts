@@ -2,6 +2,8 @@
 import { connect } from "node:net";
 
 export interface TextCall {
+  /** Default: 127.0.0.1. */
+  host?: string;
   port: number;
   timeoutMs: number;
   /** The answer is whole when it ends so; without it, when the server closes the connection. */
@@ -9,10 +11,10 @@ export interface TextCall {
 }
 
 export function textCall(call: TextCall, question: string): Promise<string> {
-  const { port, timeoutMs, end } = call;
+  const { host = "127.0.0.1", port, timeoutMs, end } = call;
   return new Promise((resolve, reject) => {
     let answer = "";
-    const socket = connect(port, "127.0.0.1", () => socket.write(question));
+    const socket = connect(port, host, () => socket.write(question));
     const timer = setTimeout(() => fail(new Error(`no reply within ${timeoutMs} ms`)), timeoutMs);
     const finish = (): void => {
       clearTimeout(timer);
