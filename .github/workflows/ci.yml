@@ -24,7 +24,7 @@ jobs:
           path: .cache/servers
           key: servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
       # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven zsh
+      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven zsh
       # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
       - uses: actions/setup-go@v5
         with:
