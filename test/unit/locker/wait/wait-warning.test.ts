@@ -66,3 +66,20 @@ test.each([
   await expect(time.until(waiting, LIMIT)).rejects.toMatchObject({ code: "LOCK_HELD" });
   expect(warnings).toEqual(expected);
 });
+
+test("a wait for a full semaphore is reported as that, although this process holds the permits", async () => {
+  const { isTTY } = process.stderr;
+  onTestFinished(() => void (process.stderr.isTTY = isTTY));
+  process.stderr.isTTY = true;
+  const time = useVirtualProcess();
+  const warnings = collectWarnings();
+  const encoders = createLocker({ backends: [memory({ clock: time.backendClock() })] }).semaphore("encoder", {
+    permits: 2,
+  });
+
+  for (let i = 0; i < 2; i++) await time.until(encoders.acquire({ ttlMs: 30_000 }), LIMIT);
+  await expect(time.until(encoders.acquire({ waitMs: 20_000 }), LIMIT)).rejects.toMatchObject({
+    code: "LOCK_HELD",
+  });
+  expect(warnings).toEqual([expect.stringMatching(/"encoder" has no free permit/)]);
+});
