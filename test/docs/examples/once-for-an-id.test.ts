@@ -1,4 +1,4 @@
-/** The program of `docs/once-for-an-id.md`, in three processes that get the same events. One of them is killed. */
+/** The webhook recipe in `docs/recipes.md`, in three processes that get the same events. One of them is killed. */
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -10,7 +10,10 @@ import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startPostgres } from "../../tools/servers/start-sql.ts";
 
-const PAGE = readFileSync(join(root, "docs/once-for-an-id.md"), "utf8");
+const PAGE =
+  readFileSync(join(root, "docs/recipes.md"), "utf8")
+    .split(/^## /m)
+    .find((text) => text.startsWith("Handle a webhook")) ?? "";
 const IDS = 40;
 const DELIVERIES = 200;
 

@@ -1,4 +1,4 @@
-/** The examples of docs/fencing-recipes.md for Redis, HTTP and a column. `nightly/` has the others. */
+/** The examples of docs/fencing-recipes.md for the first steps, Redis, HTTP and a column. `nightly/` has the others. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
@@ -69,7 +69,7 @@ server.close();
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(["typescript", "@types/node", "undici-types", "ioredis"]);
+  project = await install(["typescript", "@types/node", "undici-types", "ioredis", "pg"]);
   const [client = "", server = ""] = blocksOf("Over HTTP");
   const files = {
     "redis.mts": blocksOf("Redis and Valkey")[0] ?? "",
@@ -124,5 +124,26 @@ await describeWithServer("postgres", "the example for a column", () => {
       await client.end();
       await server.stop();
     }
+  });
+});
+
+await describeWithServer("postgres", "the steps at the top of the page", () => {
+  test("add up concurrent deposits, and reject a stale holder", async ({ onTestFinished }) => {
+    const server = await startPostgres();
+    onTestFinished(() => server.stop());
+    const client = new pg.Client(server.url);
+    await client.connect();
+    onTestFinished(() => client.end());
+    const [table = "", program = ""] = blocksOf("Step by step");
+    await client.query(`${table} CREATE TABLE accounts (id text PRIMARY KEY, balance bigint)`);
+    await client.query("INSERT INTO accounts VALUES ('7', 100)");
+    await project.write("steps.mjs", program);
+    const env = { DATABASE_URL: server.url, QUORUM_LOCK_BACKENDS: server.url };
+    const deposit = (): Promise<string> => project.run(process.execPath, ["steps.mjs"], env);
+
+    expect((await Promise.all([deposit(), deposit()])).sort()).toEqual(["120\n", "140\n"]);
+    await client.query("UPDATE quorum_lock_marks SET token = token + 1e12");
+    await expect(deposit()).rejects.toThrow("STALE_TOKEN");
+    expect((await client.query("SELECT balance FROM accounts")).rows).toEqual([{ balance: "140" }]);
   });
 });
