@@ -4,10 +4,11 @@
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
+import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
 import type { Kit } from "../../tools/kit.ts";
-import { describeWithServer, isNightly } from "../../tools/servers/needs.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 
@@ -26,7 +27,7 @@ export interface Address {
   readonly connectTimeoutMs?: number | undefined;
 }
 
-/** "deployment": the tests of `deployment.test.ts`, which need to run on only one variant of each kind. */
+/** "deployment": the tests of `deployment.ts`, which need to run on only one variant of each kind. */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export interface Store {
@@ -37,8 +38,8 @@ export interface Store {
   readonly args?: readonly string[];
   /** Default: the `server`, as durable as it can be. */
   readonly start?: () => Promise<Running>;
-  /** "core": the conformance list in `npm test`, the others by day. "conformance by day": the others at night. Default: only at night. */
-  readonly runs?: "core" | "day" | "conformance by day";
+  /** Which lists run in `test:rest`: all, or only "conformance". Default: none. The others run at night. */
+  readonly runs?: "day" | "conformance by day";
   /** Default: all lists. */
   readonly lists?: readonly List[];
   /** Creates a backend with a client that is configured as users would. */
@@ -114,14 +115,27 @@ export async function allStores(): Promise<readonly StoreOfKind[]> {
   return modules.flatMap(({ stores }, i) => stores.map((store) => ({ ...store, kind: kinds[i] ?? "" })));
 }
 
+/** The stores for a list's file in `test/stores`. */
+export async function dayStores(list: List): Promise<readonly StoreOfKind[]> {
+  return (await allStores()).filter((store) => runsByDay(store, list));
+}
+
+/** The other stores, for the list's file in `test/stores/nightly`. */
+export async function nightlyStores(list: List): Promise<readonly StoreOfKind[]> {
+  return (await allStores()).filter((store) => !runsByDay(store, list));
+}
+
+function runsByDay({ runs, server }: Store, list: List): boolean {
+  if (server !== undefined && nightlyServers.has(server)) return false;
+  return runs === "conformance by day" ? list === "conformance" : runs !== undefined;
+}
+
 /** Registers the tests of a list for a store, unless QUORUM_LOCK_KIND names another kind. */
 export async function describeStore(store: StoreOfKind, list: List, define: () => void): Promise<void> {
   if (store.lists?.includes(list) === false) return;
   if ((process.env["QUORUM_LOCK_KIND"] ?? store.kind) !== store.kind) return;
   const title = `${store.kind}: ${list}${store.variant === undefined ? "" : `, ${store.variant}`}`;
-  const runsByDay = store.runs === "conformance by day" ? list === "conformance" : store.runs !== undefined;
-  if (!runsByDay && !isNightly) describe.skip(`${title}: nightly`, define);
-  else if (store.server === undefined) describe(title, define);
+  if (store.server === undefined) describe(title, define);
   else await describeWithServer(store.server, title, define);
 }
 
@@ -131,7 +145,7 @@ export function start(
 ): Promise<Running> {
   if (own !== undefined) return own();
   if (server === undefined) throw new Error("a store without a server needs `start`");
-  return startServer(server, { ...(args.length > 0 && { args }), tables, hasPriority: true });
+  return startServer(server, { ...(args.length > 0 && { args }), tables });
 }
 
 let made = 0;
