@@ -4,7 +4,10 @@
  *
  * Suppose A restarts empty. Any lease that counted A's vote is also on B or on C (`witnessesNeeded`), unless that
  * member has lost it too, in which case its own quarantine outlasts the lease. So A may vote again once the locks
- * that B and C have and A lacks have expired. A lock that an extension has restored on A needs no waiting.
+ * on B and C have expired.
+ *
+ * There is no need to wait for a lock that A has too, but only if it lasts long enough there. If A restarted from a
+ * snapshot, its copy may lack the latest extension. So we extend A's copy first ({@link locksToProlong}).
  */
 
 /** All locks of one backend. */
@@ -21,6 +24,13 @@ export interface Testimony {
   readonly others: readonly (Locks | undefined)[];
   /** See `witnessesNeeded`. */
   readonly needed: number;
+  /** The owners of the locks that the backend has extended as {@link locksToProlong} asked. */
+  readonly prolonged: ReadonlySet<string>;
+}
+
+interface Clocks {
+  readonly driftPpm: number;
+  readonly clockSkewMs: number;
 }
 
 /** During a reconfiguration, a lease may be on fewer members than `witnessesNeeded` assumes. */
@@ -28,27 +38,49 @@ export function mayTestify(isVoter: boolean, pendingStep: string | undefined): b
   return isVoter && pendingStep === undefined;
 }
 
+/**
+ * The TTL that each lock of the quarantined backend needs, by its owner, to block its key for as long as the quarantine
+ * would otherwise have to. Comparing the expiries wouldn't do: they are read at different moments, and even one
+ * extension reaches each server at a different time.
+ */
+export function locksToProlong(
+  { own, others }: Pick<Testimony, "own" | "others">,
+  clocks: Clocks,
+): ReadonlyMap<string, number> {
+  const ttlsMs = new Map<string, number>();
+  if (own === undefined) return ttlsMs;
+
+  for (const owner of own.leftMs.keys()) {
+    const leftMs = Math.max(0, ...others.map((each) => each?.leftMs.get(owner) ?? 0));
+    if (leftMs > 0) ttlsMs.set(owner, Math.min(withMarginsMs(leftMs, clocks), own.quarantineMs));
+  }
+  return ttlsMs;
+}
+
 /** In how many milliseconds the quarantine may end. Infinity if there are too few witnesses. */
-export function earlyEndMs(
-  { own, others, needed }: Testimony,
-  { driftPpm, clockSkewMs }: { readonly driftPpm: number; readonly clockSkewMs: number },
-): number {
+export function earlyEndMs({ own, others, needed, prolonged }: Testimony, clocks: Clocks): number {
   // Any `needed` witnesses cover every lost lease, so take those that allow the earliest end.
-  const waitsMs = others.map((each) => Math.max(longestMs(each, own), each?.quarantineMs ?? 0));
+  const waitsMs = others.map((each) => Math.max(longestMs(each, prolonged), each?.quarantineMs ?? 0));
   const lostMs = waitsMs.sort((a, b) => a - b)[needed - 1] ?? Infinity;
 
   // If the server was reclaimed, a client with a stale list may hold locks there that no other member knows of.
-  const lastMs = Math.max(lostMs, Math.min(...others.map((each) => longestMs(own, each))));
+  const lastMs = Math.max(lostMs, Math.min(...others.map((each) => longestMs(own, each?.leftMs))));
 
-  // Add the same margins as a full quarantine: clock drift, and two clock skews. The skews let every client's clock
-  // pass the tokens that the server has lost, and cover locks whose expiry is judged by another host's clock.
-  const rho = driftPpm / 1e6;
-  return Math.ceil(((lastMs + 2 * clockSkewMs) * (1 + rho)) / (1 - rho)) + 2;
+  return withMarginsMs(lastMs, clocks);
 }
 
-/** The remaining time of the longest lock that `one` has and `other` lacks. Infinity if the locks of `one` are unknown. */
-function longestMs(one: Locks | undefined, other: Locks | undefined): number {
-  if (one === undefined) return Infinity;
-  const lacking = [...one.leftMs].filter(([owner]) => other?.leftMs.has(owner) !== true);
-  return Math.max(0, ...lacking.map(([, leftMs]) => leftMs));
+/**
+ * Adds the same margins as a full quarantine: clock drift, and two clock skews. The skews let every client's clock pass
+ * the tokens that the server has lost, and cover locks whose expiry is judged by another host's clock.
+ */
+function withMarginsMs(ms: number, { driftPpm, clockSkewMs }: Clocks): number {
+  const rho = driftPpm / 1e6;
+  return Math.ceil(((ms + 2 * clockSkewMs) * (1 + rho)) / (1 - rho)) + 2;
+}
+
+/** The remaining time of the longest lock whose owner isn't in `except`. Infinity if the locks are unknown. */
+function longestMs(locks: Locks | undefined, except: { has(owner: string): boolean } | undefined): number {
+  if (locks === undefined) return Infinity;
+  const counted = [...locks.leftMs].filter(([owner]) => except?.has(owner) !== true);
+  return Math.max(0, ...counted.map(([, leftMs]) => leftMs));
 }
