@@ -6,6 +6,8 @@ export interface Edit {
   /** Must occur exactly once. Whitespace, comments and trailing commas are ignored. */
   readonly find: string;
   readonly put: string;
+  /** For code inside string literals, such as Lua: `find` is matched verbatim, and must occur this many times. */
+  readonly inStrings?: number;
 }
 
 interface Token {
@@ -19,7 +21,13 @@ const COMMENT = /^\/[/*]/;
 const CLOSING_BRACKET = /^[)\]}]$/;
 
 /** Returns the edited source. Throws unless the edit matches exactly once, so that no bug silently tests nothing. */
-export function applyEdit(source: string, { file, find, put }: Edit): string {
+export function applyEdit(source: string, { file, find, put, inStrings }: Edit): string {
+  if (inStrings !== undefined) {
+    const parts = source.split(find);
+    if (parts.length - 1 === inStrings) return parts.join(put);
+    throw new Error(`${file}.ts contains ${JSON.stringify(find)} ${parts.length - 1} times instead of ${inStrings}`);
+  }
+
   const tokens = tokenize(source);
   const wanted = tokenize(find);
 

@@ -16,6 +16,12 @@ describe("an edit", () => {
     expect(() => applyEdit("overdue > 0", { ...edit, find: "due > 0" })).toThrow("0 times");
   });
 
+  it("can match inside string literals, as often as it says", () => {
+    const inLua = { file: "example", find: "if isDue then", put: "if true then", inStrings: 1 };
+    expect(applyEdit('"if isDue then start() end"', inLua)).toBe('"if true then start() end"');
+    expect(() => applyEdit(inLua.find.repeat(2), inLua)).toThrow("2 times");
+  });
+
   it("must not be ambiguous", () => {
     expect(() => applyEdit(edit.find.repeat(2), edit)).toThrow("2 times");
   });
