@@ -30,7 +30,8 @@ const PATTERNS = {
   volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
   weather: /^test\/stores\/nightly\/slow-commits\./,
-  adapters: /^test\/stores\/nightly\/(?!deployment|examples|recipes|waiting)/,
+  adapters:
+    /^test\/stores\/(consul|dynamodb|etcd|memcached|mongodb|mysql|zookeeper|nightly)\/(?!deployment|examples|recipes|waiting)/,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
   clusters: /^test\/chaos\/clusters\//,

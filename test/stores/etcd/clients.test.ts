@@ -1,0 +1,87 @@
+/** Clients that users pass, and clusters. */
+import { expect } from "vitest";
+import { etcd } from "../../../src/backends/etcd.js";
+import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { keysOf, leasesOf, test, TTL_MS } from "./kit.ts";
+
+const MORE = { ttlMs: TTL_MS };
+const SHORT = { ttlMs: 5_000, maxValidityMs: 6_000, clockSkewMs: 500, waitMs: 20_000 };
+
+await describeWithServer("etcd-3.5", "a client of the user's own", () => {
+  test("a stock client works beside the backend, and is neither closed nor changed", async ({
+    server,
+    client,
+    locker,
+  }) => {
+    const running = await server("etcd-3.5");
+    const own = client(running);
+    const before = JSON.stringify(Reflect.get(own, "options"));
+    await own.put("theirs").value("before");
+    const [first, second] = [0, 1].map(() => locker({ ...SHORT, backends: [etcd(own)] }));
+    const [lease] = await Promise.all([
+      first?.acquire("k"),
+      ...Array.from({ length: 50 }, (_, i) => own.put(`theirs/${i}`).value(String(i))),
+    ]);
+    await lease?.release();
+    await first?.close();
+    const again = await second?.acquire("k");
+    expect(again?.token).toBeGreaterThan(lease?.token ?? 0n);
+    await again?.release();
+    await second?.close();
+    expect(await own.get("theirs").string()).toBe("before");
+    expect((await own.getAll().prefix("theirs/").keys()).length).toBe(50);
+    expect(JSON.stringify(Reflect.get(own, "options"))).toBe(before);
+  });
+
+  test("all lockers share one connection, which is closed with the last of them", async ({
+    server,
+    proxyTo,
+    client,
+    session,
+  }) => {
+    const proxy = await proxyTo(await server("etcd-3.5"));
+    const own = client(proxy);
+    const sessions = [0, 1].map(() => session(etcd(own)));
+    for (const each of sessions) await putInService(each);
+    const before = proxy.connections;
+    for (const each of sessions) await each.status();
+    expect(proxy.connections).toBe(before);
+    await sessions[0]?.close();
+    await grant(sessions[1] ?? never(), "k", MORE);
+    await sessions[1]?.close();
+    await eventually("closed", async () => proxy.connections === 0);
+  });
+
+  test("many counters share one lease, and so do locks that are taken together", async ({
+    server,
+    inService,
+  }) => {
+    const running = await server("etcd-3.5");
+    const session = await inService(running);
+    await Promise.all(Array.from({ length: 100 }, (_, i) => grant(session, `k${i}`, MORE)));
+    // One for the counters, one for the first lock, and one for the other locks.
+    expect(await leasesOf(running)).toBe(3);
+    await Promise.all(Array.from({ length: 99 }, (_, i) => session.release(`k${i}`, ALICE)));
+    expect(await keysOf(running, "ql/l/")).toEqual(["ql/l/k99"]);
+    expect((await keysOf(running, "ql/f/")).length).toBe(100);
+  });
+
+  test("repeated attempts at a held key make no leases", async ({ server, inService }) => {
+    const running = await server("etcd-3.5");
+    const session = await inService(running);
+    await grant(session, "k", MORE);
+    expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("held");
+    const before = await leasesOf(running);
+    for (let i = 0; i < 20; i++) {
+      expect((await acquire(session, "k", { ...MORE, owner: BOB })).kind).toBe("held");
+    }
+    expect(await leasesOf(running)).toBe(before);
+    await session.release("k", ALICE);
+    await grant(session, "k", { ...MORE, owner: BOB });
+  });
+});
+
+function never(): never {
+  throw new Error("no session");
+}

@@ -1,0 +1,143 @@
+/** Faults between a locker and MongoDB. Each gives a coded error in time that names backend and cause. */
+import { expect } from "vitest";
+import { mongodb } from "../../../src/backends/mongodb.js";
+import { faultOf, notConnected } from "../../../src/backends/mongodb/faults.js";
+import { describeError } from "../../../src/errors/format.js";
+import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { backendOn, recordingClient, test } from "./kit.ts";
+
+await describeWithServer("mongodb-8", "the caller's client", () => {
+  test("works with any settings, and is neither closed nor listened to", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const theirs = client(place, {
+      promoteValues: false,
+      promoteLongs: false,
+      raw: true,
+      ignoreUndefined: false,
+      writeConcern: { w: 0 },
+      readPreference: "secondary",
+      readConcern: { level: "local" },
+      retryWrites: true,
+      maxPoolSize: 3,
+    });
+    const names = ["commandStarted", "close", "error", "serverDescriptionChanged"] as const;
+    const listeners = (): readonly number[] => names.map((name) => theirs.listenerCount(name));
+    const before = listeners();
+    const backend = backendOn(theirs, place);
+    const one = session(backend);
+    const two = session(backend);
+    await putInService(one);
+    const fence = await grant(one, "k");
+    expect(await one.inspect("k")).toMatchObject({ lock: { owner: ALICE, fence } });
+    const app = theirs.db(place.database).collection<{ _id: number }>("app");
+    const inserts = Array.from({ length: 20 }, (_, i) =>
+      app.insertOne({ _id: i }, { writeConcern: { w: 1 } }),
+    );
+    const grants = await Promise.all(
+      Array.from({ length: 20 }, (_, i) => acquire(i % 2 === 0 ? one : two, `k${i}`, { ttlMs: 60_000 })),
+    );
+    await Promise.all(inserts);
+    expect(new Set(grants.map(({ kind }) => kind))).toEqual(new Set(["granted"]));
+    expect(await one.list({ prefix: "k1", cursor: undefined, pageSize: 50 })).toMatchObject({
+      keys: ["k1", "k10", "k11", "k12", "k13", "k14", "k15", "k16", "k17", "k18", "k19"],
+    });
+    await one.close();
+    await grant(two, "still");
+    await two.close();
+    await expectFault(acquire(two, "k"), "BACKEND_NOT_CONNECTED", /closed/);
+    expect(listeners()).toEqual(before);
+    expect(await app.countDocuments({}, { promoteValues: true, raw: false })).toBe(20);
+  });
+
+  test("sends the adapter's read and write concerns whatever its settings are", async ({
+    place,
+    session,
+  }) => {
+    const sent: Readonly<Record<string, unknown>>[] = [];
+    const settings = { writeConcern: { w: 0 }, readConcern: { level: "local" } } as const;
+    const theirs = recordingClient(place, settings, ({ command }) => sent.push(command));
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    await grant(opened, "k");
+    await opened.release("k", ALICE);
+    const release = sent.at(-1);
+    await opened.list({ prefix: "", cursor: undefined, pageSize: 9 });
+    await opened.quarantine();
+    const of = (...names: readonly string[]): readonly Readonly<Record<string, unknown>>[] =>
+      sent.filter((command) => names.some((name) => name in command));
+    expect(of("insert", "update").length).toBeGreaterThanOrEqual(5);
+    for (const command of of("insert", "update")) {
+      // This server is standalone. For a replica set, see failover.test.ts.
+      expect(command["writeConcern"]).toEqual({ w: 1, j: command !== release });
+    }
+    expect(of("aggregate").length).toBeGreaterThanOrEqual(5);
+    // Only the read of the acquire may see writes that aren't replicated yet.
+    const levels = of("aggregate").map((command) => (command["readConcern"] as { level: string }).level);
+    expect(levels.filter((level) => level !== "majority")).toEqual(["local"]);
+  });
+
+  test("the health check describes the server and changes nothing", async ({ place, client, session }) => {
+    const opened = session(backendOn(client(place), place));
+    const { server, wallMs, findings } = await opened.checkHealth();
+    expect(server).toMatch(/^MongoDB \d+\./);
+    expect(Math.abs((wallMs ?? 0) - Date.now())).toBeLessThan(5_000);
+    expect(findings.map(({ topic, level }) => `${topic}: ${level}`)).toEqual(["version: good", "role: good"]);
+    expect(await client(place).db(place.database).listCollections().toArray()).toEqual([]);
+  });
+});
+
+await describeWithServer("mongodb-8", "errors of the driver and the server", () => {
+  test("a wrong password is reported, not the broken connection that follows it", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const theirs = client(place, { auth: { username: "nobody", password: "wrong" } });
+    await expectFault(acquire(session(mongodb(theirs)), "k"), "BACKEND_AUTH", /Authentication failed/);
+  });
+
+  test.for([
+    [18, "Authentication failed.", "wrong username or password (Authentication failed.)"],
+    [
+      13,
+      'not authorized on app to execute command { aggregate: "locks", pipeline: [] }',
+      "(not authorized on app to execute command aggregate)",
+    ],
+  ] as const)("error %i stays readable in a warning", ([code, message, text]) => {
+    const error = Object.assign(new Error(message), { code });
+    for (const convert of [faultOf, notConnected])
+      expect(describeError(convert("b", error).message)).toContain(text);
+  });
+
+  test.for([
+    [{ name: "MongoServerError", code: 18, message: "Authentication failed." }, "BACKEND_AUTH", "none"],
+    [{ name: "MongoServerError", code: 13, message: "not authorized" }, "BACKEND_NO_PERMISSION", "none"],
+    [{ name: "MongoServerError", code: 8000, message: "bad auth : failed" }, "BACKEND_AUTH", "none"],
+    [
+      { name: "MongoServerError", code: 8000, message: "user is not allowed to do action [insert]" },
+      "BACKEND_NO_PERMISSION",
+      "none",
+    ],
+    [
+      { name: "MongoServerError", code: 8000, message: "you are over your space quota" },
+      "BACKEND_OUT_OF_MEMORY",
+      "unknown",
+    ],
+    [{ name: "MongoServerError", code: 8000, message: "not supported" }, "BACKEND_REFUSED", "unknown"],
+    [{ name: "MongoServerError", code: 10_107, message: "not primary" }, "BACKEND_READONLY", "none"],
+    [{ name: "MongoServerError", code: 189, message: "stepped down" }, "BACKEND_REFUSED", "unknown"],
+    [{ name: "MongoWriteConcernError", code: 64, message: "waiting" }, "BACKEND_TIMEOUT", "unknown"],
+    [{ name: "MongoNetworkError", message: "reset" }, "BACKEND_DISCONNECTED", "unknown"],
+    [{ name: "MongoNetworkTimeoutError", message: "late" }, "BACKEND_DISCONNECTED", "unknown"],
+    [{ name: "MongoServerSelectionError", message: "none" }, "BACKEND_NOT_CONNECTED", "none"],
+    [{ name: "MongoServerSelectionError", cause: { code: 18 }, message: "none" }, "BACKEND_AUTH", "none"],
+    [{ name: "TypeError", message: "x" }, "BACKEND_REFUSED", "unknown"],
+  ] as const)("%o is %s", ([{ name, message, ...fields }, code, effect]) => {
+    const error = Object.assign(new Error(message), { name, ...fields });
+    expect(faultOf("b", error)).toMatchObject({ code, effect, backend: "b", cause: error });
+  });
+});

@@ -1,0 +1,111 @@
+/** A MongoDB without a replica set. */
+import { expect } from "vitest";
+import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
+import { EMPTY_RECORD } from "../../../../src/protocol/lock-record.js";
+import { mongodb } from "../../../../src/backends/mongodb.js";
+import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../../tools/kit.ts";
+import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
+import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { Replica } from "../../../../src/jobs/records/replica.js";
+import { backendOn, test, type Document } from "../kit.ts";
+
+/** The server also refuses to say what it is working on, so that the stalled writes are abandoned. */
+async function stallJournal(server: { readonly url: string }): Promise<void> {
+  const data = { failCommands: ["currentOp"], errorCode: 13 };
+  await adminCommand(server, { configureFailPoint: "failCommand", mode: "alwaysOn", data });
+  await adminCommand(server, { configureFailPoint: "pauseJournalFlusherBeforeFlush", mode: "alwaysOn" });
+}
+
+await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
+  test("confirms nothing while its journal is stalled, not even to a retry that finds its own write", async ({
+    mongoServer,
+    client,
+    session,
+  }) => {
+    const server = await mongoServer("mongodb-8", { args: ["--setParameter", "enableTestCommands=1"] });
+    const opened = session(mongodb(client(server)));
+    await putInService(opened);
+    await grant(opened, "k");
+    await opened.release("k", ALICE);
+
+    await stallJournal(server);
+
+    const record = { ...NO_JOB, claim: { scheduledMs: 1_000, revision: 1 } };
+    const claim = (): Promise<unknown> =>
+      new Replica(opened).merge("job", { record, claimAgeMs: 0, mustWrite: true });
+    for (const request of [
+      () => acquire(opened, "k", { ttlMs: 60_000 }),
+      () => opened.raiseCounter("other", 7n),
+      claim,
+    ]) {
+      await expectFault(request(), "BACKEND_TIMEOUT");
+      await expectFault(request(), "BACKEND_TIMEOUT");
+    }
+    expect((await opened.inspect("k")).lock?.owner, "the write is visible, but not on disk").toBe(ALICE);
+  });
+
+  test("releases without waiting for its journal, but waits for it with a long lock or a forced release", async ({
+    mongoServer,
+    client,
+    session,
+  }) => {
+    const server = await mongoServer("mongodb-8", { args: ["--setParameter", "enableTestCommands=1"] });
+    const opened = session(mongodb(client(server)));
+    await putInService(opened);
+    await Promise.all(["a", "b", "c", "forced"].map((key) => grant(opened, key)));
+    const long = ALICE.replace(/^\w+/, "$&~120000");
+    await grant(opened, "long", { owner: long, ttlMs: 120_000 });
+
+    await stallJournal(server);
+
+    expect(await opened.release("a", ALICE)).toBe("released");
+    expect(await Promise.all(["b", "c"].map((key) => opened.release(key, ALICE)))).toEqual([
+      "released",
+      "released",
+    ]);
+    await expectFault(opened.release("long", long), "BACKEND_TIMEOUT");
+    await expectFault(opened.forceRelease("forced"), "BACKEND_TIMEOUT");
+  });
+
+  test("gives a full batch longer than a single write before it abandons the connection", async ({
+    mongoServer,
+    client,
+    session,
+    after,
+  }) => {
+    const server = await mongoServer("mongodb-8", { args: ["--setParameter", "enableTestCommands=1"] });
+    const backend = mongodb(client(server));
+    await putInService(session(backend));
+    const store = backend.open(DEPLOYMENT);
+    after(() => store.close());
+    const seen = await store.read(undefined, { mayLockForMs: undefined });
+    const swapMany = store.batches?.swapMany ?? expect.fail("no batches");
+    const condition = { seen, underMetadata: true };
+    const swaps = Array.from({ length: 64 }, (_, n) => ({ key: `k${n}`, next: EMPTY_RECORD, condition }));
+    await adminCommand(server, {
+      configureFailPoint: "failCommand",
+      mode: "alwaysOn",
+      data: { failCommands: ["update"], blockConnection: true, blockTimeMS: 60_000 },
+    });
+
+    const sentAt = performance.now();
+    await expectFault(swapMany(swaps), "BACKEND_TIMEOUT");
+    expect(performance.now() - sentAt).toBeGreaterThan(4_000);
+  });
+
+  test("gives every record a new generation in a quarantine, across pages", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const theirs = client(place);
+    const locks = theirs.db(place.database).collection<Document>("locks");
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    await locks.insertMany(Array.from({ length: 2_500 }, (_, n) => ({ _id: `order-${n}` })));
+
+    await opened.quarantine();
+
+    expect(await locks.countDocuments({ g: { $exists: true } })).toBe(2_500);
+  });
+});

@@ -1,0 +1,92 @@
+/** A data loss between a request's read and its write, and the stored data. */
+import { expect, onTestFinished, vi } from "vitest";
+import { ZooKeeperStore } from "../../../src/backends/zookeeper/store.ts";
+import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.ts";
+
+await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
+  test("foreign values are refused and not changed", async ({ place, session, witness }) => {
+    const client = await witness(place);
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    await grant(opened, "k");
+    const [path = ""] = await recordsOf(client, place.prefix);
+    await write(client, path, "foreign data");
+    await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
+    await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
+    expect(await textOf(client, path)).toBe("foreign data");
+    expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
+    const [seal = ""] = await childrenOf(client, `/${place.prefix}/meta`);
+    await removeAll(client, `/${place.prefix}/meta/${seal}`);
+    await expectFault(acquire(opened, "other"), "BACKEND_METADATA_MISMATCH", /is corrupt.*is missing/);
+    await write(client, `/${place.prefix}/meta`, "foreign data");
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format/);
+    expect(await textOf(client, `/${place.prefix}/meta`)).toBe("foreign data");
+  });
+
+  test("a release leaves the next holder's lock alone after the znode was deleted manually", async ({
+    place,
+    session,
+    witness,
+  }) => {
+    const client = await witness(place);
+    const [first, second] = [session(backendOn(place)), session(backendOn(place))];
+    await putInService(first);
+    await grant(first, "k");
+    const [path = ""] = await recordsOf(client, place.prefix);
+    await removeAll(client, path);
+    await grant(second, "k", { owner: BOB });
+
+    expect(await first.release("k", ALICE)).toBe("not-owner");
+    expect((await second.inspect("k")).lock?.owner).toBe(BOB);
+  });
+
+  test("a delayed acquire conflicts if the free record was purged and has reached the same version again", async ({
+    place,
+    session,
+    witness,
+  }) => {
+    const client = await witness(place);
+    const [first, second] = [session(backendOn(place)), session(backendOn(place))];
+    await putInService(first);
+    await grant(first, "k");
+    await first.release("k", ALICE);
+    const [path = ""] = await recordsOf(client, place.prefix);
+
+    // Alice has read the free record as version 2. Before she writes, Bob brings a new znode to the same version.
+    const swap = vi.spyOn(ZooKeeperStore.prototype, "swap");
+    onTestFinished(() => swap.mockRestore());
+    swap.mockImplementationOnce(async function (this: ZooKeeperStore, ...write) {
+      await removeAll(client, path);
+      await grant(second, "k", { owner: BOB });
+      await second.release("k", BOB);
+      const outcome = await this.swap(...write);
+      expect(outcome).toBe("conflict");
+      return outcome;
+    });
+
+    await grant(first, "k");
+    expect(swap.mock.calls.length).toBeGreaterThan(3);
+  });
+
+  test("a lock whose seal was deleted manually can be released", async ({ place, session, witness }) => {
+    const client = await witness(place);
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    await grant(opened, "k");
+    const [path = ""] = await recordsOf(client, place.prefix);
+    const [seal = expect.fail("no seal")] = await childrenOf(client, path);
+    await removeAll(client, `${path}/${seal}`);
+
+    expect(await opened.release("k", ALICE)).toBe("released");
+    expect((await opened.inspect("k")).lock).toBeUndefined();
+    expect(await childrenOf(client, path)).toHaveLength(1);
+  });
+});
+
+function write(client: UsersClient, path: string, text: string): Promise<void> {
+  return new Promise((resolve) => {
+    client.setData(path, Buffer.from(text), -1, () => resolve());
+  });
+}
