@@ -1,6 +1,6 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
-import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { ask, backendOn, keysOn, test } from "./kit.ts";
 
@@ -23,6 +23,25 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     const foreign = session(backendOn(place, { prefix: "other" }));
     await expectFault(foreign.status(), "BACKEND_METADATA_MISMATCH");
     expect((await ask(place, "GET", "/v1/kv/other/meta?raw")).text).toBe("foreign data");
+  });
+
+  test("a job record that has its old index again after a data loss isn't replaced", async ({
+    place,
+    session,
+    after,
+  }) => {
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    const store = backendOn(place).open(DEPLOYMENT);
+    after(() => store.close());
+    const read = () => store.readJob("report", { mayLockForMs: undefined });
+    const { metadata } = await read();
+
+    await opened.quarantine();
+    await store.swapJob("report", "rival", await read());
+
+    // Consul's own writes take indexes too, so no test can make one repeat. This read has the result.
+    expect(await store.swapJob("report", "stale", { ...(await read()), metadata })).toBe("conflict");
   });
 
   test("keys of the application are neither read nor changed", async ({ place, session }) => {

@@ -39,4 +39,20 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     expect(stored?.retainUntil?.getTime()).toBeGreaterThanOrEqual(beforeMs + 60_000 - 1_000);
     expect(await locks.findOne({ _id: { ql: "meta" } })).not.toHaveProperty("retainUntil");
   });
+
+  test("gives every record a new generation in a quarantine, across pages", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const theirs = client(place);
+    const locks = theirs.db(place.database).collection<Document>("locks");
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    await locks.insertMany(Array.from({ length: 2_500 }, (_, n) => ({ _id: `order-${n}` })));
+
+    await opened.quarantine();
+
+    expect(await locks.countDocuments({ g: { $exists: true } })).toBe(2_500);
+  });
 });

@@ -71,7 +71,7 @@ await describeWithServer("mongodb-8", "the caller's client", () => {
       sent.filter((command) => names.some((name) => name in command));
     expect(of("insert", "update").length).toBeGreaterThanOrEqual(5);
     for (const command of of("insert", "update")) {
-      // This server is standalone. For a replica set, see failover.test.ts.
+      // This server is standalone. For a replica set, see replication.test.ts.
       expect(command["writeConcern"]).toEqual({ w: 1, j: command !== release });
     }
     expect(of("aggregate").length).toBeGreaterThanOrEqual(5);

@@ -5,7 +5,18 @@ import { redis } from "../../../src/backends/redis.js";
 import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { acquire, ALICE, BOB, eventually, expectFault, grant, putInService, test } from "../../tools/kit.ts";
+import {
+  acquire,
+  ALICE,
+  BOB,
+  DEPLOYMENT,
+  eventually,
+  expectFault,
+  grant,
+  proposal,
+  putInService,
+  test,
+} from "../../tools/kit.ts";
 
 export async function describeDataLoss(name: ServerName): Promise<void> {
   await describeWithServer(name, "a single server that loses data", (serverName) => {
@@ -79,6 +90,31 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       await redisServer.restart({ empty: false });
       await eventually("it answers", () => session.inspect("k"));
       expect((await acquire(session, "free", { owner: BOB })).kind).toBe("quarantined");
+    });
+
+    test.concurrent("has no fast path after a restart with its data, until its metadata record is replaced", async ({
+      server,
+      client,
+      inService,
+      after,
+    }) => {
+      const redisServer = await server({ server: serverName, appendOnly: "always" });
+      // A session would replace the record as soon as it has reconnected.
+      await (await inService(redisServer)).close();
+      const store = redis(client(redisServer)).open(DEPLOYMENT);
+      after(() => store.close());
+      const read = () => store.read(undefined, { mayLockForMs: undefined });
+      const metadata = (await read()).metadata?.value ?? "";
+      const lock = async (key: string) =>
+        (await store.fast?.acquire({ key, owner: ALICE, ttlMs: 1_000, proposal: proposal() }, metadata))
+          ?.kind;
+      expect(await lock("before")).toBe("granted");
+
+      await redisServer.restart({ empty: false });
+      await eventually("it answers", read);
+
+      // One request per second checks the incarnation in any case, so it takes two to show that the path is closed.
+      expect([await lock("a"), await lock("b")]).toEqual([undefined, undefined]);
     });
 
     test.concurrent("is quarantined after a failover, and again after the failback", async ({

@@ -52,6 +52,16 @@ export async function describeRefusals(name: ServerName): Promise<void> {
       expect(await master.cli("EXISTS", "{durable:held}:l")).toBe(1);
     });
 
+    test("even a read once it has been demoted, since a replica may lag behind", async ({
+      server,
+      inService,
+    }) => {
+      const demoted = await server({ server: serverName });
+      const session = await inService(demoted, { durable: true });
+      await demoted.cli("REPLICAOF", "127.0.0.1", 1);
+      await expectFault(session.status(), "BACKEND_READONLY");
+    });
+
     test("an acquire when it is out of memory, but no release and extend", async ({ server, inService }) => {
       const redisServer = await server({ server: serverName });
       const session = await inService(redisServer);

@@ -7,7 +7,7 @@ import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "..
 import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { Replica } from "../../../../src/jobs/records/replica.js";
-import { backendOn, test, type Document } from "../kit.ts";
+import { test } from "../kit.ts";
 
 /** The server also refuses to say what it is working on, so that the stalled writes are abandoned. */
 async function stallJournal(server: { readonly url: string }): Promise<void> {
@@ -91,21 +91,5 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
     const sentAt = performance.now();
     await expectFault(swapMany(swaps), "BACKEND_TIMEOUT");
     expect(performance.now() - sentAt).toBeGreaterThan(4_000);
-  });
-
-  test("gives every record a new generation in a quarantine, across pages", async ({
-    place,
-    client,
-    session,
-  }) => {
-    const theirs = client(place);
-    const locks = theirs.db(place.database).collection<Document>("locks");
-    const opened = session(backendOn(theirs, place));
-    await putInService(opened);
-    await locks.insertMany(Array.from({ length: 2_500 }, (_, n) => ({ _id: `order-${n}` })));
-
-    await opened.quarantine();
-
-    expect(await locks.countDocuments({ g: { $exists: true } })).toBe(2_500);
   });
 });

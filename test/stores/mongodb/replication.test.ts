@@ -1,0 +1,74 @@
+/** A failover rolls back whatever only the primary has, so nothing may depend on that. */
+import { MongoClient } from "mongodb";
+import { afterAll, beforeAll, expect } from "vitest";
+import { mongodb } from "../../../src/backends/mongodb.js";
+import { acquire, DEPLOYMENT, eventually, putInService, timed } from "../../tools/kit.ts";
+import { adminCommand, startReplicaSet, type ReplicaSet } from "../../tools/servers/mongodb-replica-set.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { test } from "./kit.ts";
+
+const PRIMARY_ONLY = { writeConcern: { w: 1, j: true } } as const;
+
+await describeWithServer("mongodb-8", "a primary whose secondary has stopped replicating", () => {
+  let set: ReplicaSet;
+  let theirs: MongoClient;
+  beforeAll(async () => {
+    set = await startReplicaSet(
+      "mongodb-8",
+      [{}, { priority: 0 }],
+      ["--setParameter", "enableTestCommands=1"],
+    );
+    theirs = new MongoClient(set.url);
+  });
+  afterAll(async () => {
+    await theirs?.close();
+    await set?.stop();
+  });
+
+  const locksIn = (database: string) =>
+    theirs.db(database).collection<{ _id: string | { job: string } | { ql: string } }>("locks");
+  const setStopped = (mode: "alwaysOn" | "off"): Promise<unknown> =>
+    adminCommand(set.members[1] ?? expect.fail("no secondary"), {
+      configureFailPoint: "stopReplProducer",
+      mode,
+    });
+
+  test("grants no lock", async ({ session, after }) => {
+    const opened = session(mongodb(theirs, { database: "grants" }));
+    await putInService(opened);
+    await setStopped("alwaysOn");
+    after(() => setStopped("off"));
+
+    let kind: string | undefined;
+    const acquiring = timed(acquire(opened, "k").then((reply) => (kind = reply.kind)));
+    await eventually(
+      "the primary has it",
+      async () => (await locksIn("grants").findOne({ _id: "k" })) !== null,
+    );
+    // By the end of this write, the journal has the lock too.
+    await locksIn("grants").insertOne({ _id: "later" }, PRIMARY_ONLY);
+    await locksIn("grants").findOne({ _id: "later" });
+    expect(kind).toBeUndefined();
+
+    await setStopped("off");
+    await acquiring;
+  });
+
+  test("shows neither a job record nor a metadata record that only it has", async ({ session, after }) => {
+    const backend = mongodb(theirs, { database: "reads" });
+    await putInService(session(backend));
+    const store = backend.open(DEPLOYMENT);
+    after(() => store.close());
+    const { metadata } = await store.read("k", { mayLockForMs: 1_000 });
+    await setStopped("alwaysOn");
+    after(() => setStopped("off"));
+
+    const change = { $set: { v: "unreplicated", text: "unreplicated" } };
+    for (const _id of [{ job: "report" }, { ql: "meta" }]) {
+      await locksIn("reads").updateOne({ _id }, change, { ...PRIMARY_ONLY, upsert: true });
+    }
+
+    expect((await store.readJob("report", { mayLockForMs: undefined })).job).toBeUndefined();
+    expect((await store.read("k", { mayLockForMs: 1_000 })).metadata).toEqual(metadata);
+  });
+});

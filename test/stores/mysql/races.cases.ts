@@ -1,0 +1,74 @@
+/** What may happen between a read and the write that is based on it, other than in `../every/conditions.ts`. */
+import { expect } from "vitest";
+import { mysql } from "../../../src/backends/mysql.js";
+import { purge } from "../../../src/backends/mysql/statements.js";
+import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
+import { ALICE, DEPLOYMENT, grant, placeOn } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
+import { test as plainTest } from "./kit.ts";
+
+export async function describeRaces(product: MysqlServerName): Promise<void> {
+  await describeWithServer(product, "between a read and its write", () => {
+    const test = plainTest.extend<{ readonly place: { readonly url: string; readonly table: string } }>({
+      place: placeOn(
+        () => startMysql(product),
+        (port, n) => ({ url: `mysql://test@127.0.0.1:${port}/test`, table: `place${n}` }),
+      ),
+    });
+
+    // `read_only` doesn't stop this user, who may do everything.
+    test.for([
+      ["an insert", ["new"]],
+      ["an update", ["a"]],
+      ["a batch of inserts", ["new", "newer"]],
+      ["a batch of updates", ["a", "b"]],
+    ] as const)("a demotion stops %s", async ([, keys], { place, pool, ready, after }) => {
+      const { table } = place;
+      const [admin, session] = [pool(place), await ready(place, { table })];
+      for (const key of ["a", "b"]) await grant(session, key);
+      const store = mysql(admin, { table }).open(DEPLOYMENT);
+      after(() => store.close());
+      const { readMany, swapMany = expect.fail("no batches") } = store.batches ?? expect.fail("no batches");
+      const swaps = (await readMany(keys, { mayLockForMs: undefined })).map((seen, i) => ({
+        key: keys[i] ?? "",
+        next: EMPTY_RECORD,
+        condition: { seen, underMetadata: true },
+      }));
+      const [before] = await admin.query(`SELECT * FROM ${table}`);
+
+      await admin.query("SET GLOBAL read_only = 1");
+      after(() => admin.query("SET GLOBAL read_only = 0"));
+      const { key, next, condition } = swaps[0] ?? expect.fail("no swap");
+      const outcomes = swaps.length > 1 ? await swapMany(swaps) : [await store.swap(key, next, condition)];
+
+      expect(outcomes).toEqual(keys.map(() => "conflict"));
+      expect((await admin.query(`SELECT * FROM ${table}`))[0]).toEqual(before);
+    });
+
+    test("a demotion stops a purge", async ({ place, pool, ready, after }) => {
+      const { table } = place;
+      const admin = pool(place);
+      await ready(place, { table });
+      await admin.query(
+        `INSERT INTO ${table} SET k = 'k', counter = 1, expires_at = '2000-01-01', retain_until = '2000-01-01'`,
+      );
+
+      await admin.query("SET GLOBAL read_only = 1");
+      after(() => admin.query("SET GLOBAL read_only = 0"));
+      const { sql, values } = purge(table, [Buffer.from("k")]);
+
+      expect((await admin.query(sql, [...values]))[0]).toMatchObject({ affectedRows: 0 });
+    });
+
+    test("a purge keeps a row that is in use again", async ({ place, pool, ready }) => {
+      const session = await ready(place, { table: place.table });
+      await grant(session, "k");
+
+      const { sql, values } = purge(place.table, [Buffer.from("k")]);
+      await pool(place).query(sql, [...values]);
+
+      expect((await session.inspect("k")).lock?.owner).toBe(ALICE);
+    });
+  });
+}
