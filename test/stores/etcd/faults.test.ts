@@ -3,73 +3,14 @@ import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import type { BackendErrorCode } from "../../../src/errors/errors.js";
-import {
-  acquire,
-  ALICE,
-  eventualFault,
-  eventually,
-  expectFault,
-  grant,
-  putInService,
-} from "../../tools/kit.ts";
+import { acquire, ALICE, eventualFault, eventually, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
-import { ETCDS, looking, test, TTL_MS } from "./kit.ts";
+import { describeFaults } from "./faults.cases.ts";
+import { looking, test, TTL_MS } from "./kit.ts";
+
 const MORE = { ttlMs: TTL_MS };
 
-for (const name of ETCDS) {
-  await describeWithServer(name, "an etcd that hangs or dies", () => {
-    test("a full etcd releases locks but grants none, and the health check says why", async ({
-      server,
-      inService,
-      client,
-      session: openSession,
-      after,
-    }) => {
-      const running = await server(name, { args: ["--quota-backend-bytes", String(200_000)] });
-      const session = await inService(running);
-      await grant(session, "k", MORE);
-      await grant(session, "kept", MORE);
-      const filler = looking(running);
-      after(() => filler.close());
-      await eventually("the quota is used up", async () =>
-        filler
-          .put("filler")
-          .value("x".repeat(30_000))
-          .then(
-            () => false,
-            (error: Error) => error.message.includes("space exceeded"),
-          ),
-      );
-      await expectFault(
-        acquire(session, "other", MORE),
-        "BACKEND_OUT_OF_MEMORY",
-        /storage quota is exceeded/,
-      );
-      expect(await session.release("k", ALICE)).toBe("released");
-      expect((await session.inspect("k")).lock).toBeUndefined();
-      const operator = openSession(etcd(client(running)));
-      expect((await operator.inspect("kept")).lock?.owner).toBe(ALICE);
-      expect(await operator.forceRelease("kept")).toBe(true);
-      const { findings } = await session.checkHealth();
-      expect(findings).toContainEqual(
-        expect.objectContaining({
-          level: "problem",
-          topic: "storage",
-          text: expect.stringMatching(/NOSPACE/),
-        }),
-      );
-      // What it advises helps.
-      const admin = looking(running);
-      after(() => admin.close());
-      const { header } = await admin.get("filler").exec();
-      await admin.kv.compact({ revision: header.revision, physical: true });
-      await admin.maintenance.defragment();
-      const { alarms } = await admin.maintenance.alarm({ action: "Get" });
-      for (const raised of alarms) await admin.maintenance.alarm({ action: "Deactivate", ...raised });
-      await grant(session, "other", MORE);
-    });
-  });
-}
+await describeFaults("etcd-3.5");
 
 await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses", () => {
   test("a missing or wrong password and missing permissions have distinct errors, and the documented permissions suffice", async ({

@@ -7,8 +7,6 @@ import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startEtcd, type EtcdName } from "../../tools/servers/start-etcd.ts";
 import type { StartOptions } from "../../tools/servers/start-options.ts";
 
-export const ETCDS: readonly EtcdName[] = ["etcd-3.4", "etcd-3.5"];
-
 /** The tests' locks last 5 s, so that none expires by accident. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 10_000, clockSkewMs: 500 });
 export const TTL_MS = 5_000;

@@ -7,8 +7,6 @@ import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startMemcached, type MemcachedName } from "../../tools/servers/start-memcached.ts";
 import type { StartOptions } from "../../tools/servers/start-options.ts";
 
-export const MEMCACHEDS: readonly MemcachedName[] = ["memcached-1.6.18", "memcached-1.6.38"];
-
 /** The tests' locks last 5 s, so that none expires by accident. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 10_000, clockSkewMs: 500 });
 export const TTL_MS = 5_000;

@@ -1,0 +1,161 @@
+import mysql from "mysql2/promise";
+import callbackMysql from "mysql2";
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { NoTransactionError } from "../../../src/errors/errors.js";
+import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import type { RunningServer } from "../../tools/servers/running-server.ts";
+import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
+import { DATA_TABLES, settled, testSqlGuard } from "./sql.ts";
+
+const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
+/** After a deadlock or a change since the snapshot the transaction has to run again. */
+const RETRYABLE = new Set([1213, 1020]);
+
+export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
+  await describeWithServer(name, "guardMysql", () => {
+    let server: RunningServer;
+    let pool: mysql.Pool;
+    const opened: mysql.Connection[] = [];
+    beforeAll(async () => {
+      server = await startMysql(name, { args: ["--innodb-flush-log-at-trx-commit=2"] });
+      pool = mysql.createPool({ uri: server.url, connectionLimit: 2 });
+      await pool.query(mysqlMarksSchema());
+      for (const sql of DATA_TABLES) await pool.query(sql);
+    });
+    afterEach(async () => {
+      await Promise.all(opened.splice(0).map((connection) => connection.end().catch(() => undefined)));
+    });
+    afterAll(async () => {
+      await pool?.end();
+      await server?.stop();
+    });
+
+    async function connect(options: mysql.ConnectionOptions = {}): Promise<mysql.Connection> {
+      const connection = await mysql.createConnection({ uri: server.url, ...options });
+      connection.on("error", () => undefined);
+      opened.push(connection);
+      return connection;
+    }
+
+    const { markOf } = testSqlGuard<mysql.Connection>({
+      name: "guardMysql",
+      levels: LEVELS,
+      holderWrites: 120,
+      guard: guardMysql,
+      marks: () => mysqlMarks(pool),
+      connect,
+      oddConnections: async () => {
+        const connection = await connect({ charset: "latin1_swedish_ci" });
+        await connection.query("SET SESSION sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'");
+        return [connection];
+      },
+      destroy: (connection) => connection.destroy(),
+      begin: async (connection, level) => {
+        await connection.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
+        await connection.query("START TRANSACTION");
+      },
+      rows: async (sql, connection) => (await (connection ?? pool).query(sql))[0] as { token: string }[],
+      keyIs: (key) => `k = x'${Buffer.from(key).toString("hex")}'`,
+      isRetryable: (error) => RETRYABLE.has(Number(Reflect.get(Object(error), "errno"))),
+      waiting: () => waiting(1),
+      oldSnapshot(level, firstStatement) {
+        // Only this server has innodb_snapshot_isolation on by default. The others lock the newest version of a row.
+        if (name !== "mariadb-11.8") return undefined;
+        const hasSnapshot =
+          level === "SERIALIZABLE" || (level === "REPEATABLE READ" && firstStatement === "read");
+        return hasSnapshot ? "ER_CHECKREAD" : undefined;
+      },
+      firstMarksCollide: true,
+      otherSchema: { table: "locks.my_marks", quoted: "locks.my_marks", create: "CREATE DATABASE locks" },
+    });
+
+    test("refuses outside of a transaction", async () => {
+      const connection = await connect();
+      for (const resource of [connection, pool]) {
+        await expect(guardMysql(resource, { key: "outside", token: 1 })).rejects.toThrow(NoTransactionError);
+      }
+      await connection.query("SET autocommit = 0");
+      await guardMysql(connection, { key: "outside", token: 2 });
+      await connection.query("ROLLBACK");
+      expect(await markOf("outside")).toBe(1);
+    });
+
+    test("refuses outside of a transaction if an ORM hides the server's status", async () => {
+      const connection = await connect();
+      const orm = { query: async (sql: string) => void (await connection.query(sql)) };
+      await expect(guardMysql(orm, { key: "hidden", token: 1 })).rejects.toThrow(NoTransactionError);
+
+      await connection.query("START TRANSACTION");
+      await guardMysql(orm, { key: "hidden", token: 2 });
+      await connection.query("COMMIT");
+      expect(await markOf("hidden")).toBe(2);
+    });
+
+    test("refuses a connection of mysql2 without promises", async () => {
+      const connection = callbackMysql.createConnection(server.url);
+      connection.on("error", () => undefined);
+      const error = await settled(guardMysql(connection as never, { key: "callback", token: 1 }));
+      expect(error).toBeInstanceOf(Error);
+      await new Promise((resolve) => connection.end(resolve));
+    });
+
+    test.runIf(isMariadb(name))(
+      "after a read, snapshot isolation rejects with 1020, and the retry as stale",
+      async () => {
+        const older = await connect();
+        const lease = { key: "snapshot", token: 1 };
+        await mysqlMarks(pool).advance(lease);
+        await older.query("SET SESSION innodb_snapshot_isolation = ON");
+        const afterRead = async (meanwhile?: () => unknown): Promise<unknown> => {
+          await older.query("START TRANSACTION");
+          await older.query("SELECT COUNT(*) FROM quorum_lock_marks");
+          await meanwhile?.();
+          return settled(guardMysql(older, lease).finally(() => older.query("ROLLBACK")));
+        };
+
+        expect(await afterRead(() => mysqlMarks(pool).advance({ ...lease, token: 2 }))).toMatchObject({
+          errno: 1020,
+          message: expect.stringContaining("Record has changed since last read"),
+        });
+        expect(await afterRead()).toMatchObject({ code: "STALE_TOKEN", highest: 2 });
+      },
+    );
+
+    test("a suspended holder blocks newer ones for a bounded time, and is named", async () => {
+      const [suspended, newer] = [await connect(), await connect()];
+      await suspended.query("START TRANSACTION");
+      await guardMysql(suspended, { key: "locked", token: 1 });
+      // MySQL ignores `waitMs`.
+      const ownSeconds = isMariadb(name) ? 50 : 1;
+      await newer.query(`SET SESSION innodb_lock_wait_timeout = ${ownSeconds}`);
+      await newer.query("START TRANSACTION");
+      const guarded = (): Promise<unknown> =>
+        settled(guardMysql(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
+      const connection = `${suspended.threadId}`;
+      const error = await guarded();
+      expect(error).toMatchObject({ code: "GUARD_BLOCKED", connection });
+      expect(String(error)).toContain(`KILL ${connection}`);
+      const [own] = await newer.query("SELECT @@innodb_lock_wait_timeout AS own");
+      expect(own).toEqual([{ own: ownSeconds }]);
+      await newer.query("SET SESSION innodb_lock_wait_timeout = 0");
+      expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED", connection });
+      await suspended.query("ROLLBACK");
+    });
+
+    /** The server updates this table only after 100 ms without a query. */
+    async function waiting(count: number): Promise<void> {
+      await expect
+        .poll(
+          async () => {
+            const [rows] = await pool.query(
+              "SELECT COUNT(*) AS n FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'",
+            );
+            return (rows as { n: number }[])[0]?.n;
+          },
+          { timeout: 5000, interval: 150 },
+        )
+        .toBe(count);
+    }
+  });
+}
