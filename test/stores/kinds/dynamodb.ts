@@ -11,6 +11,7 @@ async function withClient(server: Running, use: (client: ReturnType<typeof clien
 export const stores: readonly Store[] = [
   {
     server: "dynamodb",
+    runs: "conformance by day",
     // It wakes no waiters.
     lists: ["conformance", "faults", "recipes", "example", "deployment"],
     closesAtOnce: false,
