@@ -22,5 +22,5 @@ export function itSurvivesFaults(store: Store): void {
   }
   if (store.only === undefined)
     describe("in the middle of a request,", () => itIsSafeInTheMiddle(test, store));
-  if (store.only !== "the client") describe("a server", () => itSurvivesOutages(test));
+  if (store.only !== "the client") describe("a server", () => itSurvivesOutages(test, store));
 }

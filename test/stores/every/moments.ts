@@ -155,6 +155,31 @@ export function itIsSafeInTheMiddle(test: TestAPI<Kit>, store: Store): void {
     },
   );
 
+  // Not for a grant: Redis decides that in one script, which only looks for evictions once a second.
+  test.skipIf(store.evict === undefined).for(["new", "known"] as const)(
+    "the eviction of a rival's lock stops an extension that would re-create the lock of a %s key",
+    async (which, { running, direct, behindProxy: { proxy, session } }) => {
+      await atEveryMoment({
+        proxy,
+        session,
+        before: async (key) => {
+          await putInService(direct);
+          if (which === "known") await use(direct, key);
+        },
+        ask: (key) => session.extend({ key, owner: ALICE, ttlMs: 1_500, token: proposal(), mayHeal: true }),
+        // No request follows the eviction, so the metadata record stays as it was.
+        meanwhile: async (key) => {
+          await acquire(direct, key, { owner: BOB });
+          await store.evict?.(running, PLACE, key);
+        },
+        check: async ({ kind }, key) => {
+          expect(kind).toBe("quarantined");
+          expect((await direct.inspect(key)).lock).toBeUndefined();
+        },
+      });
+    },
+  );
+
   test.skipIf(wipe === undefined)(
     "a release does not remove a lock that was granted after a wipe",
     async ({ running, direct, behindProxy: { proxy, session } }) => {

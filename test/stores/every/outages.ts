@@ -3,11 +3,12 @@ import { expect, type TestAPI } from "vitest";
 import { acquire, ALICE, BOB, eventually, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
 import { attempt, expectClean, expectWakeUp, freshKey, ready, recovers } from "./kit.ts";
 import { unavailable, type Kit } from "./kit.ts";
+import type { Store } from "./store.ts";
 
 const LONG = { ttlMs: 60_000 };
 const CRASH_ROUNDS = 3;
 
-export function itSurvivesOutages(test: TestAPI<Kit>): void {
+export function itSurvivesOutages(test: TestAPI<Kit>, store: Store): void {
   test("that is paused fails requests in time, and is used again once it resumes", async ({
     running,
     direct: session,
@@ -67,7 +68,7 @@ export function itSurvivesOutages(test: TestAPI<Kit>): void {
     await Promise.all([recovers(session), recovers(fresh)]);
     for (const { key } of lost) expect((await session.inspect(key)).lock).toBeUndefined();
     const status = await session.status();
-    if (!running.keepsData) {
+    if (!running.keepsData || store.distrustsRestarts) {
       expect(status.kind).toBe("quarantined");
       return;
     }

@@ -48,6 +48,12 @@ export interface Store {
   readonly make?: (server: Running, place: string) => Promise<unknown>;
   /** Deletes a namespace and its metadata record. Default: restart the server without its data. */
   readonly wipe?: (server: Running, place: string) => Promise<unknown>;
+  /** True if a restart starts a quarantine although the server has kept its data. */
+  readonly distrustsRestarts?: true;
+  /** Makes the server evict a key's record, but not the metadata record. Missing if the store wouldn't notice that. */
+  readonly evict?: (server: Running, place: string, key: string) => Promise<unknown>;
+  /** Set if a swap compares its server with the origin of the read. */
+  readonly comparesOrigin?: "for locks" | "for jobs too";
   /** False for a store without a clock, which takes proposals as they are. */
   readonly clampsProposals?: boolean;
   /** False if wake-ups can't reach the client. Default: the backend's capability. */
@@ -106,9 +112,21 @@ export interface StoreOfKind extends Store {
   readonly kind: string;
 }
 
+const KINDS_WITH_STORES = KINDS.map(({ kind }) => kind).filter(
+  (kind) => kind !== "noop" && kind !== "memory",
+);
+
 /** All stores, in the order of the docs. */
-export async function allStores(): Promise<readonly StoreOfKind[]> {
-  const kinds = KINDS.map(({ kind }) => kind).filter((kind) => kind !== "noop" && kind !== "memory");
+export function allStores(): Promise<readonly StoreOfKind[]> {
+  return storesOf(KINDS_WITH_STORES);
+}
+
+/** Only those of QUORUM_LOCK_KIND, if that is set. Loading every driver takes seconds. */
+export function chosenStores(): Promise<readonly StoreOfKind[]> {
+  return storesOf(KINDS_WITH_STORES.filter((kind) => (process.env["QUORUM_LOCK_KIND"] ?? kind) === kind));
+}
+
+async function storesOf(kinds: readonly string[]): Promise<readonly StoreOfKind[]> {
   const modules = await Promise.all(
     kinds.map((kind) => import(`../kinds/${kind}.ts`) as Promise<{ readonly stores: readonly Store[] }>),
   );
@@ -117,12 +135,12 @@ export async function allStores(): Promise<readonly StoreOfKind[]> {
 
 /** The stores for a list's file in `test/stores`. */
 export async function dayStores(list: List): Promise<readonly StoreOfKind[]> {
-  return (await allStores()).filter((store) => runsByDay(store, list));
+  return (await chosenStores()).filter((store) => runsByDay(store, list));
 }
 
 /** The other stores, for the list's file in `test/stores/nightly`. */
 export async function nightlyStores(list: List): Promise<readonly StoreOfKind[]> {
-  return (await allStores()).filter((store) => !runsByDay(store, list));
+  return (await chosenStores()).filter((store) => !runsByDay(store, list));
 }
 
 function runsByDay({ runs, server }: Store, list: List): boolean {

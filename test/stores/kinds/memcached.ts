@@ -1,7 +1,24 @@
 /** memcached, in every supported version. */
+import { randomUUID } from "node:crypto";
 import { Client } from "memjs";
 import { memcached } from "../../../src/backends/memcached.js";
-import type { Store } from "../every/store.ts";
+import { itemKeyOf } from "../../../src/backends/memcached/store.js";
+import { textCall } from "../../tools/servers/text-call.ts";
+import type { Running, Store } from "../every/store.ts";
+
+const PAGE = "x".repeat(200_000);
+
+/** memcached chooses its victims by size and age. So this deletes the key's item, and has the server evict a large one. */
+async function evict({ port }: Running, place: string, key: string): Promise<void> {
+  const ask = (text: string, end = "\r\n") => textCall({ port, timeoutMs: 5_000, end }, `${text}\r\n`);
+  const evictions = async () => /STAT evictions \d+/.exec(await ask("stats", "END\r\n"))?.[0];
+  await ask(`delete ${itemKeyOf(place, key)}`);
+
+  const before = await evictions();
+  await ask("cache_memlimit 8");
+  while ((await evictions()) === before) await ask(`set ${randomUUID()} 0 0 ${PAGE.length}\r\n${PAGE}`);
+  await ask("cache_memlimit 64");
+}
 
 const newest: Store = {
   server: "memcached-1.6.38",
@@ -9,6 +26,9 @@ const newest: Store = {
   // It wakes no waiters.
   lists: ["conformance", "faults", "recipes", "example", "deployment"],
   atOnce: 40,
+  // Its default, which the harness would otherwise replace by --disable-evictions.
+  args: ["--memory-limit=64"],
+  evict,
   connect({ host, port, place, connectTimeoutMs }, after) {
     // The least safe settings that memjs allows. The adapter's own connection must not inherit them.
     const client = Client.create(`${host}:${port}`, {

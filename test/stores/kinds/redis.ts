@@ -2,7 +2,8 @@
 import { Redis } from "ioredis";
 import { redis } from "../../../src/backends/redis.js";
 import { respCall } from "../../tools/servers/resp-call.ts";
-import { PASSWORDS, type Store } from "../every/store.ts";
+import { waitUntil } from "../../tools/servers/wait-until.ts";
+import { PASSWORDS, type Running, type Store } from "../every/store.ts";
 import { EVERY_CLIENT } from "../redis/every-client.ts";
 
 type ClientName = keyof typeof EVERY_CLIENT;
@@ -43,6 +44,17 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
   };
 }
 
+/** Evicts every key that has an expiry, which the metadata record doesn't. */
+async function evict({ port }: Running): Promise<void> {
+  const admin = (...args: readonly string[]): Promise<unknown> => respCall({ port, timeoutMs: 5_000 }, args);
+  await admin("SET", "cached", "page", "EX", "60");
+  await admin("CONFIG", "SET", "maxmemory-policy", "volatile-random", "maxmemory", "1");
+  await waitUntil({ what: "the eviction", timeoutMs: 20_000 }, async () =>
+    String(await admin("INFO", "keyspace")).includes("expires=0,"),
+  );
+  await admin("CONFIG", "SET", "maxmemory-policy", "noeviction", "maxmemory", "0");
+}
+
 const durable = storeWith("ioredis 6", {
   runs: "day",
   example: { packages: ["ioredis"], addresses: /127\.0\.0\.1:63\d\d/g, servers: 3 },
@@ -53,9 +65,12 @@ export const stores: readonly Store[] = [
   {
     ...durable,
     variant: "volatile",
-    lists: ["conformance"],
-    connect({ host, port, place }, after) {
-      const { client, close } = EVERY_CLIENT["ioredis 6"]({ host, port });
+    lists: ["conformance", "faults", "waiting"],
+    distrustsRestarts: true,
+    comparesOrigin: "for locks",
+    evict,
+    connect({ host, port, place, connectTimeoutMs }, after) {
+      const { client, close } = EVERY_CLIENT["ioredis 6"]({ host, port }, connectTimeoutMs);
       after(close);
       return redis(client, { prefix: place });
     },
