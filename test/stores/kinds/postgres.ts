@@ -54,6 +54,7 @@ const direct: Store = {
   runs: "day",
   args: MANY_CONNECTIONS,
   atOnce: 5,
+  comparesOrigin: "for jobs too",
   connect({ host, port, place, connectTimeoutMs }, after) {
     const pool = new pg.Pool({ ...ADMIN, host, port, connectionTimeoutMillis: connectTimeoutMs });
     pool.on("error", () => undefined);

@@ -5,7 +5,7 @@
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 const SLOW = [
-  /\/stores\/(core\/|nightly\/)?(conformance|faults|mixed-quorum|recipes)\.test\.ts$/,
+  /\/stores\/(core\/|nightly\/)?(conditions|conformance|faults|mixed-quorum|recipes)\.test\.ts$/,
   /\/simulation\/worlds\.test\.ts$/,
   /\/(exhaustive|specification)\/[\w-]+\.test\.ts$/,
   /\/(exhaustive\/nightly\/membership|nightly\/schedule-rules)\.test\.ts$/,
