@@ -16,6 +16,7 @@ jobs:
           - volume
           - fleet
           - weather
+          - condition-rules
           - adapters
           - stores
           - patroni

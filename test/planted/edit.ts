@@ -25,7 +25,9 @@ export function applyEdit(source: string, { file, find, put, inStrings }: Edit):
   if (inStrings !== undefined) {
     const parts = source.split(find);
     if (parts.length - 1 === inStrings) return parts.join(put);
-    throw new Error(`${file}.ts contains ${JSON.stringify(find)} ${parts.length - 1} times instead of ${inStrings}`);
+    throw new Error(
+      `${file}.ts contains ${JSON.stringify(find)} ${parts.length - 1} times instead of ${inStrings}`,
+    );
   }
 
   const tokens = tokenize(source);

@@ -7,6 +7,7 @@ import ts from "typescript-6";
 import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.ts";
 import { MUTANTS } from "../simulation/mutants.ts";
 import { ADDRESS_BUGS } from "./address-bugs.ts";
+import { CONDITION_BUGS } from "./condition-bugs.ts";
 import { applyEdit, type Edit } from "./edit.ts";
 import { LATE_BUGS } from "./late-bugs.ts";
 import { MAINTENANCE_BUGS } from "./maintenance-bugs.ts";
@@ -36,7 +37,7 @@ export const ALL_BUGS: readonly PlantedBug[] = [
     name,
     edits,
   })),
-  ...Object.entries(OVERLOAD_BUGS).map(([name, edit]) => ({ name, edits: [edit] })),
+  ...Object.entries({ ...OVERLOAD_BUGS, ...CONDITION_BUGS }).map(([name, edit]) => ({ name, edits: [edit] })),
   ...RETENTION_BUGS.map(({ rule, edit }) => ({ name: rule, edits: [edit] })),
   ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },

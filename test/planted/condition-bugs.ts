@@ -1,0 +1,1157 @@
+/**
+ * One bug for each condition in an adapter or a guard that protects a guarantee. `stores/nightly/condition-rules.test.ts`
+ * plants them one at a time, and expects the test that each one names to fail. All of those tests run in CI.
+ */
+import type { Edit } from "./edit.ts";
+
+export interface ConditionBug extends Edit {
+  /** A test file, relative to `test/stores/` and without its extension, and a part of a test's name. */
+  readonly needs: readonly [file: string, name: string];
+}
+
+/** By names such as "Redis: a swap ignores the incarnation". */
+export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
+  ...bugsIn("Redis", "src/backends/redis/lua", {
+    "a swap ignores the metadata record": {
+      find: "if metadataKey and call('GET', metadataKey) ~= expectedMetadata then",
+      put: "if false then",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a swap ignores the incarnation": {
+      find: "if expectedIncarnation ~= '' and currentIncarnation() ~= expectedIncarnation then",
+      put: "if false then",
+      needs: ["conditions", "a swap conflicts if a rival's lock has been evicted"],
+    },
+    "a swap ignores the stored lock": {
+      find: "(call('GET', lockKey) or '') ~= expectedLock or",
+      put: "",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "a swap ignores the stored counter": {
+      find: "or (call('GET', counterKey) or '') ~= expectedCounter",
+      put: "",
+      needs: ["conditions", "a swap conflicts if only the counter has changed"],
+    },
+    "a swap moves an expiry in either direction": {
+      find: "if isLater == (expireOption == 'GT') then",
+      put: "if true then",
+      needs: ["conditions", "a late extension doesn't undo a longer one"],
+    },
+    "a swap doesn't renew an unchanged counter": {
+      find: "elseif counterExpiresAt ~= '' then",
+      put: "elseif false then",
+      needs: ["conditions", "a swap prolongs the retention of a counter that stays the same"],
+    },
+    "a swap without a lock ends a reservation": {
+      find: "and sub(expectedLock, 1, 2) ~= 'r|' then",
+      put: "then",
+      needs: ["conformance", "inspect, release, forced release and a healing extend do not treat a"],
+    },
+    "the incarnation omits the replication id": {
+      find: "return runId .. '.' .. replicationId",
+      put: "return runId .. '.any'",
+      inStrings: 4,
+      needs: ["redis/data-loss", "is quarantined when its first replica is attached"],
+    },
+    "the incarnation omits evictions": {
+      find: "(field('evicted_keys:') or '0')",
+      put: "'0'",
+      inStrings: 4,
+      needs: ["conditions", "a swap conflicts if a rival's lock has been evicted"],
+    },
+    "the metadata record is written to any server": {
+      find: "if ARGV[3] ~= '' and string.find(",
+      put: "if false and string.find(",
+      needs: ["conformance", "writes the metadata record only to the server that was read"],
+    },
+    "the metadata record is replaced unseen": {
+      find: "if (redis.call('GET', KEYS[1]) or '') ~= ARGV[1] then",
+      put: "if false then",
+      needs: ["conditions", "the metadata record is only replaced as it was read"],
+    },
+    "a job record is replaced unseen": {
+      find: "if (stored and redis.sha1hex(stored) or '') ~= expectedDigest then",
+      put: "if false then",
+      needs: ["conditions", "a job swap conflicts if the record has been created"],
+    },
+    "a job record gets a TTL on a server that evicts by TTL": {
+      find: "expiresAt ~= 'inf' and mayEvictByTtl()",
+      put: "false",
+      needs: ["evictions", "keeps job records, so it repeats no run"],
+    },
+    "a new job deletes records that haven't expired": {
+      find: "or oldest[i + 1] + 0 >= now then",
+      put: "then",
+      needs: ["conformance", "concurrent updates of a job record are all merged"],
+    },
+    "a replica answers reads": {
+      find: "if roleOrError == 'slave' then",
+      put: "if false then",
+      needs: ["redis/faults", "even a read once it has been demoted"],
+    },
+    "a fast release ignores the owner": {
+      find: "if not lock or find(lock, ownerPrefix, 1, true) ~= 1 then",
+      put: "if not lock then",
+      needs: ["conformance", "a release by the owner frees the lock at once, and any other is"],
+    },
+    "a waiter that leaves frees any lock": {
+      find: "if lock == 'r|' .. ticket then",
+      put: "if lock then",
+      needs: ["conditions", "a waiter that leaves doesn't free the lock"],
+    },
+    "the fast path ignores the metadata record": {
+      find: "ARGV[1] == '' or call('GET', KEYS[#KEYS]) == ARGV[1]",
+      put: "true",
+      needs: ["conformance", "a manual quarantine takes effect in every open session"],
+    },
+    "the fast path ignores the incarnation": {
+      find: "if metadataMatches and ARGV[2] == '1' then",
+      put: "if false then",
+      needs: ["redis/data-loss", "is quarantined within a second after an eviction"],
+    },
+    "a fast acquire takes a held key": {
+      find: "if not lock or lock == 'r|' .. (ticket or '') then",
+      put: "if true then",
+      needs: ["conformance", "a rejected acquire changes nothing"],
+    },
+    "a fast acquire takes another waiter's reservation": {
+      find: "or lock == 'r|' .. (ticket or '') then",
+      put: "or sub(lock, 1, 2) == 'r|' then",
+      needs: ["conformance", "a waiter that leaves passes its reservation to the next one"],
+    },
+    "a fast acquire takes any lock for its own": {
+      find: "if isOwner then",
+      put: "if lock then",
+      needs: ["conformance", "a rejected acquire changes nothing"],
+    },
+    "a fast acquire accepts a proposal from the future": {
+      find: "clamped > nowMicros + skewMicros or",
+      put: "",
+      needs: ["conformance", "a proposal far from the backend's clock is clamped"],
+    },
+    "a fast acquire accepts a proposal from the past": {
+      find: "or clamped < nowMicros - skewMicros",
+      put: "",
+      needs: ["conformance", "a proposal far from the backend's clock is clamped"],
+    },
+    "a fast acquire ignores a higher counter": {
+      find: "if counter and counter + 0 >= clamped then",
+      put: "if false then",
+      needs: ["conformance", "the fence is the proposal, or the counter plus one"],
+    },
+    "a fast acquire repeats a fence that equals its proposal": {
+      find: "counter + 0 >= clamped",
+      put: "counter + 0 > clamped",
+      needs: ["conformance", "the fence is the proposal, or the counter plus one if that is larger"],
+    },
+    "a fast acquire overflows the counter": {
+      find: "or counter + 0 >= 9007199254740990",
+      put: "",
+      needs: ["conformance", "fences are exact up to 2^53 - 2, after which a key gets none, and"],
+    },
+    "a waiter removes the holder's expiry": {
+      find: ", 'KEEPTTL')",
+      put: ")",
+      needs: ["redis/scripts", "a waiter marks the lock"],
+    },
+    "a fast extension ignores the owner": {
+      find: "if not isOwner or operation == 'r'",
+      put: "if operation == 'r'",
+      needs: ["conformance", "an extend of another owner's lock is rejected and changes nothing"],
+    },
+    "a fast raise ignores the fence": {
+      find: "or operation == 'r' and sub(lock, #ownerPrefix + 1) + 0 ~= ttlOrFence + 0 then",
+      put: "then",
+      needs: ["conformance", "a raise needs the owner and the fence of a lock, or it is rejected and"],
+    },
+    "a fast extension lowers the counter": {
+      find: "if counter and counter + 0 >= token + 0 then",
+      put: "if false then",
+      needs: ["conformance", "an extend stores the token, keeps the fence, and never shortens the"],
+    },
+    "a fast extension doesn't raise the counter": {
+      find: "if counter and counter + 0 >= token + 0 then",
+      put: "if counter then",
+      needs: ["conformance", "an extend stores the token"],
+    },
+    "a fast extension shortens the lock": {
+      find: "leftMs >= 0 and leftMs < wantedMs then",
+      put: "wantedMs > 0 then",
+      needs: ["conformance", "a lock of one day keeps its expiry when it is refused to a waiter"],
+    },
+    "a counter expires before a long lock": {
+      find: "lockMs > aheadMs and lockMs or aheadMs",
+      put: "aheadMs",
+      needs: ["conformance", "the counter's retention counts from the expiry of its lock"],
+    },
+    "a counter expires while it is ahead of the clock": {
+      find: "lockMs > aheadMs and lockMs or aheadMs",
+      put: "lockMs",
+      needs: ["conformance", "a counter that is ahead of the clock is kept for longer than the"],
+    },
+  }),
+
+  ...bugsIn("Redis", "src/backends/redis/store", {
+    "the fast path trusts a record from before a restart": {
+      find: "if (isCurrent) this.fast.markVerified",
+      put: "this.fast.markVerified",
+      needs: ["redis/data-loss", "has no fast path after a restart"],
+    },
+  }),
+
+  ...bugsIn("Redis", "src/backends/redis/fast-path", {
+    "the fast path stays enabled on a new connection": {
+      find: "this.#verifiedOn === generation &&",
+      put: "",
+      needs: ["redis/data-loss", "has no fast path after a restart"],
+    },
+  }),
+
+  ...bugsIn("PostgreSQL", "src/backends/postgres/statements", {
+    "a version is only the transaction id": {
+      find: "l.xmin, encode(sha256(record_send(l)), 'base64'))",
+      put: "l.xmin)",
+      inStrings: 1,
+      needs: [
+        "postgres/unflushed-release",
+        "rejects a write that is based on the lost release, although a grant",
+      ],
+    },
+    "a swap ignores the row's version": {
+      find: "WHERE ${VERSION} = $7",
+      put: "WHERE true",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a swap recreates a deleted row": {
+      find: "$7::text IS NULL OR EXISTS",
+      put: "$7::text IS NULL OR true OR EXISTS",
+      needs: ["conditions", "a swap of a locked key conflicts after a data loss"],
+    },
+    "a swap ignores the metadata record": {
+      find: "WHERE key = $1)) AND ($8::text IS NULL",
+      put: "WHERE key = $1)) AND (true OR $8::text IS NULL",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a batch ignores the rows' versions": {
+      find: "wait_queue = NULL WHERE",
+      put: "wait_queue = NULL WHERE true OR",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a batch recreates deleted rows": {
+      find: "WHERE (version IS NULL",
+      put: "WHERE (true",
+      needs: ["conditions", "a swap of a locked key conflicts after a data loss"],
+    },
+    "a batch ignores the metadata record": {
+      find: "WHERE key = asked_key)) AND ($8::text IS NULL",
+      put: "WHERE key = asked_key)) AND (true OR $8::text IS NULL",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a job swap ignores the row's version": {
+      find: "retain_until = EXCLUDED.retain_until WHERE",
+      put: "retain_until = EXCLUDED.retain_until WHERE true OR",
+      needs: ["conditions", "a job swap conflicts if the record has been created"],
+    },
+    "a job swap recreates a deleted row": {
+      find: "WHERE version IS NULL",
+      put: "WHERE true",
+      needs: ["conditions", "a job swap conflicts after a data loss"],
+    },
+    "a fast acquire ignores the metadata record": {
+      find: "WHERE ${metadataMatches} )",
+      put: "WHERE true OR ${metadataMatches})",
+      needs: ["conformance", "a manual quarantine takes effect in every open session"],
+    },
+    "a fast acquire takes a key that was locked meanwhile": {
+      find: "WHERE (l.expires_at <= clock_timestamp() AND",
+      put: "WHERE (",
+      needs: ["postgres/races", "has just been locked"],
+    },
+    "a fast acquire takes a reservation that was made meanwhile": {
+      find: "AND (l.key, l.owner) IN (SELECT asked_key, address FROM seen)",
+      put: "",
+      needs: ["postgres/races", "has just been reserved"],
+    },
+    "a fast acquire overflows the counter": {
+      find: "AND l.counter < ${MAX_FENCE}",
+      put: "",
+      needs: ["conformance", "fences are exact up to 2^53 - 2, after which a key gets none, and"],
+    },
+    "a fast acquire's fence ignores the counter": {
+      find: "fence = greatest(l.counter + 1, EXCLUDED.fence)",
+      put: "fence = EXCLUDED.fence",
+      needs: ["conformance", "contenders that take turns get strictly increasing fences"],
+    },
+    "a fast acquire lowers the counter": {
+      find: "counter = greatest(l.counter + 1, EXCLUDED.fence)",
+      put: "counter = EXCLUDED.fence",
+      needs: ["conformance", "contenders that take turns get strictly increasing fences"],
+    },
+    "a fast acquire accepts a proposal from the future": {
+      find: "least(greatest(proposal, now - $7::bigint), now + $7::bigint)",
+      put: "greatest(proposal, now - $7::bigint)",
+      needs: ["conformance", "a proposal far from the backend's clock is clamped"],
+    },
+    "a fast acquire accepts a proposal from the past": {
+      find: "greatest(proposal, now - $7::bigint)",
+      put: "proposal",
+      needs: ["conformance", "a proposal far from the backend's clock is clamped"],
+    },
+    "a fast extension ignores the owner": {
+      find: "AND l.owner = asker AND l.fence =",
+      put: "AND l.fence =",
+      needs: ["conformance", "an extend of another owner's lock is rejected"],
+    },
+    "a fast raise ignores the fence": {
+      find: "AND l.fence = coalesce(granted, l.fence)",
+      put: "",
+      needs: ["conformance", "a raise needs the owner and the fence of a lock, or it is rejected and"],
+    },
+    "a fast extension revives an expired lock": {
+      find: "AND ${isHeld} AND ${metadataMatches}",
+      put: "AND ${metadataMatches}",
+      needs: ["conformance", "an expired lock counts as none for each operation"],
+    },
+    "a fast extension ignores the metadata record": {
+      find: "${isHeld} AND ${metadataMatches}",
+      put: "${isHeld} AND (true OR ${metadataMatches})",
+      needs: ["conditions", "the fast path votes only under the metadata record that it expects"],
+    },
+    "a fast extension shortens the lock": {
+      find: "greatest(l.expires_at,",
+      put: "greatest(",
+      needs: ["conformance", "an extend stores the token"],
+    },
+    "a fast extension lowers the counter": {
+      find: "counter = greatest(l.counter, token)",
+      put: "counter = token",
+      needs: ["conformance", "a raise stores the token, never lowers the counter, and keeps the"],
+    },
+    "a fast extension doesn't raise the counter": {
+      find: "counter = greatest(l.counter, token),",
+      put: "",
+      needs: ["conformance", "an extend stores the token"],
+    },
+    "a fast release ignores the owner": {
+      find: "AND l.owner = asker AND ${isHeld}",
+      put: "AND ${isHeld}",
+      needs: ["conformance", "a release by the owner frees the lock at once, and any other is"],
+    },
+    "a fast release accepts an expired lock": {
+      find: "l.owner = asker AND ${isHeld}",
+      put: "l.owner = asker",
+      needs: ["conformance", "an expired lock counts as none for each operation"],
+    },
+    "a counter expires while it is ahead of the clock": {
+      find: "`greatest(${until},",
+      put: "`coalesce(${until},",
+      needs: ["conformance", "a counter that is ahead of the clock is kept for longer than the"],
+    },
+    "a long lock's release isn't flushed": {
+      find: "${mustFlush}::int = 0",
+      put: "${mustFlush}::int >= 0",
+      needs: ["postgres/batch", "wait for the disk if one of them releases a long lock"],
+    },
+    "a purge deletes a row that is in use again": {
+      find: "AND ${isPurgeable} FOR UPDATE",
+      put: "FOR UPDATE",
+      needs: ["postgres/races", "a purge keeps a row that is in use again"],
+    },
+    "a purge deletes a counter within its retention": {
+      find: "retain_until <= clock_timestamp() AND",
+      put: "",
+      inStrings: 1,
+      needs: ["conditions", "a purge keeps locks"],
+    },
+    "a purge deletes a live lock": {
+      find: 'AND expires_at <= clock_timestamp()";',
+      put: '";',
+      inStrings: 1,
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+  }),
+
+  ...bugsIn("PostgreSQL", "src/backends/postgres/store", {
+    "a swap goes to any server": {
+      find: 'if (origin !== connection.origin) return "conflict";',
+      put: "",
+      needs: ["conditions", "a swap of a new key conflicts on another server"],
+    },
+    "a batch goes to any server": {
+      find: "condition.seen.origin !== connection.origin",
+      put: "false",
+      needs: ["conditions", "a swap of a new key conflicts on another server"],
+    },
+    "a job swap goes to any server": {
+      find: "swaps[0]?.seen.origin !== connection.origin",
+      put: "false",
+      needs: ["conditions", "a job swap conflicts on another server"],
+    },
+    "a standby answers reads": {
+      find: "connection.isStandby && !isInspection",
+      put: "false",
+      needs: ["postgres/switchover", "a standby that lacks a lock doesn't report it as gone"],
+    },
+  }),
+
+  ...bugsIn("PostgreSQL", "src/backends/postgres/fast-path", {
+    "the fast path goes to any server": {
+      find: "!isSameOrigin(connection, metadata)",
+      put: "false",
+      needs: ["postgres/pooler", "nothing is granted after the pooler has switched to a promoted standby"],
+    },
+  }),
+
+  ...bugsIn("MySQL", "src/backends/mysql/statements", {
+    "an update ignores the row's version": {
+      find: "WHERE k = ? AND changes = ?",
+      put: "WHERE k = ? AND ? IS NOT NULL",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "an update or a batch ignores the metadata record": {
+      find: "AND changes = ? LIMIT 1",
+      put: "AND ? IS NOT NULL LIMIT 1",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "an insert ignores the metadata record": {
+      find: "AND changes = ? AND`",
+      put: "AND ? IS NOT NULL AND`",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "an insert replaces a row": {
+      find: "sql: `INSERT IGNORE INTO",
+      put: "sql: `REPLACE INTO",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a batch ignores the rows' versions": {
+      find: "AND changes = c7",
+      put: "",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "a batch of inserts replaces rows": {
+      find: "? `INSERT IGNORE INTO",
+      put: "? `REPLACE INTO",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a demoted primary accepts an insert": {
+      find: "${from} ${WRITABLE}",
+      put: "${from} TRUE",
+      needs: ["mysql/races", "a demotion stops an insert"],
+    },
+    "a demoted primary accepts an update": {
+      find: "changes = ? AND ${WRITABLE}",
+      put: "changes = ?",
+      needs: ["mysql/races", "a demotion stops an update"],
+    },
+    "a demoted primary accepts a batch": {
+      find: "`WHERE ${WRITABLE}",
+      put: "`WHERE TRUE",
+      needs: ["mysql/races", "a demotion stops a batch of inserts"],
+    },
+    "a demoted primary purges": {
+      find: "${IS_PURGEABLE} AND ${WRITABLE}",
+      put: "${IS_PURGEABLE}",
+      needs: ["mysql/races", "a demotion stops a purge"],
+    },
+    "a demoted primary answers reads": {
+      find: "IF(${WRITABLE},",
+      put: "IF(TRUE,",
+      needs: ["mysql/failover", "grants and extends nothing, although the user may write there"],
+    },
+    "an unflushed redo log counts as durable": {
+      find: "@@global.innodb_flush_log_at_trx_commit IN (1, 3)",
+      put: "TRUE",
+      needs: ["mysql/unflushed", "starts a quarantine if innodb_flush_log_at_trx_commit was turned off"],
+    },
+    "an unflushed binary log counts as durable": {
+      find: "@@global.sync_binlog = 1",
+      put: "TRUE",
+      needs: ["mysql/unflushed", "starts a quarantine if sync_binlog was turned off, although the server"],
+    },
+    "a purge deletes a row that is in use again": {
+      find: "AND ${IS_PURGEABLE}",
+      put: "",
+      needs: ["mysql/races", "a purge keeps a row that is in use again"],
+    },
+    "a purge deletes a counter within its retention": {
+      find: "retain_until <= ${NOW} AND",
+      put: "",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+    "a purge deletes a live lock": {
+      find: "AND expires_at <= ${NOW}",
+      put: "",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+    "versions repeat": {
+      find: "randomInt(MAX_CHANGES)",
+      put: "1",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+  }),
+
+  ...bugsIn("MySQL", "src/backends/mysql/store", {
+    "a swap goes to any server": {
+      find: 'if (origin !== connection.origin) return "conflict";',
+      put: "",
+      needs: ["conditions", "a swap of a new key conflicts on another server"],
+    },
+    "a batch goes to any server": {
+      find: "connection.origin !== seen.origin",
+      put: "false",
+      needs: ["conditions", "a swap of a new key conflicts on another server"],
+    },
+    "replicated locks are extended after a failover": {
+      find: "isLostByFailover(state) &&",
+      put: "false &&",
+      needs: ["mysql/failover", "the next connection of the user test leads to the new primary, where"],
+    },
+    "a write doesn't wait until its quarantine is on disk": {
+      find: "if (leftMs > 0) await sleep(leftMs);",
+      put: "",
+      needs: ["mysql/unflushed", "right after flushing was turned off and a lock was extended starts a"],
+    },
+    "several writable servers go unnoticed": {
+      find: "if (isWritable) rule.checkRead(state);",
+      put: "",
+      needs: ["mysql/one-server", "reveals a Galera cluster when it comes back within one quarantine"],
+    },
+  }),
+
+  ...bugsIn("SQLite", "src/backends/sqlite/store", {
+    "an update ignores the owner": {
+      find: 'COMPARED = ["owner",',
+      put: "COMPARED = [",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "an update ignores the fence": {
+      find: '"fence", "counter", "expires_wall_ms"',
+      put: '"counter", "expires_wall_ms"',
+      needs: ["conditions", "a swap conflicts if only the fence has changed"],
+    },
+    "an update ignores the counter": {
+      find: '"counter", "expires_wall_ms"',
+      put: '"expires_wall_ms"',
+      needs: ["conditions", "a swap conflicts if only the counter has changed"],
+    },
+    "an update ignores the expiry": {
+      find: '"counter", "expires_wall_ms"',
+      put: '"counter"',
+      needs: ["conditions", "a late extension doesn't undo a longer one"],
+    },
+    "an update ignores the retention": {
+      find: '"expires_wall_ms", "retain_until_wall_ms"',
+      put: '"expires_wall_ms"',
+      needs: ["conditions", "a swap conflicts if only the retention has changed"],
+    },
+    "an update ignores the metadata record": {
+      find: "AND ${ifMetadata} AND",
+      put: "AND (1 OR ${ifMetadata}) AND",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "an insert ignores the metadata record": {
+      find: "WHERE ${ifMetadata}))",
+      put: "WHERE 1 OR ${ifMetadata}))",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "an insert replaces a row": {
+      find: "INSERT OR IGNORE",
+      put: "INSERT OR REPLACE",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "the metadata record or a job record is replaced unseen": {
+      find: '(key.length === 0 ? metadata : job)?.["owner"] !== seen?.["owner"]',
+      put: "false",
+      needs: ["conditions", "a job swap conflicts if the record has been created"],
+    },
+    "a purge deletes a row that is in use again": {
+      find: "|| !isPurgeable(row, now)",
+      put: "",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+    "a counter that is ahead of the clock isn't synced": {
+      find: "isAhead && condition.mayBeLost !== true",
+      put: "false",
+      needs: ["sqlite/disk-sync", "job records, the metadata record and counters that are ahead of the"],
+    },
+    "a job record isn't synced": {
+      find: "return onDisk(writing);",
+      put: "return writing;",
+      needs: ["sqlite/disk-sync", "job records, the metadata record and counters that are ahead of the"],
+    },
+  }),
+
+  ...bugsIn("MongoDB", "src/backends/mongodb/store", {
+    "a swap ignores the document's version": {
+      find: "{ _id: key, v, g:",
+      put: "{ _id: key, g:",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a swap ignores the document's generation": {
+      find: ', g: g === "" ? null : g }',
+      put: "}",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "a new key ignores the metadata record": {
+      find: "creations.length > 0 && underMetadata",
+      put: "false",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a new key accepts any metadata record": {
+      find: "return { _id: METADATA, v };",
+      put: "return { _id: METADATA };",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a quarantine keeps the generations": {
+      find: "await this.#renewGenerations();",
+      put: "{}",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "a quarantine renews only one page of generations": {
+      find: "if (last === undefined) return;",
+      put: "return;",
+      needs: ["mongodb/data-loss", "gives every record a new generation in a quarantine, across pages"],
+    },
+    "the metadata record is replaced unseen": {
+      find: "#replace({ _id: METADATA, v },",
+      put: "#replace({ _id: METADATA },",
+      needs: ["conditions", "the metadata record is only replaced as it was read"],
+    },
+    "a job record is replaced unseen": {
+      find: ', v: seen === "" ? null : seen',
+      put: "",
+      needs: ["conditions", "a job swap conflicts if the record has been replaced"],
+    },
+    "a duplicate insert counts as written": {
+      find: 'if (isDuplicate(error)) return "conflict";',
+      put: 'if (isDuplicate(error)) return "written";',
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a replica set needs no majority": {
+      find: '{ w: "majority", j: true }',
+      put: "{ w: 1, j: true }",
+      needs: ["mongodb/replication", "grants no lock"],
+    },
+    "a standalone server needs no journal": {
+      find: "{ w: 1, j: true }",
+      put: "{ w: 1, j: false }",
+      needs: ["mongodb/faults", "sends the adapter's read and write concerns whatever its settings are"],
+    },
+    "every write on a standalone server may be lost": {
+      find: "mayBeLost && this.#writeConcern",
+      put: "this.#writeConcern",
+      needs: ["mongodb/faults", "sends the adapter's read and write concerns whatever its settings are"],
+    },
+    "a job read accepts unreplicated writes": {
+      find: '({ job })), "majority"',
+      put: '({ job })), "local"',
+      needs: ["mongodb/replication", "shows neither a job record nor a metadata record that only it has"],
+    },
+    "an unreplicated metadata record counts": {
+      find: "if (newest.state.metadata?.version === this.#replicatedMetadata) return newest;",
+      put: "return newest;",
+      needs: ["mongodb/replication", "shows neither a job record nor a metadata record that only it has"],
+    },
+  }),
+
+  ...bugsIn("MongoDB", "src/backends/mongodb/update-all", {
+    "a batch continues after its check has failed": {
+      find: "ordered: true",
+      put: "ordered: false",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a creation overwrites a document": {
+      find: "$setOnInsert",
+      put: "$set",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+  }),
+
+  ...bugsIn("etcd", "src/backends/etcd/store", {
+    "a swap ignores the lock": {
+      find: "...sameText(keys.lock, seen),",
+      put: "",
+      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
+    },
+    "a swap ignores the counter": {
+      find: "unchanged(keys.counter, seen.second),",
+      put: "",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "a swap ignores the metadata record": {
+      find: "underMetadata ? this.#metadataKeys",
+      put: "false ? this.#metadataKeys",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a job record is replaced unseen": {
+      find: "unchanged(Buffer.from(key), job?.version.first ?? ABSENT),",
+      put: "",
+      needs: ["conditions", "a job swap conflicts if the record has been created"],
+    },
+    "a job swap ignores the metadata record": {
+      find: "...this.#metadataKeys.same(metadata?.version),",
+      put: "",
+      inStrings: 1,
+      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
+    },
+    "an extension keeps its lease": {
+      find: "if (askedMs === undefined) return undefined;",
+      put: "return undefined;",
+      needs: ["etcd/extension", "moves the lock to a new etcd lease that is as long as the old one"],
+    },
+  }),
+
+  ...bugsIn("etcd", "src/backends/etcd/operations", {
+    "only revisions are compared, which repeat after a data loss": {
+      find: "if (text === undefined) return [same];",
+      put: "return [same];",
+      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
+    },
+  }),
+
+  ...bugsIn("etcd", "src/backends/etcd/metadata-keys", {
+    "a second metadata record replaces the first": {
+      find: "return [unchanged(metadataKey, ABSENT)];",
+      put: "return [];",
+      needs: ["conditions", "the metadata record is only replaced as it was read"],
+    },
+    "the metadata key isn't compared": {
+      find: "...sameText(metadataKey, seen),",
+      put: "",
+      needs: ["conditions", "a swap of a new key conflicts after a data loss"],
+    },
+    "the metadata record is written to any cluster": {
+      find: "header.cluster_id === origin &&",
+      put: "",
+      needs: ["conformance", "writes the metadata record only to the server that was read"],
+    },
+  }),
+
+  ...bugsIn("etcd", "src/backends/etcd/transactions", {
+    "a batch reports the outcome of its outer transaction": {
+      find: "reply.responses[i]?.response_txn",
+      put: "reply",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+  }),
+
+  ...bugsIn("etcd", "src/backends/etcd/lock-leases", {
+    "a shared lease is used however little is left": {
+      find: "(await this.#leases.secondsLeft(lease, caller)) >= seconds",
+      put: "true",
+      needs: ["../unit/backends/etcd/lock-leases", "doesn't reuse a lease that has run down"],
+    },
+    "a lease is revoked under its other locks": {
+      find: "|| --grant.users > 0",
+      put: "",
+      needs: ["etcd/extension", "of many long locks shares etcd leases, which neither grow nor end"],
+    },
+  }),
+
+  ...bugsIn("Consul", "src/backends/consul/store", {
+    "a write ignores the record's index": {
+      find: 'Verb: "cas", Key: key,',
+      put: 'Verb: "set", Key: key,',
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a swap ignores the metadata record": {
+      find: "swaps[0]?.condition.seen.metadata?.version",
+      put: "undefined",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a job swap ignores the metadata record": {
+      find: "swaps[0]?.seen.metadata?.version",
+      put: "undefined",
+      needs: ["consul/data-loss", "a job record that has its old index again after a data loss isn't"],
+    },
+    "a second metadata record replaces the first": {
+      find: 'Verb: "cas", Key: this.#metadataKey',
+      put: 'Verb: "set", Key: this.#metadataKey',
+      needs: ["conditions", "the metadata record is only replaced as it was read"],
+    },
+    "the metadata record is replaced unseen": {
+      find: 'Verb: "get", Key: this.#sealKey(seen)',
+      put: 'Verb: "get-tree", Key: this.#sealKey(seen)',
+      needs: ["conditions", "the metadata record is only replaced as it was read"],
+    },
+    "the seal of an old metadata record stays": {
+      find: '{ Verb: "delete-tree", Key: `${this.#metadataKey}/` },',
+      put: "",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a purge deletes a record that is in use again": {
+      find: '"delete-cas"',
+      put: '"delete"',
+      needs: ["conditions", "a purge keeps a record that is locked right after it was found expired"],
+    },
+    "a purge deletes records that haven't expired": {
+      find: "mayPurge(entry, now)",
+      put: "true",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+    "a purge deletes job records that haven't expired": {
+      find: "mayPurgeJob(entry, now)",
+      put: "true",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+  }),
+
+  ...bugsIn("ZooKeeper", "src/backends/zookeeper/store", {
+    "a write ignores the znode's version": {
+      find: ", version: before && Number(before.version)",
+      put: "",
+      needs: ["zookeeper/data-loss", "foreign values are refused and not changed"],
+    },
+    "a write ignores the record's seal": {
+      find: "seals.old === undefined ? []",
+      put: "true ? []",
+      needs: ["zookeeper/data-loss", "a release leaves the next holder's lock alone after the znode was"],
+    },
+    "a swap ignores the metadata record": {
+      find: "this.#sealPath(metadata.version)",
+      put: "this.#metadataPath",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "a batch ignores the metadata record": {
+      find: "[check, ...steps]",
+      put: "steps",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "a failed batch counts as written": {
+      find: 'reply === "done" ? writtenAfter',
+      put: "true ? writtenAfter",
+      needs: ["conditions", "a swap stores every field, and changes no other key"],
+    },
+    "the metadata record is replaced unseen": {
+      find: '{ do: "remove", path: this.#sealPath(seen) },',
+      put: "",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "a purge deletes a record that is in use again": {
+      find: 'await on.multi([ { do: "remove", path: seal }, { do: "remove", path, version }, ])',
+      put: 'await on.multi([...(await on.children(path)).map((name) => ({ do: "remove", path: `${path}/${name}` })), { do: "remove", path }])',
+      needs: ["conditions", "a purge keeps a record that is locked right after it was found expired"],
+    },
+    "a purge deletes records that haven't expired": {
+      find: "mayPurge(znode, now)",
+      put: "true",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+    "a purge deletes job records that haven't expired": {
+      find: "mayPurgeJob(znode, now)",
+      put: "true",
+      needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+  }),
+
+  ...bugsIn("DynamoDB", "src/backends/dynamodb/store", {
+    "a write ignores the item's version": {
+      find: '"#version = :seen"',
+      put: '"#version = :seen OR #version <> :seen"',
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "a new item replaces an existing one": {
+      find: '"attribute_not_exists(#key)"',
+      put: '"attribute_not_exists(#key) OR attribute_exists(#key)"',
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a swap ignores the metadata record": {
+      find: "metadata?.version === condition.seen.metadata?.version",
+      put: "true",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a swap under an old metadata record isn't undone": {
+      find: "if (written === undefined) return;",
+      put: "return;",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "an undone swap forgets the previous record": {
+      find: "seen.key?.value ?? {",
+      put: "{",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "reads are eventually consistent": {
+      find: "{ Keys, ConsistentRead: true }",
+      put: "{ Keys }",
+      needs: ["dynamodb/data-loss", "every read is strongly consistent"],
+    },
+    "a throttled read counts as complete": {
+      find: "Object.keys(UnprocessedKeys).length > 0",
+      put: "false",
+      needs: ["dynamodb/faults", "an item that a throttled read omits is not mistaken for a missing one"],
+    },
+    "another region's replica is accepted": {
+      find: "theirs !== undefined && theirs !== ours",
+      put: "false",
+      needs: ["dynamodb/data-loss", "the replicas of a global table are one backend, whose other regions"],
+    },
+  }),
+
+  ...bugsIn("memcached", "src/backends/memcached/store", {
+    "a write ignores the CAS id": {
+      find: "key, value, cas, expiration }",
+      put: "key, value, expiration }",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "a new item replaces an existing one": {
+      find: "cas === undefined ? OPCODES.add",
+      put: "cas === undefined ? 0x01",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+    "a swap ignores the metadata record": {
+      find: "metadata?.header.cas.equals(before) === true &&",
+      put: "",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "a swap ignores evictions": {
+      find: "&& losses === seen.losses",
+      put: "",
+      needs: ["conditions", "a swap conflicts if a rival's lock has been evicted"],
+    },
+    "a swap under an old metadata record isn't undone": {
+      find: "if (written?.header.status !== STATUS.ok) return;",
+      put: "return;",
+      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
+    },
+    "an undone swap forgets the previous record": {
+      find: "if (before === undefined) await on.send",
+      put: "if (true) await on.send",
+      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
+    },
+    "a swap uses another connection than its read": {
+      find: "const connection = connectionOf(condition.seen); const isOnIt = (swap: Swap<Cas>): boolean => connectionOf(swap.condition.seen) === connection;",
+      put: "const connection = await this.#run(async (on) => on); const isOnIt = () => true;",
+      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
+    },
+    "a job swap uses another connection than its read": {
+      find: "const connection = connectionOf(seen);",
+      put: "const connection = await this.#run(async (on) => on);",
+      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
+    },
+    "the metadata record is written to any process": {
+      find: "(await this.#askProcess(on)).origin !== origin",
+      put: "false",
+      needs: ["conformance", "writes the metadata record only to the server that was read"],
+    },
+  }),
+
+  ...bugsIn("guardInProcess", "src/guard/in-process", {
+    "a stale token passes": {
+      find: "highest !== undefined && token < highest",
+      put: "false",
+      needs: ["guard/in-process", "no stale holder writes and no current holder is refused, with eight"],
+    },
+    "an equal token is rejected": {
+      find: "token < highest",
+      put: "token <= highest",
+      needs: ["guard/in-process", "no stale holder writes and no current holder is refused, with eight"],
+    },
+    "the mark doesn't advance": {
+      find: "marks.set(key, token);",
+      put: "marks.set(key, highest ?? token);",
+      needs: ["guard/in-process", "no stale holder writes and no current holder is refused, with eight"],
+    },
+  }),
+
+  ...bugsIn("guardHttp", "src/guard/http", {
+    "a request without headers passes": {
+      find: "&& !required",
+      put: "",
+      needs: ["guard/http", "refuses missing headers with 428 only if they are required"],
+    },
+    "malformed headers pass if they are optional": {
+      find: 'read.code === "FENCING_MISSING" &&',
+      put: "",
+      needs: ["guard/http", "refuses missing headers with 428 only if they are required"],
+    },
+    "another key's token passes": {
+      find: "expected !== undefined && expected !== read.key",
+      put: "false",
+      needs: ["guard/http", "refuses a key that does not protect the resource"],
+    },
+    "another spelling of the path has another key": {
+      find: "withPlainPath(request, url), url",
+      put: "request, url",
+      needs: ["guard/http", "refuses a key that does not protect the resource"],
+    },
+    "an asynchronous mark store isn't awaited": {
+      find: 'typeof (done as Promise<void> | undefined)?.then === "function"',
+      put: "false",
+      needs: ["guard/http", "a store that fails later, by a promise of another kind lets nothing"],
+    },
+    "only a native promise is awaited": {
+      find: 'typeof (done as Promise<void> | undefined)?.then === "function"',
+      put: "done instanceof Promise",
+      needs: ["guard/http", "a store that fails later, by a promise of another kind lets nothing"],
+    },
+    "a request passes if the mark store fails": {
+      find: "if (problem === undefined) throw error;",
+      put: "",
+      needs: ["guard/http", "a store that fails at once lets nothing pass"],
+    },
+  }),
+
+  ...bugsIn("guardRedis", "src/guard/redis", {
+    "a token with fewer digits passes": {
+      find: "#seen > #mine or",
+      put: "",
+      needs: ["guard/redis", "are exact and compared as numbers"],
+    },
+    "a stale token of the same length passes": {
+      find: "or #seen == #mine and seen > mine",
+      put: "",
+      needs: ["guard/redis", "no stale holder writes and no current holder is refused, with eight"],
+    },
+    "tokens of different lengths are compared as text": {
+      find: "#seen == #mine and",
+      put: "",
+      needs: ["guard/redis", "are exact and compared as numbers"],
+    },
+    "an equal token is rejected": {
+      find: "and seen > mine",
+      put: "and seen >= mine",
+      needs: ["guard/redis", "no stale holder writes and no current holder is refused, with eight"],
+    },
+    "a corrupt mark is overwritten": {
+      find: "if seen and not string.find(seen, '^%d+$') then",
+      put: "if false then",
+      needs: ["guard/redis", "a malformed mark is refused with its own error"],
+    },
+    "the mark doesn't advance": {
+      find: "'PX', ARGV[2])",
+      put: "'PX', ARGV[2], 'NX')",
+      needs: ["guard/redis", "no stale holder writes and no current holder is refused, with eight"],
+    },
+  }),
+
+  ...bugsIn("guardPostgres", "src/guard/postgres", {
+    "a stale token passes": {
+      find: "ELSE ${stale} END",
+      put: "ELSE marks.token END",
+      needs: ["guard/postgres", "a stale transaction that waits for a newer one is refused when the"],
+    },
+    "an equal token is rejected": {
+      find: "OPERATOR(pg_catalog.<=)",
+      put: "OPERATOR(pg_catalog.<)",
+      needs: ["guard/postgres", "a newer holder waits for the transaction of the older one, and then"],
+    },
+    "the mark doesn't advance": {
+      find: "THEN EXCLUDED.token",
+      put: "THEN marks.token",
+      needs: ["guard/postgres", "a stale transaction with a snapshot from before the hand-over is"],
+    },
+    "an equal token doesn't rewrite the row": {
+      find: "`RETURNING pg_catalog",
+      put: "`WHERE marks.token <> EXCLUDED.token RETURNING pg_catalog",
+      needs: ["guard/postgres", "a newer holder waits for the transaction of the older one, and then"],
+    },
+    "it runs outside a transaction": {
+      find: 'if (on === "transaction") await tx.query(`LOCK',
+      put: "if (false) await tx.query(`LOCK",
+      needs: ["guard/postgres", "refuses outside of a transaction, and changes nothing"],
+    },
+  }),
+
+  ...bugsIn("guardMysql", "src/guard/mysql", {
+    "a stale token passes": {
+      find: "token + 18446744073709551615",
+      put: "token",
+      needs: ["guard/mysql", "a stale transaction that waits for a newer one is refused when the"],
+    },
+    "an equal token is rejected": {
+      find: "WHEN token <=",
+      put: "WHEN token <",
+      needs: ["guard/mysql", "a newer holder waits for the transaction of the older one, and then"],
+    },
+    "the mark doesn't advance": {
+      find: "THEN ${token}",
+      put: "THEN token",
+      needs: ["guard/mysql", "a stale transaction that waits for a newer one is refused when the"],
+    },
+    "it runs outside a transaction": {
+      find: "(status & IN_TRANSACTION) !== 0",
+      put: "true",
+      needs: ["guard/mysql", "refuses outside of a transaction"],
+    },
+    "it runs outside an ORM's transaction": {
+      find: "await keepsSavepoint(tx)",
+      put: "keepsSavepoint(tx)",
+      needs: ["guard/mysql", "refuses outside of a transaction if an ORM hides the server's status"],
+    },
+    "keys are compared by a collation": {
+      find: "k VARBINARY(512)",
+      put: "k VARCHAR(512)",
+      needs: ["guard/mysql", "all keys are stored exactly, whatever the character set of the"],
+    },
+  }),
+
+  ...bugsIn("guardMongodb", "src/guard/mongodb", {
+    "a stale read lowers the mark": {
+      find: "{ $max:",
+      put: "{ $set:",
+      needs: ["guard/mongodb", "an older holder is rejected as soon as a newer one has read"],
+    },
+    "a stale read passes": {
+      find: "if (highest > token) throw",
+      put: "if (false) throw",
+      needs: ["guard/mongodb", "an older holder is rejected as soon as a newer one has read"],
+    },
+    "a corrupt mark passes": {
+      find: "highest === undefined || highest < token",
+      put: "false",
+      needs: ["guard/mongodb", '"north" is no mark, and is kept'],
+    },
+    "an update ignores the mark": {
+      find: "{ _id: id, [field]: lease.token }",
+      put: "{ _id: id }",
+      needs: ["guard/mongodb", "an older holder is rejected as soon as a newer one has read"],
+    },
+    "an update accepts a lower mark": {
+      find: "{ _id: id, [field]: lease.token }",
+      put: "{ _id: id, [field]: { $not: { $gt: lease.token } } }",
+      needs: ["guard/mongodb", "no update is lost if the document loses its mark"],
+    },
+    "an update may change the mark": {
+      find: "changed.includes(field)",
+      put: "false",
+      needs: ["guard/mongodb", 'the update {"$set":{"fence":0}} is rejected'],
+    },
+    "save() ignores the mark": {
+      find: "(conditions as object), [field]: lease.token",
+      put: "(conditions as object)",
+      needs: ["guard/mongodb", "guards save(), with optimisticConcurrency false"],
+    },
+    "a hook replaces the condition of save()": {
+      find: "where = withMark(conditions);",
+      put: "where = conditions;",
+      needs: ["guard/mongodb", "guards save(), with optimisticConcurrency false"],
+    },
+    "an overwritten document loses its mark": {
+      find: "document.set(field, lease.token);",
+      put: "",
+      needs: ["guard/mongodb", "keeps the mark when a document is overwritten"],
+    },
+    "unacknowledged writes are accepted": {
+      find: "writeConcern?.w === 0",
+      put: "false",
+      needs: ["guard/mongodb", "arguments with which it couldn't work are rejected before anything is"],
+    },
+    "a schema without the mark is accepted": {
+      find: 'schema.path(field)?.instance !== "Number"',
+      put: "false",
+      needs: ["guard/mongodb", "arguments with which it couldn't work are rejected before anything is"],
+    },
+  }),
+};
+
+function bugsIn(
+  subject: string,
+  file: string,
+  bugs: Readonly<Record<string, Omit<ConditionBug, "file">>>,
+): Record<string, ConditionBug> {
+  // The build turns each Lua script into a string in this file.
+  const defaults = file === "src/backends/redis/lua" ? { file, inStrings: 1 } : { file };
+  return Object.fromEntries(
+    Object.entries(bugs).map(([name, bug]) => [`${subject}: ${name}`, { ...defaults, ...bug }]),
+  );
+}
