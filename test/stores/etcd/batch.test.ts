@@ -1,0 +1,3 @@
+import { describeBatches } from "./batch.cases.ts";
+
+await describeBatches("etcd-3.5");

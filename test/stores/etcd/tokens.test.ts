@@ -1,0 +1,3 @@
+import { describeTokens } from "./tokens.cases.ts";
+
+await describeTokens("etcd-3.5");

@@ -1,0 +1,3 @@
+import { describeTwoDatabases } from "./two-databases.cases.ts";
+
+await describeTwoDatabases("mariadb");
