@@ -185,12 +185,12 @@ test("counts a backend that does not vote after a restart as missing, until it v
   expect(reported.slice(1)).toEqual(["backend d is back; all 5 backends hold the lock again"]);
 });
 
-test("gives a reason for a backend whose address now resolves to another backend's server", () => {
+test("gives a reason for a backend that another deployment has taken", () => {
   const { redundancy, set } = stage();
   redundancy.start();
   set("b", "faulty");
   redundancy.stop();
-  expect(reported).toEqual(["backend b failed (same server as another); 4 of 5 left, 3 needed"]);
+  expect(reported).toEqual(["backend b failed (it belongs to another deployment); 4 of 5 left, 3 needed"]);
 });
 
 test("reports pending changes when a short job ends", () => {
