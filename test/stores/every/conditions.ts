@@ -217,6 +217,15 @@ function itChecksRecords(test: Test, { kind, server, names, loseData }: Setting)
       await expectConflicts(scene.store, keys, reads, state === "new");
     });
 
+    test(`a swap of a ${state} key conflicts after a quarantine, beside one that conflicts anyway`, async ({
+      scene: { store, session },
+    }) => {
+      const [keys, reads] = await prepare(store);
+      await write(store, keys.slice(0, 1), lockedBy(BOB));
+      await session.quarantine();
+      await expectConflicts(store, keys, reads, true);
+    });
+
     test.runIf(kind.comparesOrigin)(
       `a swap of a ${state} key conflicts on another server`,
       async ({ scene }) => {
@@ -332,6 +341,33 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
 
       expect(await contentsOf(store, [locked, retained])).toMatchObject([{ owner: ALICE }, { counter: 1n }]);
       expect((await store.readJob(job, TO_INSPECT)).job?.value).toBe("kept");
+    },
+  );
+
+  // The emulator of DynamoDB deletes nothing.
+  test.skipIf(kind.kind === "dynamodb")(
+    "a job record is deleted after its retention, unless a later write has lifted that",
+    async ({ scene: { store } }) => {
+      const [lifted, old] = [freshPlace(), freshPlace()];
+      await writeJobs(store, [freshPlace()], "first");
+      let retainUntil = 0;
+      for (const job of [lifted, old]) {
+        const seen = await store.readJob(job, TO_INSPECT);
+        retainUntil = seen.now.atMostMs + 1_000;
+        expect(await store.swapJob(job, "expiring", seen, retainUntil)).not.toBe("conflict");
+        if (job === lifted) await writeJobs(store, [job], "kept");
+      }
+
+      await eventually("the expired record is gone", async () => {
+        const { now, job } = await store.readJob(old, TO_INSPECT);
+        if (now.atLeastMs <= retainUntil + 1) return false;
+        // Most stores only clean up while they are in use.
+        await store.read(old, TO_INSPECT);
+        await writeJobs(store, [freshPlace()], "new");
+        await purgeAll(store, now);
+        return job === undefined;
+      });
+      expect((await store.readJob(lifted, TO_INSPECT)).job?.value).toBe("kept");
     },
   );
 

@@ -75,3 +75,19 @@ it("lets short leases expire, and leaves those of other clients alone", async ()
   leases.leave("another client's");
   expect(revoked).toEqual([]);
 });
+
+it.for([1, 2, 3])(
+  "revokes a replacement for %i long locks only when the last one has left",
+  async (count) => {
+    const { leases, secondsLeft, revoked } = setUp();
+    await leases.lasting(120_000);
+    secondsLeft.set(await leases.lasting(120_000), 9);
+    const given = await Promise.all(Array.from({ length: count }, () => leases.lasting(120_000)));
+
+    for (const lease of given) {
+      expect(revoked).not.toContain(lease);
+      leases.leave(lease);
+    }
+    expect(revoked).toContain(given[0]);
+  },
+);

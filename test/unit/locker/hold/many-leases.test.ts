@@ -307,3 +307,20 @@ describe("a renewer with a thousand leases", () => {
     expect(bench.sent.length).toBe(sent);
   });
 });
+
+it.for(["extended", "revoked", "failed"] as const)(
+  "keeps renewing after a whole window of leases was released during extensions that ended as %s",
+  async (kind) => {
+    const bench = createBench();
+    bench.answers = { afterMs: 500, kind };
+    const released = Array.from({ length: UNANSWERED.min }, () => bench.hold({ ttlMs: 3_000 }));
+    while (bench.sent.length < released.length) await bench.time.advance(100);
+    for (const { renewal } of released) bench.renewer.remove(renewal);
+    await bench.time.advance(500);
+
+    bench.answers = { afterMs: 2, kind: "extended" };
+    const { lease } = bench.hold({ ttlMs: 3_000 });
+    await bench.time.advance(6_000);
+    expect(lease.lostAtMs).toBeUndefined();
+  },
+);
