@@ -1,5 +1,6 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
+import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
 import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { ask, backendOn, keysOn, test } from "./kit.ts";
@@ -42,6 +43,22 @@ await describeWithServer("consul", "what is stored in Consul", () => {
 
     // Consul's own writes take indexes too, so no test can make one repeat. This read has the result.
     expect(await store.swapJob("report", "stale", { ...(await read()), metadata })).toBe("conflict");
+  });
+
+  test("nor is a lock released that has its old index again", async ({ place, session, after }) => {
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    const store = backendOn(place).open(DEPLOYMENT);
+    after(() => store.close());
+    const read = () => store.read("k", { mayLockForMs: undefined });
+    const { metadata } = await read();
+
+    await opened.quarantine();
+    await putInService(opened);
+    await grant(opened, "k");
+
+    const condition = { seen: { ...(await read()), metadata }, underMetadata: false };
+    expect(await store.swap("k", EMPTY_RECORD, condition)).toBe("conflict");
   });
 
   test("keys of the application are neither read nor changed", async ({ place, session }) => {

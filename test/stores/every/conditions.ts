@@ -350,17 +350,17 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
     async ({ scene: { store } }) => {
       const [lifted, old] = [freshPlace(), freshPlace()];
       await writeJobs(store, [freshPlace()], "first");
-      let retainUntil = 0;
       for (const job of [lifted, old]) {
         const seen = await store.readJob(job, TO_INSPECT);
-        retainUntil = seen.now.atMostMs + 1_000;
-        expect(await store.swapJob(job, "expiring", seen, retainUntil)).not.toBe("conflict");
+        expect(await store.swapJob(job, "expiring", seen, seen.now.atMostMs + 1_000)).not.toBe("conflict");
         if (job === lifted) await writeJobs(store, [job], "kept");
       }
 
+      // The SQL stores pause for a long time after a sweep, so the first one must not come too early.
+      const expiredAtMs = performance.now() + 1_010;
       await eventually("the expired record is gone", async () => {
+        if (performance.now() < expiredAtMs) return false;
         const { now, job } = await store.readJob(old, TO_INSPECT);
-        if (now.atLeastMs <= retainUntil + 1) return false;
         // Most stores only clean up while they are in use.
         await store.read(old, TO_INSPECT);
         await writeJobs(store, [freshPlace()], "new");

@@ -118,7 +118,7 @@ const test = plainTest.extend<{ close: (running: Running) => Running }>({
 const put = (url: string, lease: CheckedLease): Promise<Response> =>
   fetch(url, { method: "PUT", headers: { ...fencingHeaders(lease) } });
 
-describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_name, start) => {
+describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (name, start) => {
   test("passes the lease to the handler, and refuses a stale token with 412", async ({ close }) => {
     const { url } = close(
       await start({ marks: memoryMarks() }, async (lease) => `${lease?.key} ${lease?.token}`),
@@ -231,6 +231,17 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_name, sta
       expect(await write("/7?notify=1", "account:7", 34)).toBe(200);
       expect(await write(path, `account:${path.slice(1)}`, 33)).toBe(status);
       expect(await write(path, "account:7", 33)).toBe(path === "/%zz" ? 400 : 412);
+    },
+  );
+
+  test.runIf(name === "express").for(["/7/", "/%37", "//7"])(
+    "%s has the same key in the original URL of Express",
+    async (path, { close }) => {
+      const keyOf = (request: IncomingMessage): string =>
+        `account:${String(Reflect.get(request, "originalUrl")).slice(1)}`;
+      const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
+      expect((await put(`${url}/7`, { key: "account:7", token: 34 })).status).toBe(200);
+      expect((await put(url + path, { key: "account:7", token: 33 })).status).toBe(412);
     },
   );
 

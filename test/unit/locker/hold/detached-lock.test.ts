@@ -2,6 +2,7 @@
 import { inspect } from "node:util";
 import { describe, expect, it } from "vitest";
 import type { Lease } from "../../../../src/index.js";
+import { BOB } from "../../../tools/kit.ts";
 import { startedStage, type ClientOptions } from "../stage.js";
 
 const TTL_MS = 20_000;
@@ -38,6 +39,15 @@ describe("detach", () => {
     links[(await owners(KEY)).indexOf(undefined)]?.setDelay({ toMs: [150, 150], backMs: [150, 150] });
     await wait(lease.detach());
     expect(await copies()).toBe(3);
+  });
+
+  it("waits for a rival's passing vote to leave a member that hedging has skipped", async () => {
+    const { lease, session, owners, wait } = await setUp({ fanOut: "auto" });
+    const skipped = session((await owners(KEY)).indexOf(undefined));
+    const vote = await skipped.acquire({ key: KEY, owner: BOB, ttlMs: 300, proposal: 1n });
+    expect(vote.kind).toBe("granted");
+    await wait(lease.detach());
+    expect(new Set(await owners(KEY)).size).toBe(1);
   });
 
   it("restores the lock on a member that has just lost its data", async () => {
