@@ -24,7 +24,7 @@ export interface Testimony {
   readonly others: readonly (Locks | undefined)[];
   /** See `witnessesNeeded`. */
   readonly needed: number;
-  /** The owners of the locks that the backend has extended as {@link locksToProlong} asked. */
+  /** The owners of the locks that now last as long on the backend as {@link locksToProlong} asks. */
   readonly prolonged: ReadonlySet<string>;
 }
 
@@ -55,6 +55,18 @@ export function locksToProlong(
     if (leftMs > 0) ttlsMs.set(owner, Math.min(withMarginsMs(leftMs, clocks), own.quarantineMs));
   }
   return ttlsMs;
+}
+
+/**
+ * True if a lock of the quarantined backend needs no extension, because it is sure to outlast the whole quarantine. That
+ * spares long locks, which etcd rounds down with each write. `quarantineMs` must have been read before `remainingMs`.
+ */
+export function outlastsQuarantine(
+  remainingMs: number,
+  quarantineMs: number,
+  { earlyByMs, lateByMs }: { readonly earlyByMs: number; readonly lateByMs: number },
+): boolean {
+  return remainingMs - earlyByMs - lateByMs > quarantineMs;
 }
 
 /** In how many milliseconds the quarantine may end. Infinity if there are too few witnesses. */
