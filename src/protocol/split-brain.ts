@@ -36,12 +36,13 @@ export function hasSuspectLocks(replier: Replier, ours: Membership | undefined):
  * How long an attempt that has its quorum waits for the other members: as long again as the quorum took. With a longer
  * wait, one hung server would slow down every lock.
  *
- * But a server that has just accepted a new connection isn't hung, and may have restarted. On a busy host its reply can
- * easily trail the others by more than that, so it is awaited until it is overdue.
+ * That isn't enough for the first reply on a new connection. A restart closes all connections, so this is just how a
+ * restarted server's reply arrives. And the dial makes it trail the others by several round trips, or by more on a busy host.
+ * So such a reply is awaited until it is overdue.
  */
 export function graceMs(times: {
   readonly tookMs: number;
-  /** For each member that has reconnected, the time until its reply is overdue. */
+  /** For each member whose connection is new or not yet open, the time until its reply is overdue. */
   readonly overdueInMs: readonly number[];
   /** The time that is left to win. */
   readonly leftMs: number;

@@ -88,8 +88,18 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a win waits longer for a server that has reconnected",
-    edits: [edit(SPLIT_BRAIN_CHECK, "membership.hasReconnected(each, now)", "false")],
+    edits: [edit(SPLIT_BRAIN_CHECK, "membership.needsFirstReply(each, now)", "false")],
     history: "is awaited for longer if its connection is new",
+  },
+  {
+    without: "a win waits longer for a server that is still being dialed",
+    edits: [edit("src/locker/membership/tracker", "!endpoint.isConnected || ", "")],
+    history: "is awaited for longer if its connection is being opened",
+  },
+  {
+    without: "a new process waits longer for a server that it has never heard from",
+    edits: [edit("src/locker/membership/view", "reply === undefined ? Infinity", "reply === undefined ? 0")],
+    history: "is awaited for longer by a process that has never heard from it",
   },
   {
     without: "a lock on a member that another deployment has taken is remembered",

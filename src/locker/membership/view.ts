@@ -249,9 +249,10 @@ export class MembershipView {
     return has(this.voters, index) && reply !== undefined && elapsedMs(reply.askedAt, now) < withinMs;
   }
 
-  /** The age of the latest reply that showed which membership the endpoint stores. 0 if there has been none. */
+  /** The age of the latest reply that showed which membership the endpoint stores. Infinity if there has been none. */
   replyAgeMs(index: number, now: Instant): number {
-    return elapsedMs(this.#endpoint(index).reply?.askedAt ?? now, now);
+    const { reply } = this.#endpoint(index);
+    return reply === undefined ? Infinity : elapsedMs(reply.askedAt, now);
   }
 
   /** The formatted membership to install on the endpoint. Undefined if it needs none, or if we may not install one. */

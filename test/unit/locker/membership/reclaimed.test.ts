@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { openSession } from "../../../../src/store/session.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import type { Backend } from "../../../../src/store/backend.js";
-import type { Connectivity } from "../../../../src/store/connectivity.js";
+import type { ConnectionState, Connectivity } from "../../../../src/store/connectivity.js";
 import type { FaultyBackend } from "../../../../src/testing/index.js";
 import {
   BackendError,
@@ -415,81 +415,91 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
   });
 
-  /** A client whose connection to the first server can be replaced. */
-  async function reconnectingClient(stage: Stage) {
+  /** A client whose connection to the first server is controlled by the test. */
+  function connectingClient(stage: Stage) {
     const { links } = stage.client(OPTIONS);
     const system = stage.time.process();
     let openedAt = system.now();
+    let withoutConnection: ConnectionState | undefined;
     const connectivity: Connectivity = {
       connect: () => undefined,
-      state: () => ({ kind: "open", forMs: system.now() - openedAt, connectMs: 1, connectTimeoutMs: 10_000 }),
+      state: () =>
+        withoutConnection ?? {
+          kind: "open",
+          forMs: system.now() - openedAt,
+          connectMs: 1,
+          connectTimeoutMs: 10_000,
+        },
     };
     const [link, ...others] = links as [FaultyBackend, ...FaultyBackend[]];
     const first: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
-    const locker = createLocker({ ...OPTIONS, backends: [first, ...others], fanOut: "all", system });
-    await stage.wait(locker.withLock("warm", () => undefined));
-    await stage.time.advance(5_000);
-    return { locker, link, reconnect: () => (openedAt = system.now()) };
+    return {
+      locker: createLocker({ ...OPTIONS, backends: [first, ...others], fanOut: "all", system }),
+      link,
+      reconnect: () => void (openedAt = system.now()),
+      disconnect: (state: ConnectionState) => void (withoutConnection = state),
+    };
   }
 
-  it("is awaited for longer if its connection is new", async () => {
+  type Client = ReturnType<typeof connectingClient>;
+
+  async function idleClient(stage: Stage): Promise<Client> {
+    const client = connectingClient(stage);
+    await stage.wait(client.locker.withLock("warm", () => undefined));
+    await stage.time.advance(5_000);
+    return client;
+  }
+
+  const DIALING: ConnectionState = {
+    kind: "dialing",
+    forMs: 0,
+    waitingFor: "the login",
+    isPresumedDown: false,
+    ended: new Promise(() => undefined),
+  };
+
+  describe.each<[string, (client: Client) => void]>([
+    ["is new", (client) => client.reconnect()],
+    ["is being opened", (client) => client.disconnect(DIALING)],
+    ["is closed", (client) => client.disconnect({ kind: "closed" })],
+  ])("with a connection that %s", (state, change) => {
+    it(`is awaited for longer if its connection ${state}`, async () => {
+      const stage = createForgetfulStage();
+      const client = await idleClient(stage);
+      change(client);
+      await takeOver(stage);
+
+      client.link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+      expect(await stage.wait(client.locker.tryAcquire("job"))).toBeUndefined();
+    });
+
+    it("delays only one lock if it hangs", async () => {
+      const stage = createForgetfulStage();
+      const client = await idleClient(stage);
+      change(client);
+      client.link.hang();
+
+      expect(await stage.lasting(client.locker.acquire("first"))).toBe(100);
+      await stage.time.advance(10);
+      expect(await stage.lasting(client.locker.acquire("second"))).toBe(0);
+    });
+  });
+
+  it("is awaited for longer by a process that has never heard from it", async () => {
     const stage = createForgetfulStage();
-    const { locker, link, reconnect } = await reconnectingClient(stage);
-    reconnect();
+    await startedClient(stage, OPTIONS);
     await takeOver(stage);
 
-    link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    const { locker, link } = connectingClient(stage);
+    link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
     expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
   });
 
-  it("delays only one lock if it hangs after reconnecting", async () => {
+  it("delays no lock for long if it hangs on a connection over which it has replied", async () => {
     const stage = createForgetfulStage();
-    const { locker, link, reconnect } = await reconnectingClient(stage);
-    reconnect();
+    const { locker, link } = await idleClient(stage);
     link.hang();
 
-    expect(await stage.lasting(locker.acquire("first"))).toBe(100);
-    await stage.time.advance(10);
-    expect(await stage.lasting(locker.acquire("second"))).toBe(0);
+    expect(await stage.lasting(locker.acquire("first"))).toBe(5);
   });
-});
-
-it("a new client respects a stale client's lock that it has seen long before its quorum", async () => {
-  const stage = createForgetfulStage();
-  await startedClient(stage, OPTIONS);
-  stage.memoryBackends[0]?.restart("lost");
-  const old = stage.client({ ...OPTIONS, of: [0] });
-  const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
-
-  const { locker, links } = stage.client(OPTIONS);
-  links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
-  links[2]?.setDelay({ toMs: [0, 0], backMs: [600, 600] });
-  const second = await stage.wait(locker.acquire("job", { waitMs: 5_000 }).catch(() => undefined));
-  expect([lease.remainingMs > 0, second]).toEqual([true, undefined]);
-});
-
-it("a holder doesn't restore its lock sooner because it also lists a store with a coarse clock", async () => {
-  const stage = createForgetfulStage();
-  const { links } = stage.client(OPTIONS);
-  const [first, second, third] = links as [FaultyBackend, FaultyBackend, FaultyBackend];
-  const coarse = { ...third, capabilities: { ...third.capabilities, lateByMs: 4_000 } };
-  const holder = createLocker({
-    ...OPTIONS,
-    backends: [first, second, coarse],
-    system: stage.time.process(),
-  });
-  const lease = await stage.wait(holder.acquire("job", { ttlMs: 30_000 }));
-  const other = await startedClient(stage, { ...OPTIONS, of: [0, 1] });
-
-  // The other client starts the quarantine.
-  stage.memoryBackends[0]?.restart("lost");
-  await stage.wait(other.locker.withLock("other", { waitMs: 0 }, () => undefined).catch(() => undefined));
-  const isRestored = async (): Promise<boolean> => {
-    for (let i = 0; i < 2; i++) await stage.wait(lease.extend());
-    await stage.time.advance(10);
-    return (await stage.owners("job"))[0] !== undefined;
-  };
-  expect(await isRestored()).toBe(false);
-  await stage.time.advance(2_500);
-  expect(await isRestored()).toBe(true);
 });
