@@ -139,7 +139,7 @@ export function inspectScreens() {
         backends: [
           view("a", locked("possible-holder", OWNER, left)),
           view("b", {}),
-          view("c", { quarantinedMs: 41_000 }),
+          view("c", { quarantinedMs: 21_000 }),
         ],
       }),
       inspectScreen({ state: "free", backends: [view("a", {}), view("b", {}), view("c", {})] }),
