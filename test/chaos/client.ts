@@ -2,7 +2,7 @@
  * One client process. It contends for locks with the built library, makes guarded writes while it holds one,
  * and records its history. It obeys lines on a socket and ends when the socket closes.
  */
-import { closeSync, openSync, writeSync } from "node:fs";
+import { openSync, writeSync } from "node:fs";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -121,7 +121,7 @@ async function callLate(listener: () => void): Promise<void> {
 
 /**
  * The process may lose the processor between two readings of a clock; then it reads again. The result is
- * never later than the true end.
+ * never later than the true end, unless the lease has already ended. In that case both times are equal.
  */
 function validityOf(lease: Lease): { readonly atMs: number; readonly validUntilMs: number } {
   for (let tries = 1; ; tries++) {
@@ -148,7 +148,6 @@ await Promise.all([
 await Promise.race([locker.close(), sleep(2_000)]);
 for (const each of connected) each.close();
 guardClient.disconnect();
-closeSync(file);
 orders.write("done\n");
 orders.end();
 
