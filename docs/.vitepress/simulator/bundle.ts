@@ -19,6 +19,11 @@ const UNUSED = [
   /\/src\/jobs\/(run\/cron|schedule\/(schedule|schedule-options|server-probe|job-poll))\.ts$/,
   /\/src\/locker\/hold\/(detached-lock|renewal-worker)\.ts$/,
 ];
+/** These are called, but have nothing to do here: the simulator has no operator, and no errors from a database driver. */
+const STAND_INS = new Map([
+  [`${ROOT}src/api/locker-admin.ts`, "export class LockerAdmin {}"],
+  [`${ROOT}src/errors/quoted-inputs.ts`, "export const withoutQuotedInputs = (text) => text;"],
+]);
 
 export function simulatorBundle(): Plugin {
   return {
@@ -33,6 +38,7 @@ export function simulatorBundle(): Plugin {
       return source.endsWith("/time/system.js") ? NODE : undefined;
     },
     transform(code, id) {
+      if (STAND_INS.has(id)) return STAND_INS.get(id);
       if (UNUSED.some((pattern) => pattern.test(id))) return withoutImplementation(code);
       if (id === `${ROOT}src/store/batcher.ts`) return `import process from "node:process";\n${code}`;
       if (id === `${ROOT}src/jobs/records/job-store.ts`) return `${BUFFER}\n${code}`;
