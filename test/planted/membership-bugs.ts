@@ -93,8 +93,24 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a win waits longer for a server that is still being dialed",
-    edits: [edit("src/locker/membership/tracker", "!endpoint.isConnected || ", "")],
+    edits: [edit("src/locker/membership/tracker", "!isConnected || ", "")],
     history: "is awaited for longer if its connection is being opened",
+  },
+  {
+    without: "a server that keeps failing gets only the short wait",
+    edits: [edit("src/locker/membership/tracker", "Math.min(this.#confirmationMs, connectedForMs)", "0")],
+    history: "doesn't delay every lock if it keeps failing, and its connection is closed",
+  },
+  {
+    without: "an old fault doesn't shorten the wait",
+    edits: [
+      edit(
+        "src/locker/membership/tracker",
+        "Math.min(this.#confirmationMs, connectedForMs)",
+        "connectedForMs",
+      ),
+    ],
+    history: "is awaited for longer once its refusal is old enough for a stale client to have taken it",
   },
   {
     without: "a new process waits longer for a server that it has never heard from",

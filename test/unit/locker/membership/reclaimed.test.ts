@@ -450,6 +450,13 @@ describe("a restarted server whose reply trails the quorum", () => {
     return client;
   }
 
+  async function failOnce(stage: Stage, { locker, link }: Client): Promise<void> {
+    link.refuse(new BackendError("BACKEND_NOT_CONNECTED", { backend: "b1", detail: "refused", cause: {} }));
+    await stage.wait(locker.withLock("other", () => undefined));
+    await stage.time.advance(1);
+    link.refuse(undefined);
+  }
+
   const DIALING: ConnectionState = {
     kind: "dialing",
     forMs: 0,
@@ -483,6 +490,28 @@ describe("a restarted server whose reply trails the quorum", () => {
       await stage.time.advance(10);
       expect(await stage.lasting(client.locker.acquire("second"))).toBe(0);
     });
+
+    it(`doesn't delay every lock if it keeps failing, and its connection ${state}`, async () => {
+      const stage = createForgetfulStage();
+      const client = await idleClient(stage);
+      change(client);
+      await stage.time.advance(10);
+      await failOnce(stage, client);
+
+      client.link.hang();
+      expect(await stage.lasting(client.locker.acquire("next"))).toBe(5);
+    });
+  });
+
+  it("is awaited for longer once its refusal is old enough for a stale client to have taken it", async () => {
+    const stage = createForgetfulStage();
+    const client = await idleClient(stage);
+    client.disconnect({ kind: "closed" });
+    await failOnce(stage, client);
+    await stage.time.advance(5_000);
+
+    client.link.hang();
+    expect(await stage.lasting(client.locker.acquire("next"))).toBe(100);
   });
 
   it("is awaited for longer by a process that has never heard from it", async () => {
