@@ -9,7 +9,7 @@ import { startTcpProxy } from "../../../tools/servers/tcp-proxy.ts";
 async function lockerOn(urls: readonly string[]): Promise<Locker> {
   const locker = await openLocker({ env: { QUORUM_LOCK_BACKENDS: urls.join(",") } });
   locker.on("warning", () => undefined);
-  onTestFinished(() => locker.close());
+  onTestFinished(async () => void (await locker.close()));
   return locker;
 }
 

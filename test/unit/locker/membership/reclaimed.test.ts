@@ -451,7 +451,13 @@ describe("a restarted server whose reply trails the quorum", () => {
   }
 
   async function failOnce(stage: Stage, { locker, link }: Client): Promise<void> {
-    link.refuse(new BackendError("BACKEND_NOT_CONNECTED", { backend: "b1", detail: "refused", cause: {} }));
+    link.refuse(
+      new BackendError(
+        "BACKEND_NOT_CONNECTED",
+        { backend: "b1", detail: "refused" },
+        new Error("ECONNREFUSED"),
+      ),
+    );
     await stage.wait(locker.withLock("other", () => undefined));
     await stage.time.advance(1);
     link.refuse(undefined);
