@@ -2,7 +2,7 @@
 import type { ListOptions } from "../options/calls.js";
 import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./server-change-plan.js";
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
-import type { BackendHealth } from "./check-health.js";
+import type { BackendHealth, HealthOptions } from "./check-health.js";
 import type { KeyReport } from "./inspect.js";
 import type { JobReport, RunReport } from "../jobs/records/job-report.js";
 import type { PauseOptions } from "../jobs/admin/jobs.js";
@@ -138,10 +138,14 @@ export interface Admin {
   /** The steps that {@link Admin.changeServers} would take. Changes nothing. Rejects with `INVALID_OPTION`. */
   planServerChange(options?: ChangeServersOptions): Promise<ServerChangePlan>;
   /**
-   * Ends the quarantine of all backends immediately, like `quorum-lock init`. New backends require this call with
-   * `restartGuard: "strict"`. It is only safe while no lease is in use. Rejects with `NO_QUORUM` if a backend doesn't respond.
+   * Puts new backends into service, like `quorum-lock init`: it ends the quarantine of all backends. Otherwise the first
+   * lock waits for about 32 seconds on Redis or memcached servers that have just started, and on any new backend with
+   * `restartGuard: "strict"`. Rejects with `NO_QUORUM` if a backend doesn't respond.
+   *
+   * It is only safe while no lease is in use, as on a test's fresh containers. **Never call it when your application
+   * starts.** Servers that have lost their data look new, so it could give a held lock a second holder.
    */
   bootstrap(options?: BootstrapOptions): Promise<BootstrapReport>;
-  /** The raw facts from which `quorum-lock check` makes its diagnosis. Writes nothing. @internal */
-  checkHealth(): Promise<readonly BackendHealth[]>;
+  /** The raw facts from which `quorum-lock check` makes its diagnosis. Writes nothing by default. @internal */
+  checkHealth(options?: HealthOptions): Promise<readonly BackendHealth[]>;
 }

@@ -11,7 +11,7 @@ import {
   type ServerChangePlan,
 } from "../admin/server-change-plan.js";
 import { rejectLongLocks } from "../admin/long-locks.js";
-import { checkAllBackends, type BackendHealth } from "../admin/check-health.js";
+import { checkAllBackends, type BackendHealth, type HealthOptions } from "../admin/check-health.js";
 import { inspectKey, type KeyReport } from "../admin/inspect.js";
 import { forgetJob, getJob, listJobs, pauseJob, resumeJob, type PauseOptions } from "../jobs/admin/jobs.js";
 import { planRun, requestRun, type RequestRunOptions, type RunPlan } from "../jobs/admin/request-run.js";
@@ -170,7 +170,7 @@ export class LockerAdmin implements Admin {
     return planServerChange(this.#core, options);
   }
 
-  async checkHealth(): Promise<readonly BackendHealth[]> {
-    return checkAllBackends(this.#core);
+  async checkHealth(options?: HealthOptions): Promise<readonly BackendHealth[]> {
+    return checkAllBackends(this.#core, options);
   }
 }

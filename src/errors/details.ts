@@ -105,6 +105,13 @@ export interface AcquireFailureData {
   readonly retryAfterMs: number | undefined;
 }
 
+/** Empty servers that serve their quarantine before a deployment's first lock, because one may have just restarted. */
+export interface StartupWait {
+  readonly backends: readonly string[];
+  /** Milliseconds until a quorum votes. */
+  readonly leftMs: number;
+}
+
 /** The process that holds a lock. */
 export interface Holder {
   /** The holder's `label` option. By default, its host name and process id. */

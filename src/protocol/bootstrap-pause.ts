@@ -6,6 +6,11 @@ import { maxAttemptMs } from "./deadlines.js";
 
 type RestartGuard = "auto" | "strict" | "off";
 
+interface StoreKind {
+  readonly durable: boolean;
+  readonly inProcess?: boolean | undefined;
+}
+
 /** How often a process that holds a lease checks for backends that it hasn't heard from. */
 export function heartbeatIntervalMs(maxValidityMs: number): number {
   return Math.min(500, maxValidityMs / 20);
@@ -30,22 +35,53 @@ export function bootstrapPauseMs(
   return Math.ceil((longest * (1 + rho)) / (1 - rho)) + 1;
 }
 
-/** The part of the bootstrap pause that is meant for a lease holder's new connection. */
-export function reconnectAllowanceMs(maxValidityMs: number): number {
-  return 2 * heartbeatIntervalMs(maxValidityMs);
-}
-
 /**
  * Only "auto" pauses before it bootstraps. Under "strict" an operator bootstraps, and "off" gives up this protection.
  *
  * A durable store, or one inside this process, would still know its deployment, so being empty proves that it is new.
  * One such store is not enough to skip the pause, since it may just have been added to the list.
  */
-export function needsBootstrapPause(
-  restartGuard: RestartGuard,
-  stores: readonly { readonly durable: boolean; readonly inProcess?: boolean | undefined }[],
+export function needsBootstrapPause(restartGuard: RestartGuard, stores: readonly StoreKind[]): boolean {
+  return restartGuard === "auto" && stores.some(isVolatileServer);
+}
+
+function isVolatileServer({ durable, inProcess }: StoreKind): boolean {
+  return !durable && inProcess !== true;
+}
+
+/**
+ * True if a restart may have emptied the server so recently that a lease on one of its locks is still valid. If that goes
+ * for any server in its list, a client's bootstrap ends no quarantine.
+ *
+ * Suppose A, B and C restart while a holder is frozen or cut off. Nobody repairs them during the pause, so they look new,
+ * and only their uptime gives them away. The other servers must wait too: if B and C were wiped in some other way, they
+ * would outvote A.
+ *
+ * A long uptime proves less. A flush or a switch to an empty spare loses locks without a restart, so uptime never shortens
+ * the quarantine of a member, and the pause still applies.
+ */
+export function mayHaveJustRestarted(
+  store: StoreKind,
+  { uptimeMs = 0 }: { readonly uptimeMs?: number | undefined },
+  { quarantineMs }: { readonly quarantineMs: number },
 ): boolean {
-  return restartGuard === "auto" && stores.some(({ durable, inProcess }) => !durable && inProcess !== true);
+  return isVolatileServer(store) && uptimeMs < quarantineMs;
+}
+
+/** A server that serves its quarantine although a client has bootstrapped it. */
+export interface Waiting {
+  readonly backend: string;
+  readonly leftMs: number;
+}
+
+/** The time until a quorum votes. Undefined if the servers that aren't waiting are enough. */
+export function startupWaitAmong(
+  waiting: readonly Waiting[],
+  { size, quorum }: { readonly size: number; readonly quorum: number },
+): { readonly backends: readonly string[]; readonly leftMs: number } | undefined {
+  // A quorum can do without the servers that wait longest.
+  const leftMs = waiting.map((each) => each.leftMs).sort((a, b) => b - a)[size - quorum];
+  return leftMs === undefined ? undefined : { backends: waiting.map(({ backend }) => backend), leftMs };
 }
 
 /**

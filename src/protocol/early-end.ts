@@ -2,9 +2,11 @@
  * How soon a quarantine may end. A full quarantine outlasts the longest lease that any client may hold. But most locks
  * are much shorter, and the other members know which ones exist.
  *
- * Suppose A restarts empty. Any lease that counted A's vote is also on B or on C (`witnessesNeeded`), unless that
- * member has lost it too, in which case its own quarantine outlasts the lease. So A may vote again once the locks
- * on B and C have expired.
+ * Suppose A restarts empty. Any lease that counted A's vote is also on B or on C (`witnessesNeeded`). So A may vote
+ * again once the locks on these witnesses have expired. Two rules say whose word counts:
+ *
+ * 1. A quarantined server is no witness ({@link mayTestify}).
+ * 2. An early end only holds under the membership that its witnesses stored (`metadataShortened`).
  *
  * There is no need to wait for a lock that A has too, but only if it lasts long enough there. If A restarted from a
  * snapshot, its copy may lack the latest extension. So we extend A's copy first ({@link locksToProlong}).
@@ -34,8 +36,17 @@ interface Clocks {
 }
 
 /** During a reconfiguration, a lease may be on fewer members than `witnessesNeeded` assumes. */
-export function mayTestify(isVoter: boolean, pendingStep: string | undefined): boolean {
+export function isSettledMember(isVoter: boolean, pendingStep: string | undefined): boolean {
   return isVoter && pendingStep === undefined;
+}
+
+/**
+ * A quarantined server may lack locks too, and its own quarantine doesn't bound their leases. Suppose B is quarantined
+ * because it evicts keys. It still confirms an extension, and then evicts that lock, which it only records in the second
+ * half of its quarantine. If A restarted now and only waited for B, it would vote while the lease is valid.
+ */
+export function mayTestify(locks: Locks | undefined): boolean {
+  return locks?.quarantineMs === 0;
 }
 
 /**
@@ -72,7 +83,7 @@ export function outlastsQuarantine(
 /** In how many milliseconds the quarantine may end. Infinity if there are too few witnesses. */
 export function earlyEndMs({ own, others, needed, prolonged }: Testimony, clocks: Clocks): number {
   // Any `needed` witnesses cover every lost lease, so take those that allow the earliest end.
-  const waitsMs = others.map((each) => Math.max(longestMs(each, prolonged), each?.quarantineMs ?? 0));
+  const waitsMs = others.map((each) => (mayTestify(each) ? longestMs(each, prolonged) : Infinity));
   const lostMs = waitsMs.sort((a, b) => a - b)[needed - 1] ?? Infinity;
 
   // If the server was reclaimed, a client with a stale list may hold locks there that no other member knows of.

@@ -18,18 +18,25 @@ export interface Replier {
   readonly isMember: boolean;
   /** The deployment whose membership it stores, if any. */
   readonly deploymentId: string | undefined;
+  /** For a quarantined endpoint: the deployment that it stored when its quarantine began, if any. */
+  readonly deploymentBefore: string | undefined;
 }
 
 /**
  * True if a lock on this endpoint may be another deployment's lease, and not just the passing vote of a rival attempt. A
  * quarantined server grants nothing, and our rivals get no vote from a member that another deployment has taken.
  *
+ * But a member that restarts from a snapshot never left our deployment, so its locks are ours, and many have long been
+ * released. If they were suspect, one restart with Redis's default settings would block their keys and revoke good leases.
+ *
  * It doesn't matter whether we may reclaim that member. Suppose A is taken, and replies before C has completed our
  * quorum. We can't reclaim A yet, but its lock is just as much a lease.
  */
 export function hasSuspectLocks(replier: Replier, ours: Membership | undefined): boolean {
-  const { isQuarantined, isMember, deploymentId } = replier;
-  return isQuarantined || (isMember && deploymentId !== undefined && deploymentId !== ours?.deploymentId);
+  const { isQuarantined, isMember, deploymentId, deploymentBefore } = replier;
+  const isOurs = (id: string | undefined): boolean => id !== undefined && id === ours?.deploymentId;
+  if (isQuarantined) return !isOurs(deploymentId) || !isOurs(deploymentBefore);
+  return isMember && deploymentId !== undefined && !isOurs(deploymentId);
 }
 
 /**

@@ -1,6 +1,8 @@
 /** Turns the health of each backend into the findings that `check` reports. Pure functions. */
 import type { BackendIdentity, Deployment, Finding } from "../store/backend.js";
+import type { StartupWait } from "../errors/details.js";
 import { formatList } from "../errors/format.js";
+import { startupText } from "../errors/messages.js";
 import { majority } from "../protocol/quorum.js";
 import {
   isBootstrapped,
@@ -13,7 +15,7 @@ import { isAfterEviction } from "../protocol/metadata.js";
 import { wasInterrupted } from "../protocol/reconfiguration.js";
 import { canOutlastFailover } from "../protocol/renewal-delay.js";
 import { isOneDurableServer, lateVoteMs, maxAttemptMs, outageMs } from "../protocol/deadlines.js";
-import { reconnectAllowanceMs } from "../protocol/bootstrap-pause.js";
+import { mayHaveJustRestarted, startupWaitAmong, type Waiting } from "../protocol/bootstrap-pause.js";
 import { trustedTtlMs } from "../protocol/validity.js";
 import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../errors/errors.js";
@@ -21,7 +23,7 @@ import { isNew, type BackendHealth } from "../admin/check-health.js";
 import { classify, type BackendClass, type Evidence } from "../locker/query/classify.js";
 import { movedText } from "../locker/membership/problems.js";
 import { formatMs } from "../config/duration.js";
-import { GRANT_PERMISSIONS, specificRemedy, STOP_EVICTIONS } from "../errors/remedies.js";
+import { GRANT_PERMISSIONS, SKIP_STARTUP_WAIT, specificRemedy, STOP_EVICTIONS } from "../errors/remedies.js";
 
 export const TOPICS = [
   "version",
@@ -91,6 +93,8 @@ interface Overview {
   readonly quorum: number;
   /** The number of members, which may differ from the number of configured backends. */
   readonly size: number;
+  /** Defined if the startup wait keeps a quorum from voting. */
+  readonly startup: StartupWait | undefined;
   /** Sorted from the furthest behind to the furthest ahead. */
   readonly clocks: readonly NamedClock[];
   /** How far most backends' clocks are ahead of this host's. 0 if this host's clock is not to blame. */
@@ -100,8 +104,6 @@ interface Overview {
 const SLOW_MS = 100;
 /** Only one write is timed, and it may have to wait for a checkpoint. */
 const SLOW_WRITE_MS = 1_000;
-/** A new process can take this long for its first connection, even to a server on the same host. */
-const SLOW_CONNECT_MS = 500;
 /** The fraction of a limit at which `check` warns. */
 const CLOSE_TO_LIMIT = 0.5;
 const CHECK_COMMITS = "check its disk, and any replica that its commits wait for";
@@ -152,7 +154,15 @@ function overviewOf(
   // If this host disagrees with a single backend, there is no telling which clock is wrong.
   const hostOffsetMs = clocks.length < 2 ? 0 : hostWrongByMs(clocks, deployment.clockSkewMs);
 
-  return { examined, deployment, membership, states, votes, quorum, size, clocks, hostOffsetMs };
+  const startup = startupWaitAmong(examined.flatMap(startupQuarantineOf), { size, quorum });
+  return { examined, deployment, membership, states, votes, quorum, size, startup, clocks, hostOffsetMs };
+}
+
+function startupQuarantineOf({ backend, status }: BackendHealth): readonly Waiting[] {
+  const reply = status.kind === "reply" ? status.reply : undefined;
+  return reply?.kind === "quarantined" && reply.isStartup === true
+    ? [{ backend, leftMs: reply.remainingMs }]
+    : [];
 }
 
 function evidenceOf(
@@ -190,7 +200,7 @@ function reportsNoWrites({ health }: BackendHealth): boolean {
 }
 
 function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Overview): BackendReport {
-  const { examined, deployment, states, votes, quorum, hostOffsetMs } = overview;
+  const { examined, deployment, states, votes, quorum, startup, hostOffsetMs } = overview;
   const state = states[examined.indexOf(each)] as BackendClass;
   const isInUse = states.includes("voting") || states.includes("quarantined");
   const testLockError = writeErrorOf(each, testLock);
@@ -198,10 +208,10 @@ function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Over
   const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, testLockError));
   const findings: CheckFinding[] = [];
 
-  findings.push(...stateFindings(each, state, isInUse));
+  findings.push(...stateFindings(each, state, { isInUse, startup }));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
-  findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each, deployment));
+  findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
   if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
@@ -270,32 +280,11 @@ function voteLimit(
   return { limitMs, rule };
 }
 
-function connectFindings(
-  { connect, capabilities }: BackendHealth,
-  deployment: Deployment,
-): readonly CheckFinding[] {
-  if (connect === undefined) return [];
-  const text = `takes ${formatMs(connect.tookMs)} to connect`;
+function connectFindings({ connect }: BackendHealth): readonly CheckFinding[] {
+  if (connect === undefined || connect.tookMs < CLOSE_TO_LIMIT * connect.timeoutMs) return [];
 
-  const findings: CheckFinding[] = [];
-  if (connect.tookMs >= CLOSE_TO_LIMIT * connect.timeoutMs) {
-    const consequence = `${text}, which is close to the connect timeout of ${formatMs(connect.timeoutMs)}`;
-    findings.push(
-      warning("connection", consequence, "check DNS and the network, or raise the client's connect timeout"),
-    );
-  }
-
-  const allowedMs = reconnectAllowanceMs(deployment.maxValidityMs);
-  const reliesOnPause = !capabilities.durable && deployment.restartGuard === "auto";
-  if (reliesOnPause && connect.tookMs >= Math.max(SLOW_CONNECT_MS, CLOSE_TO_LIMIT * allowedMs)) {
-    const consequence =
-      `${text}; if all servers restart at once, a lock holder has only ${formatMs(allowedMs)} to reconnect ` +
-      "before another client may get its lock";
-    findings.push(
-      warning("connection", consequence, 'make the servers durable, or set restartGuard: "strict"'),
-    );
-  }
-  return findings;
+  const text = `takes ${formatMs(connect.tookMs)} to connect, which is close to the connect timeout of ${formatMs(connect.timeoutMs)}`;
+  return [warning("connection", text, "check DNS and the network, or raise the client's connect timeout")];
 }
 
 const findingOf =
@@ -316,22 +305,18 @@ function isNotAMember({ status }: BackendHealth): boolean {
   return status.kind === "fault" && status.error.code === "BACKEND_NOT_A_MEMBER";
 }
 
-function stateFindings(each: BackendHealth, state: BackendClass, isInUse: boolean): readonly CheckFinding[] {
+function stateFindings(
+  each: BackendHealth,
+  state: BackendClass,
+  { isInUse, startup }: Pick<Overview, "startup"> & { readonly isInUse: boolean },
+): readonly CheckFinding[] {
   switch (state) {
     case "voting":
       return [good("state", "voting")];
-    case "quarantined": {
-      const reply = each.status.kind === "reply" ? each.status.reply : undefined;
-      const leftMs = reply !== undefined && "remainingMs" in reply ? reply.remainingMs : 0;
-      if (reply?.kind === "quarantined" && isAfterEviction(reply.identity.incarnation)) {
-        const text = "quarantined: it has evicted keys, and every eviction restarts the quarantine";
-        return [warning("state", text, STOP_EVICTIONS)];
-      }
-      const text = `quarantined for ${formatMs(leftMs)}: it may have lost locks (restart, restore or first use)`;
-      return [warning("state", text, "wait; it resumes voting automatically")];
-    }
+    case "quarantined":
+      return [quarantineFinding(each, startup)];
     case "new":
-      return [nonMemberFinding(each, isInUse)];
+      return [each.awaitsClient ? AWAITS_CLIENT : nonMemberFinding(each, isInUse)];
     case "refused":
     case "unreachable":
       return faultFindings(each);
@@ -340,13 +325,36 @@ function stateFindings(each: BackendHealth, state: BackendClass, isInUse: boolea
   }
 }
 
+/** Waiting wouldn't help, because only a client starts a quarantine. */
+const AWAITS_CLIENT = warning(
+  "state",
+  "not voting: it may have lost locks (restart or restore), and no client has used it since",
+  "take any lock, or run quorum-lock check without --read-only; it votes again after its quarantine",
+);
+
+function quarantineFinding(each: BackendHealth, startup: StartupWait | undefined): CheckFinding {
+  const { backend, status } = each;
+  const reply = status.kind === "reply" && status.reply.kind === "quarantined" ? status.reply : undefined;
+  if (isAfterEviction(reply?.identity.incarnation)) {
+    const text = "quarantined: it has evicted keys, and every eviction restarts the quarantine";
+    return warning("state", text, STOP_EVICTIONS);
+  }
+  if (each.isForeign || !each.isMember) return nonMemberFinding(each, true);
+  if (each.awaitsClient || reply?.hasNotStarted === true) return AWAITS_CLIENT;
+
+  const text = `quarantined for ${formatMs(reply?.remainingMs ?? 0)}: it may have lost locks (restart, restore or first use)`;
+  // The summary has the advice for the startup wait.
+  const isStartup = startup?.backends.includes(backend) === true;
+  return warning("state", text, isStartup ? undefined : "wait; it resumes voting automatically");
+}
+
 function nonMemberFinding({ backend, isForeign, isMember }: BackendHealth, isInUse: boolean): CheckFinding {
   if (isForeign) {
     const text = "not voting: other clients bootstrapped it separately, with a different list of backends";
     const remedy = `if that was only a test, run quorum-lock quarantine ${backend}`;
     return (isMember ? warning : problem)("state", text, remedy);
   }
-  if (!isInUse) return good("state", "new: never used");
+  if (!isInUse) return good("state", "empty: it is new, or has lost its data");
 
   return warning(
     "state",
@@ -484,10 +492,14 @@ function redundancyFindings(size: number, examined: readonly BackendHealth[]): r
   return [warning("quorum", text, "use a durable backend, or 3 or 5 backends for high availability")];
 }
 
-function quorumFinding({ states, votes, quorum, size }: Overview): CheckFinding {
-  if (states.every((state) => state === "new")) return good("quorum", "all backends are new: no locks yet");
+function quorumFinding(overview: Overview): CheckFinding {
+  const { states, votes, quorum, size, startup } = overview;
+  if (states.every((state) => state === "new")) return newDeploymentFinding(overview);
 
   const counts = `${votes} of ${size} voting, ${quorum} needed`;
+  if (startup !== undefined)
+    return problem("quorum", `${counts}: ${startupText(startup)}`, SKIP_STARTUP_WAIT);
+
   const isListIncomplete = states.length < size;
   const remedy = isListIncomplete
     ? `list all ${size} members; if some are permanently down, ${RECONFIGURE}`
@@ -497,6 +509,18 @@ function quorumFinding({ states, votes, quorum, size }: Overview): CheckFinding 
 
   const spare = votes === quorum ? "one more failure halts locking" : `${votes - quorum} more can fail`;
   return warning("quorum", `${counts}: ${spare}`, remedy);
+}
+
+function newDeploymentFinding({ examined, deployment }: Overview): CheckFinding {
+  const text = "all backends are new: no locks yet";
+  const hasJustStarted = ({ capabilities, status }: BackendHealth): boolean =>
+    status.kind === "reply" &&
+    status.reply.kind !== "in-service" &&
+    mayHaveJustRestarted(capabilities, status.reply, deployment);
+  if (deployment.restartGuard !== "auto" || !examined.some(hasJustStarted)) return good("quorum", text);
+
+  const wait = `they may have lost locks in a recent restart, so a first lock would wait for about ${Math.round(deployment.quarantineMs / 1_000)}s`;
+  return good("quorum", `all backends are empty: ${wait}`, SKIP_STARTUP_WAIT);
 }
 
 function identityOf({ status }: BackendHealth): BackendIdentity | undefined {

@@ -1,8 +1,9 @@
 /** Which backends are down, and whether the others still form a quorum. It sends no requests. */
 import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
+import type { StartupWait } from "../errors/details.js";
 import { formatList } from "../errors/format.js";
-import { adviceText, causesText } from "../errors/messages.js";
+import { adviceText, causesText, startupTextWithRemedy } from "../errors/messages.js";
 import { availabilityOf, conditionOf, noQuorumText, type Condition } from "../locker/query/condition.js";
 
 interface Outage {
@@ -20,6 +21,11 @@ export function isDown(locker: Locker, backend: string): boolean {
 export function conditionsOf(locker: Locker): readonly Condition[] {
   const core = QuorumLocker.coreOf(locker);
   return core.endpoints.map((endpoint) => conditionOf(core, endpoint));
+}
+
+/** Defined if the startup wait keeps a quorum from voting, going by the latest replies. */
+export function startupWaitOf(locker: Locker): StartupWait | undefined {
+  return QuorumLocker.coreOf(locker).membership.startupWait();
 }
 
 /** Why a request of this locker has just missed its quorum. */
@@ -41,6 +47,8 @@ export function outageOf(locker: Locker, consequence?: string): Outage | undefin
   const { size } = core.membership;
   const listed = core.membership.listedMembers().length;
   const unlisted = listed < size ? `this command lists only ${listed} of the ${size} members` : "";
-  const parts = [causesText(impaired), unlisted, consequence, adviceText(impaired)].filter(Boolean);
+  const startup = down.length === 0 ? core.membership.startupWait() : undefined;
+  const causes = startup === undefined ? causesText(impaired) : startupTextWithRemedy(startup);
+  const parts = [causes, unlisted, consequence, adviceText(impaired)].filter(Boolean);
   return { hasQuorum, text: `${headline}: ${parts.join("; ")}` };
 }

@@ -71,8 +71,10 @@ export class MetadataKeys {
       before?.incarnation === metadata?.incarnation;
     const lease = quarantineMs > 0 && !isOngoing ? await this.#leases.grant(quarantineMs) : undefined;
 
+    // Times mean nothing without a clock. And since a quarantine keeps its lease, there is no early end to withdraw.
+    const timeless = metadata && { ...metadata, quarantinedUntil: 0, fullQuarantineUntil: undefined };
     const success = [
-      put(metadataKey, metadata === undefined ? text : formatMetadata({ ...metadata, quarantinedUntil: 0 })),
+      put(metadataKey, timeless === undefined ? text : formatMetadata(timeless)),
       ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),
       ...(quarantineMs > 0 ? [] : [remove(quarantineKey)]),
     ];

@@ -8,14 +8,20 @@
  * 2. Ask again, and stop unless all of them are still empty.
  * 3. Write the initial membership to each server, unless that server has restarted since step 2. The membership only
  *    grants locks once all servers store it (`quorumOf`), which shows that they were all empty at the same time.
+ *
+ * A holder that is frozen or cut off can't use the pause. So step 3 only ends the servers' quarantines if none of them
+ * has just restarted (`mayHaveJustRestarted`). Otherwise locking starts when the quarantines run out: the startup wait.
  */
+import type { StartupWait } from "../../errors/details.js";
 import type { BackendSession, StatusReply } from "../../store/backend.js";
 import { formatMembership, initialMembership, type Membership } from "../../protocol/membership.js";
 import { after, elapsedMs, latest, type Instant } from "../../protocol/time.js";
 import {
   bootstrapPauseMs,
   isQuarantineBinding,
+  mayHaveJustRestarted,
   needsBootstrapPause,
+  startupWaitAmong,
   unusedInMs,
 } from "../../protocol/bootstrap-pause.js";
 import { answersDeadlineMs, type Endpoint } from "../endpoint/endpoint.js";
@@ -65,10 +71,34 @@ export class Bootstrapper {
 
   get #hasBindingQuarantine(): boolean {
     const { restartGuard } = this.#parts.resolved.deployment;
+    return this.#parts.endpoints.some(({ quarantine, identity }) => {
+      if (quarantine === undefined) return false;
+      // Suppose a bootstrap has reached A and B, which now wait, and its write to C was lost. If nobody could finish it until
+      // the wait was over, C's death in the meantime would stop A and B for good.
+      const isUnfinished = quarantine.isStartup && this.#view.isBootstrapping;
+      return isQuarantineBinding(restartGuard, isUnfinished ? undefined : identity?.membership);
+    });
+  }
+
+  /** A server whose quarantine has run out needs no uptime: the leases that it may have lost have expired. */
+  get #hasJustRestarted(): boolean {
     return this.#parts.endpoints.some(
-      ({ quarantine, identity }) =>
-        quarantine !== undefined && isQuarantineBinding(restartGuard, identity?.membership),
+      ({ quarantine, backend, deployment }) =>
+        quarantine !== undefined && mayHaveJustRestarted(backend.capabilities, quarantine, deployment),
     );
+  }
+
+  /** Defined if the startup wait keeps a quorum from voting, or will once the pause is over. */
+  startupWait(): StartupWait | undefined {
+    const { endpoints, system } = this.#parts;
+    const willWait = this.#view.areAllEmpty && this.mayBootstrap && this.#hasJustRestarted;
+    const now = system.now();
+    const waiting = endpoints.flatMap(({ backend, quarantine }) =>
+      quarantine !== undefined && now < quarantine.endsAt && (willWait || quarantine.isStartup)
+        ? [{ backend: backend.name, leftMs: elapsedMs(now, quarantine.endsAt) }]
+        : [],
+    );
+    return startupWaitAmong(waiting, this.#view.quorumConfig);
   }
 
   /**
@@ -107,8 +137,11 @@ export class Bootstrapper {
     const membership = this.#initialMembership(isOperator);
     if (membership === undefined) return;
 
+    // The membership is written now, while all servers respond, even if they have to wait. If that were left until after
+    // the wait, one server that had died meanwhile would keep the others from ever starting.
+    const mustWait = !isOperator && this.#hasJustRestarted;
+    const written = Promise.all(endpoints.map((endpoint) => this.#writeTo(endpoint, membership, mustWait)));
     // Once all servers store the membership, a second round of writes marks the bootstrap as complete.
-    const written = Promise.all(endpoints.map((endpoint) => this.#writeTo(endpoint, membership)));
     const completed = written.then(() => this.#requests.install(this.#view.outdated));
     await orTimeout(system, deadlineMs, completed);
   }
@@ -143,17 +176,18 @@ export class Bootstrapper {
     return initialMembership(deploymentId, { ids: this.#view.ids.toSorted(), quorum: this.#parts.quorum });
   }
 
-  async #writeTo(endpoint: Endpoint, membership: Membership): Promise<void> {
+  async #writeTo(endpoint: Endpoint, membership: Membership, mustWait: boolean): Promise<void> {
     const { identity, quarantine, index, backend } = endpoint;
     // Skip a server that another client, or an interrupted bootstrap, has already written to.
     if (identity === undefined || !this.#view.isEmpty(index)) return;
 
     const text = formatMembership({ ...membership, self: this.#view.idOf(index) });
-    const hasReplied = await this.#requests.ask(endpoint, (session) =>
-      quarantine === undefined
-        ? session.installMembership(identity.incarnation, text)
-        : session.endQuarantine(identity.incarnation, { membership: text }),
-    );
+    const { incarnation } = identity;
+    const hasReplied = await this.#requests.ask(endpoint, (session) => {
+      if (quarantine === undefined) return session.installMembership(incarnation, text);
+      if (mustWait) return session.installMembership(incarnation, text, { isStartup: true });
+      return session.endQuarantine(incarnation, { membership: text });
+    });
     if (hasReplied) this.#parts.reporter.emit("backendBootstrapped", () => ({ backend: backend.name }));
   }
 

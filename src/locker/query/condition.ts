@@ -3,7 +3,7 @@
  * their causes from here, so they agree. It sends no requests, and the protocol never depends on it.
  */
 import type { BackendError, VoteReport } from "../../errors/errors.js";
-import { adviceText, causesText, isSilence } from "../../errors/messages.js";
+import { adviceText, causesText, isSilence, startupTextWithRemedy } from "../../errors/messages.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import { causeOf, type BackendState, type BackendStatus } from "../report/status.js";
@@ -127,6 +127,9 @@ export function causeKinds(core: LockerCore): readonly string[] {
 
 /** Why a request has just missed its quorum, and what to do about it. */
 export function noQuorumText(core: LockerCore): string {
+  const startup = core.membership.startupWait();
+  if (startup !== undefined) return `no quorum: ${startupTextWithRemedy(startup)}`;
+
   const { impaired } = availabilityAtFailure(core);
   const parts = [causesText(impaired), core.membership.listMismatch(), adviceText(impaired)].filter(Boolean);
   return parts.length === 0 ? "no quorum; run quorum-lock check" : `no quorum: ${parts.join("; ")}`;

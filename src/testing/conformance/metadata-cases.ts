@@ -54,7 +54,7 @@ export const metadataCases: readonly ConformanceCase[] = [
       const key = context.freshKey();
       for (let peeks = 0; peeks < 2; peeks++) {
         const peek = await answer(context, () => foreign.peek());
-        checkSame("the peek", peek, { kind: "unused" });
+        checkSame("the peek", peek.kind, "unused");
         const { lock, counter } = await foreign.inspect(key);
         checkSame("the record", { lock, counter }, { lock: undefined, counter: 0n });
         await foreign.checkHealth();
