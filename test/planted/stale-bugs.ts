@@ -13,6 +13,7 @@ import { LATE_BUGS } from "./late-bugs.ts";
 import { MAINTENANCE_BUGS } from "./maintenance-bugs.ts";
 import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
 import { OVERLOAD_BUGS } from "./overload-bugs.ts";
+import { RESTART_BUGS } from "./restart-bugs.ts";
 import { RETENTION_BUGS } from "./retention-bugs.ts";
 import { REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.ts";
 import { SPECIFICATION_BUGS } from "./specification-bugs.ts";
@@ -24,7 +25,7 @@ export interface PlantedBug {
 
 export const ALL_BUGS: readonly PlantedBug[] = [
   ...MUTANTS,
-  ...[...MEMBERSHIP_BUGS, ...EXHAUSTIVE_BUGS, ...LATE_BUGS].map(({ without, edits }) => ({
+  ...[...MEMBERSHIP_BUGS, ...EXHAUSTIVE_BUGS, ...LATE_BUGS, ...RESTART_BUGS].map(({ without, edits }) => ({
     name: without,
     edits,
   })),

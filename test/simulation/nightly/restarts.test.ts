@@ -1,0 +1,3 @@
+import { itJudgesRestartWorlds } from "../restarts.cases.js";
+
+itJudgesRestartWorlds(60);

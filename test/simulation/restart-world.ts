@@ -1,0 +1,300 @@
+/**
+ * A random world with volatile servers and the default settings, in which servers restart under a holder that can do
+ * nothing about it. Its incidents need more steps in the right order than the main simulation's faults ever take, so the
+ * seed only decides their timing and the roles of the servers. No overlap is excused here.
+ */
+import { createLocker } from "../../src/api/create-locker.js";
+import type { Locker } from "../../src/api/locker.js";
+import type { Lease } from "../../src/index.js";
+import {
+  createVirtualTime,
+  faulty,
+  type FaultyBackend,
+  type VirtualProcess,
+  type VirtualTime,
+} from "../../src/testing/index.js";
+import { VolatileServer } from "./volatile-server.js";
+
+const KEY = "invoice";
+/** The longest lease, by default. */
+const TTL_MS = 30_000;
+/** Longer than a quarantine and a bootstrap pause. */
+const RECOVERY_MS = 36_000;
+/** Longer than a bootstrap pause. */
+const PAUSE_MS = 3_000;
+
+export const INCIDENTS = {
+  async "all servers restart under a frozen or partitioned holder"(world) {
+    const servers = await world.deploy(world.pick([1, 3, 3, 5]));
+    await world.silence(await world.hold(servers));
+
+    for (const server of servers) {
+      server.restart();
+      await world.time.advance(world.upTo(1_000));
+    }
+    await world.contend(servers, RECOVERY_MS);
+  },
+
+  async "one server restarts, and the others are flushed"(world) {
+    const servers = await world.deploy(3);
+    await world.silence(await world.hold(servers));
+
+    const restarted = world.pick(servers);
+    for (const server of servers) server.restart({ isNoticeable: server === restarted });
+    await world.contend(servers, RECOVERY_MS);
+  },
+
+  async "all servers restart on an idle day"(world) {
+    const servers = await world.deploy(world.pick([1, 3]));
+    for (const server of servers) server.restart();
+    await world.time.advance(RECOVERY_MS + world.upTo(RECOVERY_MS));
+    await world.contend(servers, PAUSE_MS);
+  },
+
+  async "all servers restart, and one dies during the wait"(world) {
+    const servers = await world.deploy(3);
+    for (const server of servers) server.restart();
+
+    const waiter = world.newHost(servers);
+    void world.time.sleep(PAUSE_MS + world.upTo(25_000)).then(() => world.pick(waiter.links).kill());
+    await world.contend(waiter, RECOVERY_MS);
+  },
+
+  async "a bootstrap misses one server, which dies during the wait"(world) {
+    const [a, b, c] = (await world.deploy(3)) as Three;
+    for (const server of [a, b, c]) server.restart();
+
+    c.failBootstrapOnce();
+    const waiter = world.newHost([a, b, c]);
+    void world.time.sleep(2 * PAUSE_MS + world.upTo(20_000)).then(() => waiter.links[2]?.kill());
+    await world.contend(waiter, RECOVERY_MS);
+  },
+
+  async "a witness's address comes to lead to the other witness"(world) {
+    const [a, b, c] = (await world.deploy(3)) as Three;
+    await world.silence(await world.hold([a, b, c], { without: b }));
+    a.restart();
+
+    // The address changes just as the client starts to ask the witnesses.
+    const misled: Host = world.newHost([
+      a,
+      b,
+      c.withDetour({ to: b, isDue: () => misled.links[0]?.calls.swap !== 0 }),
+    ]);
+    await world.nudge(misled, 5_000);
+    await world.contend([a, b, c], RECOVERY_MS);
+  },
+
+  async "a quarantined witness evicts a lock"(world) {
+    const [a, b, c] = (await world.deploy(3)) as Three;
+    const holder = await world.hold([a, b, c], { without: c });
+    b.evict();
+    await world.time.advance(6_000 + world.upTo(3_000));
+    await world.until(holder.lease.extend());
+    await world.silence(holder);
+
+    b.evict(KEY);
+    a.restart();
+    await world.contend([a, b, c], 2 * RECOVERY_MS);
+  },
+
+  async "retired servers testify before the new membership arrives"(world) {
+    const { forgotten, members } = await restartAmongRetired(world);
+    await world.nudge(forgotten, 4_000 + world.upTo(4_000));
+    await world.contend(members, RECOVERY_MS);
+  },
+
+  async "retired servers testify, and the new membership overtakes them"(world) {
+    const { forgotten, members } = await restartAmongRetired(world);
+    const [, b] = forgotten.links as readonly [FaultyBackend, FaultyBackend];
+    // The process stalls when it has A's list of locks, and only awaits B's.
+    b.setDelay({ toMs: [40, 40], backMs: [40, 40] });
+    void forgotten.locker.acquire("report").catch(() => undefined);
+    for (let i = 0; i < 2_000 && b.calls.list === 0; i++) await world.time.advance(5);
+    if (b.calls.list === 0) world.wrong.add("the retired servers were never asked");
+    forgotten.system.stall(300 + world.upTo(500));
+
+    await world.contend(members, RECOVERY_MS);
+  },
+
+  async "one server restarts from a snapshot with a released lock"(world) {
+    const servers = await world.deploy(3);
+    const restarted = world.pick(servers);
+    const { lease } = await world.hold(servers);
+    const snapshot = await restarted.snapshot();
+    await world.until(lease.release());
+    await world.time.advance(100 + world.upTo(5_000));
+
+    await restarted.restartFrom(snapshot);
+    await world.contend(servers, 1_000);
+  },
+
+  async "a reclaimed server restarts from a snapshot with a stale client's lock"(world) {
+    const { members, taken } = await loseToStaleClient(world);
+    await world.nudge(world.newHost(members), 1_000);
+
+    await taken.restartFrom(await taken.snapshot());
+    await world.contend(members, RECOVERY_MS);
+  },
+
+  async "an operator quarantines a server with a stale client's lock"(world) {
+    const { members, taken } = await loseToStaleClient(world);
+    await world.until(world.newHost(members).locker.admin.quarantine(taken.backend.name));
+    await world.contend(members, RECOVERY_MS);
+  },
+} satisfies Readonly<Record<string, (world: World) => Promise<void>>>;
+
+export type Incident = keyof typeof INCIDENTS;
+type Three = readonly [VolatileServer, VolatileServer, VolatileServer];
+
+/** Resolves to what went wrong in one incident. */
+export async function runRestartWorld(incident: Incident, seed: number): Promise<readonly string[]> {
+  const world = new World(seed);
+  await INCIDENTS[incident](world);
+  return [...world.wrong];
+}
+
+/** A, B and C have become A, D and E. A restarts under a lock that is on A and D, and a process still lists A, B and C. */
+async function restartAmongRetired(world: World): Promise<{ forgotten: Host; members: Three }> {
+  const [a, b, c] = (await world.deploy(3)) as Three;
+  const [d, e] = [world.newServer(), world.newServer()];
+  const forgotten = world.newHost([a, b, c]);
+  await world.nudge(forgotten, 1_000);
+  forgotten.links[0]?.kill();
+
+  for (const members of [
+    [a, b, d],
+    [a, d, e],
+  ]) {
+    await world.until(world.newHost(members).locker.admin.changeServers({ othersAreStopped: true }));
+  }
+  // The forgotten process gives B the first membership back, which C still stores.
+  b.restart();
+  await world.nudge(forgotten, 1_000);
+  await world.time.advance(RECOVERY_MS);
+
+  await world.silence(await world.hold([a, d, e], { without: e }));
+  a.restart();
+  forgotten.links[0]?.revive();
+  return { forgotten, members: [a, d, e] };
+}
+
+/** One member restarts while the deployment is idle. A client that lists only that server takes the lock there. */
+async function loseToStaleClient(
+  world: World,
+): Promise<{ members: readonly VolatileServer[]; taken: VolatileServer }> {
+  const members = await world.deploy(3);
+  const taken = world.pick(members);
+  taken.restart();
+  await world.silence(await world.hold([taken]));
+  return { members, taken };
+}
+
+interface Host {
+  readonly locker: Locker;
+  readonly system: VirtualProcess;
+  readonly links: readonly FaultyBackend[];
+}
+
+interface Holder extends Host {
+  readonly lease: Lease;
+}
+
+class World {
+  readonly time: VirtualTime;
+  readonly wrong = new Set<string>();
+  #servers = 0;
+  #latest: Lease | undefined;
+
+  constructor(seed: number) {
+    this.time = createVirtualTime({ seed, drain: () => new Promise((done) => setImmediate(done)) });
+  }
+
+  /** Servers that have been in use for a while. */
+  async deploy(count: number): Promise<readonly VolatileServer[]> {
+    const servers = Array.from({ length: count }, () => this.newServer());
+    const { locker } = this.newHost(servers);
+    await this.until(locker.admin.bootstrap().then(() => locker.close()));
+    await this.time.advance(RECOVERY_MS);
+    return servers;
+  }
+
+  /** A new host takes the lock for as long as a lease can last. */
+  async hold(
+    servers: readonly VolatileServer[],
+    { without }: { readonly without?: VolatileServer } = {},
+  ): Promise<Holder> {
+    const host = this.newHost(servers);
+    if (without !== undefined) host.links[servers.indexOf(without)]?.kill();
+
+    const lease = await this.until(host.locker.acquire(KEY, { ttlMs: TTL_MS }));
+    this.#judge(lease);
+    await this.time.advance(100);
+    return { ...host, lease };
+  }
+
+  /** For the rest of its lease, the holder sends no heartbeat and no extension. */
+  async silence({ system, links }: Host): Promise<void> {
+    if (this.pick(["frozen", "partitioned"]) === "frozen") system.stall(TTL_MS);
+    else for (const link of links) link.kill();
+    await this.time.advance(50 + this.upTo(1_000));
+  }
+
+  /** A host asks for the lock with the default wait. It must get it within `limitMs`, and keep it. */
+  async contend(who: Host | readonly VolatileServer[], limitMs: number): Promise<void> {
+    const { locker } = "locker" in who ? who : this.newHost(who);
+    const askedAtMs = this.time.trueMs();
+    const lease = await this.until(locker.acquire(KEY).catch(() => locker.acquire(KEY)));
+    this.#judge(lease);
+    if (this.time.trueMs() - askedAtMs > limitMs) this.wrong.add("locking paused for too long");
+
+    await this.time.advance(1_000);
+    if (lease.signal.aborted) this.wrong.add("a good lease was lost");
+  }
+
+  /** The host keeps trying another key, which makes it repair servers and end quarantines early. */
+  async nudge({ locker }: Host, forMs: number): Promise<void> {
+    const untilMs = this.time.trueMs() + forMs;
+    while (this.time.trueMs() < untilMs) {
+      // Whether it gets that key doesn't matter.
+      await this.until(locker.tryWithLock("report", () => undefined).catch(() => undefined));
+      await this.time.advance(300 + this.upTo(400));
+    }
+  }
+
+  newServer(): VolatileServer {
+    return new VolatileServer(`s${++this.#servers}`, this.time);
+  }
+
+  newHost(servers: readonly Pick<VolatileServer, "backend">[]): Host {
+    const system = this.time.process();
+    const { sleep, random } = this.time;
+    const links = servers.map(({ backend }) => faulty(backend, { sleep, random, receive: system.awake }));
+    for (const link of links) link.setDelay({ toMs: [0.5, 1], backMs: [0.5, 1] });
+
+    const locker = createLocker({ backends: links, system });
+    locker.on("warning", ({ code, message }) => {
+      if (code === "INTERNAL_ERROR" || code === "SECOND_HOLDER") this.wrong.add(message);
+    });
+    return { locker, system, links };
+  }
+
+  upTo(limit: number): number {
+    return this.time.random() * limit;
+  }
+
+  pick<T>(choices: readonly T[]): T {
+    return choices[Math.floor(this.upTo(choices.length))] as T;
+  }
+
+  until<T>(promise: Promise<T>): Promise<T> {
+    return this.time.until(promise, { limitMs: 300_000 });
+  }
+
+  #judge(lease: Lease): void {
+    const previous = this.#latest;
+    if (previous !== undefined && previous.remainingMs > 0) this.wrong.add("the lock has two holders");
+    if (previous !== undefined && previous.token >= lease.token) this.wrong.add("the token went back");
+    this.#latest = lease;
+  }
+}
