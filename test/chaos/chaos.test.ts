@@ -31,6 +31,20 @@ await describeWithServer("postgres", "chaos on real servers", () => {
     expect(Math.min(...Object.values(verdict.recipes)), said).toBeGreaterThan(0);
   });
 
+  test("nothing promised breaks if Redis restarts from its snapshots", { timeout: TIMEOUT_MS }, async () => {
+    const { code, said, verdict } = await chaos(
+      "--kinds",
+      "redis-stock",
+      "--phase",
+      "kills",
+      "--minutes",
+      "0.5",
+    );
+    expect(verdict.violations, said).toEqual([]);
+    expect(code).toBe(0);
+    expect(verdict.handovers).toBeGreaterThan(0);
+  });
+
   test("what it does not understand it refuses in one line", async () => {
     const { code, said } = await run([join(ROOT, "scripts/chaos.mjs"), "--phase", "no-such-phase"]);
     expect(code).toBe(2);

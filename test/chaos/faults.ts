@@ -38,6 +38,11 @@ export const FAULTS = {
     const times = { downMs: dice.between(0, 300), settleMs: dice.between(1_500, 5_000) };
     return { holds: [...stage.seats.map(server), MEMORY], run: () => emptied(stage, others, times) };
   },
+  "all servers killed, back empty": (stage, dice) => {
+    const downMs = dice.between(0, 300);
+    const settleMs = dice.between(4_000, 7_000);
+    return { holds: [...stage.seats.map(server), MEMORY], run: () => rebooted(stage, { downMs, settleMs }) };
+  },
   "server frozen": (stage, dice) => {
     const seat = dice.pick(stage.seats);
     const forMs = dice.between(100, 3_000);
@@ -191,6 +196,17 @@ async function emptied(
     await sleep(100);
     return 0;
   }
+  const struck = await restarted(seats, { downMs: times.downMs, empty: true });
+  await sleep(times.settleMs);
+  return struck;
+}
+
+/** Only a volatile server's uptime shows that the servers aren't new. */
+async function rebooted(
+  { seats }: Stage,
+  times: { readonly downMs: number; readonly settleMs: number },
+): Promise<number> {
+  if (seats.every(({ kind }) => kind.durable)) return 0;
   const struck = await restarted(seats, { downMs: times.downMs, empty: true });
   await sleep(times.settleMs);
   return struck;

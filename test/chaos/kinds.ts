@@ -8,11 +8,12 @@ import { etcdKind } from "./kinds/etcd.ts";
 import { mongodbKind } from "./kinds/mongodb.ts";
 import { mysqlKind } from "./kinds/mysql.ts";
 import { postgresKind } from "./kinds/postgres.ts";
-import { durableRedis, volatileRedis } from "./kinds/redis.ts";
+import { durableRedis, stockRedis, volatileRedis } from "./kinds/redis.ts";
 import { zookeeperKind } from "./kinds/zookeeper.ts";
 
 const KINDS: readonly Kind[] = [
   volatileRedis,
+  stockRedis,
   durableRedis,
   postgresKind,
   mysqlKind,

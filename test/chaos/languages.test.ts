@@ -18,6 +18,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { freePort } from "../tools/servers/free-port.ts";
 import { hasPrograms } from "../tools/servers/has-programs.ts";
 import { startRedises, type RunningRedis } from "../tools/servers/redis-server.ts";
@@ -103,6 +104,7 @@ async function share({ holders, mode, faults, isDone }: Trial): Promise<Verdict>
   const moments = join(folder, "moments");
   const goHolder = holders.includes("go") ? buildGo(folder) : "";
   const servers = await startRedises(3, { appendOnly: "always" });
+  await initServers(servers, { maxValidityMs: 3_000, clockSkewMs: 100 });
   const ports = [await freePort(), await freePort()];
   const env = {
     ...process.env,

@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { judgeRuns, type Entry, type JudgedRuns } from "../simulation/scheduled-runs.ts";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { startRedises } from "../tools/servers/start-redis.ts";
 
@@ -39,6 +40,7 @@ await describeWithServer("redis-7", "scheduled jobs", () => {
     { timeout: TIMES * 2_000 + 120_000, retry: 0 },
     async () => {
       const servers = await startRedises(3);
+      await initServers(servers, { maxValidityMs: 6_000 });
       const folder = mkdtempSync(join(tmpdir(), "quorum-lock-jobs-"));
       const log = join(folder, "log");
       const hosts: ChildProcess[] = [];

@@ -248,6 +248,6 @@ const MAX_IN_SERVICE_MS = 20_000;
 /** Resolves when every backend is in service: the clients have started the deployment. */
 export async function untilInService(seats: readonly Seat[]): Promise<void> {
   await waitUntil({ what: "every backend in service", timeoutMs: MAX_IN_SERVICE_MS }, async () =>
-    (await Promise.all(seats.map((seat) => seat.remembers()))).every(Boolean),
+    (await Promise.all(seats.map((seat) => seat.votes()))).every(Boolean),
   );
 }

@@ -10,6 +10,7 @@ import { resolveServer } from "../../../scripts/servers.mjs";
 import { faketimeEnv, setClock, sweepFaketime } from "../../../scripts/servers/faketime.mjs";
 import type * as Adapter from "../../../src/backends/redis.js";
 import { startRedis } from "../../tools/servers/redis-server.ts";
+import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
 import type { ChaosServer, Kind } from "../kind.ts";
 import { library } from "../library.ts";
 
@@ -59,3 +60,18 @@ function redisKind(name: string, durable: boolean): Kind {
 export const volatileRedis: Kind = redisKind("redis", false);
 /** What it acknowledged survives. */
 export const durableRedis: Kind = redisKind("redis-durable", true);
+
+/** Under its own rules, Redis would take no snapshot in a phase that lasts less than a minute. */
+const SNAPSHOT_EVERY_MS = 1_500;
+
+/** Redis's stock configuration: it comes back with its latest snapshot, whose locks may have been released or extended since. */
+export const stockRedis: Kind = {
+  ...redisKind("redis-stock", false),
+  setsClock: false,
+  async start() {
+    const server = await startRedis({ args: STOCK_PERSISTENCE });
+    // A server that is down or frozen takes no snapshot.
+    const timer = setInterval(() => void server.cli("SAVE").catch(() => undefined), SNAPSHOT_EVERY_MS);
+    return { ...server, stop: () => (clearInterval(timer), server.stop()) };
+  },
+};

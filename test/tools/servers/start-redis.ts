@@ -23,6 +23,9 @@ export interface RedisOptions {
   env?: Readonly<Record<string, string>>;
 }
 
+/** Arguments that restore the snapshots of Redis's stock configuration, which the harness turns off. */
+export const STOCK_PERSISTENCE: readonly string[] = ["--save", "3600 1 300 100 60 10000"];
+
 /** Rejects, with the way to get it, when the server is not to be had; see `needs.ts` for skipping. */
 export function startRedis(options: RedisOptions = {}): Promise<RunningRedis> {
   const { password, aclLines = [] } = options;
