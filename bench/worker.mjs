@@ -43,6 +43,7 @@ const CALLS = {
     const made = await openLibrary(library, clients, options);
     opened.set(as, made);
     // quorum-lock has to bootstrap new servers before it grants the first lock.
+    await made.init?.();
     await untilGranted(() => made.acquire(`first:${process.pid}`));
   },
 

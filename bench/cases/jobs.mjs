@@ -10,6 +10,7 @@ export async function jobs({ quick, startRedises, after }) {
   for (const client of clients) after(() => client.disconnect());
   const locker = createLocker({ backends: clients.map((client) => redis(client)), waitMs: 10_000 });
   after(() => locker.close());
+  await locker.admin.bootstrap();
   // Whole seconds, in the past.
   let due = Math.floor(Date.now() / 1_000) - 86_400;
   const scheduledAt = () => new Date(due * 1_000);

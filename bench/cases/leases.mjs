@@ -24,7 +24,7 @@ export async function leases({ quick, startRedises, after, progress }) {
     locker.on("extended", () => extended++);
     locker.on("lost", () => lost++);
     const cycle = async (name) => (await locker.acquire(name)).release();
-    await cycle("first");
+    await locker.admin.bootstrap();
     await Promise.all(Array.from({ length: 1_000 }, (_, i) => cycle(`warm-up ${i}`)));
 
     const heapBefore = await heapUsed();

@@ -6,6 +6,7 @@ import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";
 import { redis } from "../../dist/lib/backends/redis.js";
 import { counted } from "../tools.mjs";
+import { initIfNew } from "../init-if-new.mjs";
 
 const TOGETHER = [1, 100];
 /** Unbatched operations are spread over this many connections, as if they came from separate processes. */
@@ -26,6 +27,7 @@ export async function operations({ quick, startRedises, after }) {
       after(() => locker.close());
       return locker;
     });
+    await initIfNew(lockers[0]);
     for (const [i, locker] of lockers.entries()) await (await locker.acquire(`first ${i}`)).release();
     return lockers;
   }

@@ -10,6 +10,7 @@ import { loadConfig } from "../../dist/lib/config/index.js";
 import * as alternatives from "../alternatives.mjs";
 import { compare, measure } from "../measure.mjs";
 import { startRoundTripCounter } from "../round-trips.mjs";
+import { initIfNew } from "../init-if-new.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
 
@@ -141,6 +142,7 @@ export async function openLocker(url, after) {
   after(() => config.close());
   const locker = createLocker(config.options);
   after(() => locker.close());
+  await initIfNew(locker);
   await locker.withLock("first", () => undefined);
   return locker;
 }

@@ -4,6 +4,7 @@
  */
 import { once } from "node:events";
 import { openLocker } from "../../dist/lib/config/index.js";
+import { initIfNew } from "../init-if-new.mjs";
 
 export const OURS = "quorum-lock";
 export const PERMITS = 50;
@@ -16,6 +17,7 @@ export const HOSTS = {
     const locker = await openLocker({ backends: urls, file: false, label, waitMs: WAIT_MS, maxBlockMs: 0 });
     // Failed calls are counted instead.
     locker.on("warning", () => undefined);
+    await initIfNew(locker);
     await locker.withLock(label, () => undefined);
     let semaphore;
     return {

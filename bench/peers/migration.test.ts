@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { install, root, type Installed } from "../../test/docs/package/installed.ts";
 import { describeWithServer } from "../../test/tools/servers/needs.ts";
 import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.ts";
+import { initServers } from "../../test/tools/init-servers.ts";
 
 const page = readFileSync(`${root}docs/migration-guide.md`, "utf8");
 
@@ -52,6 +53,7 @@ await describeWithServer("redis-7", "the migration guide", () => {
   let server: RunningRedis;
   beforeAll(async () => {
     server = await startRedis();
+    await initServers([server]);
     project = await install(["ioredis", "croner", ...Object.keys(TODAY).map(packageOf)]);
   });
   afterAll(async () => {

@@ -1,5 +1,6 @@
 /** Following the advice of `check` fixes the problem. Its statements are run exactly as printed. */
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { respCall } from "../tools/servers/resp-call.ts";
 import type { CliOptions, RunningCli } from "./running-cli.ts";
@@ -185,7 +186,10 @@ async function overcome(
     return backends[0]?.findings.find((finding) => finding.level === level && says.test(finding.text));
   };
   if (before !== undefined) await query(url, before);
-  if (after !== undefined || user === undefined) expect(await lock(url)).toBe(0);
+  if (after !== undefined || user === undefined) {
+    await initServers([url]);
+    expect(await lock(url)).toBe(0);
+  }
   if (after !== undefined) await query(url, after);
   if (level === "problem") expect(await lock(address.href), "no lock can be had").not.toBe(0);
 
@@ -196,5 +200,6 @@ async function overcome(
   if (statement !== "") await query(url, statement);
   address.search = urlEnd || search;
   expect(await found(), "the finding is gone").toBeUndefined();
+  await initServers([address.href]);
   expect(await lock(address.href)).toBe(0);
 }

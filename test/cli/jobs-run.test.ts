@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import { openLocker } from "../../src/config/index.js";
 import type { ScheduledRun } from "../../src/index.js";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import { expectDocumented } from "./matches-fields.ts";
@@ -21,7 +22,9 @@ const LAST_NIGHT = "2026-01-01T03:00:00Z";
 
 const test = plainTest.extend<{ worker: Worker }>({
   worker: async ({ cli, redises }, use) => {
-    const [server] = await redises(1);
+    const servers = await redises(1);
+    await initServers(servers);
+    const [server] = servers;
     const env = {
       QUORUM_LOCK_BACKENDS: server?.url ?? "",
       QUORUM_LOCK_JOB_POLL_INTERVAL: "1s",

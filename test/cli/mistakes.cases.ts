@@ -8,6 +8,7 @@ import { createServer as createTlsServer, type Server as TlsServer } from "node:
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
+import { initServers } from "../tools/init-servers.ts";
 import { freePort } from "../tools/servers/free-port.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { respCall } from "../tools/servers/redis-server.ts";
@@ -379,6 +380,7 @@ export async function describeMistakes(name: ServerName): Promise<void> {
         expect(await check.exited, check.stdout()).toBe(codes[1]);
         expect(check.stdout()).toContain("\nWhat to do\n");
         await fix?.();
+        await initServers(correct.split(","));
         const followed = lock(correct, "45s");
         expect([await followed.exited, followed.stderr()]).toEqual([0, ""]);
       },

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import {
@@ -26,6 +27,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     "leaves the key locked when it cannot end a process of the command (needs root and setpriv)",
     async ({ cli, redises }) => {
       const servers = await redises(1, { server });
+      await initServers(servers);
       const stays = "setpriv --reuid 12345 --clear-groups sleep 60 & echo $!";
       const optionsOf = { plain: "", permit: "--permits 1", once: "--once-per 1h" };
       const runs = Object.entries(optionsOf).map(([key, options]) => {
@@ -48,6 +50,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
 
   test("finishes its job when two of five servers are killed", async ({ cli, redises, folder }) => {
     const servers = await redises(5, { server });
+    await initServers(servers);
     const beats = join(folder, "beats");
     const run = cli(runArgs(servers, "--key k --ttl 5s", jobArgv(beats, "for=7000")));
     await untilAlive(beats, 1, run.stderr);

@@ -3,6 +3,7 @@
 import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { backendsOf, MAIN, test, type RunningCli } from "./running-cli.ts";
 
@@ -45,6 +46,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
   test.concurrent("speaks through a unix socket", async ({ cli, redises, folder }) => {
     const socket = join(folder, "redis.sock");
     await redises(1, { server, args: ["--unixsocket", socket] });
+    await initServers([`redis+unix://${socket}`]);
     const run = cli([
       "run",
       "--backend",

@@ -1,5 +1,6 @@
 // `quorum-lock run --permits` and `--leader`.
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { respCall } from "../tools/servers/resp-call.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
@@ -10,6 +11,7 @@ const PRINT_ENV = 'echo "$QUORUM_LOCK_PERMIT $QUORUM_LOCK_KEY"';
 await describeWithServer("redis-7", "quorum-lock run for several hosts", (server) => {
   test("lets as many commands run at once as there are permits", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
+    await initServers(servers);
     const run = (wait: string, command: string) =>
       cli(runArgs(servers, `--key k --permits 2 --wait ${wait}`, ["sh", "-c", command]));
     const two = [run("20s", `${PRINT_ENV}; sleep 30`), run("20s", `${PRINT_ENV}; sleep 30`)];

@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import {
@@ -24,7 +25,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     const { run, servers, beats } = await startJob({
       server,
       ttl: "1h",
-      env: { QUORUM_LOCK_MAX_VALIDITY: "3s" },
+      maxValidityMs: 3_000,
     });
     run.signal("SIGSTOP");
     await untilGone(beats);
@@ -95,7 +96,9 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
   }
 
   test("does not start the command without a watchdog", async ({ cli, redises, folder }) => {
-    const [redis] = await redises(1, { server });
+    const servers = await redises(1, { server });
+    await initServers(servers);
+    const [redis] = servers;
     // Inside the package, so that Node finds the dependencies.
     const cache = join(dirname(dirname(dirname(MAIN))), ".cache");
     mkdirSync(cache, { recursive: true });
@@ -118,6 +121,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
 
   test("ends the command with 70 when every watchdog is killed", async ({ cli, redises, folder }) => {
     const servers = await redises(3, { server });
+    await initServers(servers);
     const beats = join(folder, "beats");
     const run = cli(runArgs(servers, "--key k --ttl 3s", jobArgv(beats)));
     await untilAlive(beats, 1, run.stderr);

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test as plainTest } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
 import { startRedises, type RedisOptions, type RunningRedis } from "../tools/servers/redis-server.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 
@@ -67,6 +68,7 @@ interface JobOptions extends Required<Pick<RedisOptions, "server">> {
   readonly ttl?: string;
   /** Options of `run`, separated by spaces. */
   readonly options?: string;
+  readonly maxValidityMs?: number;
   /** Arguments of `job.mjs`. The default ignores SIGTERM and has a child process that does so too. */
   readonly words?: readonly string[];
   readonly env?: CliOptions["env"];
@@ -127,8 +129,11 @@ export const test = plainTest.extend<Tools>({
     await use(async (job) => {
       const { server, servers: n = 3, ttl = "3s", options = "", words = ["ignore-term", "grandchild"] } = job;
       const servers = await redises(n, { server });
+      const { maxValidityMs = 30_000 } = job;
+      await initServers(servers, { maxValidityMs });
       const beats = join(folder, "beats");
-      const all = `--key k --ttl ${ttl} --log-level debug ${options}`.trim();
+      const all =
+        `--key k --ttl ${ttl} --max-validity ${maxValidityMs}ms --log-level debug ${options}`.trim();
       const run = cli(runArgs(servers, all, jobArgv(beats, ...words)), { env: job.env ?? {} });
       await untilAlive(beats, words.some((word) => word.startsWith("grandchild")) ? 2 : 1, run.stderr);
       await untilExtended(run);

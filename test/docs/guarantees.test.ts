@@ -19,8 +19,9 @@ import { ANY_DEPLOYMENT, drain } from "../unit/locker/stage.js";
  * - "promoted": it has everything, and a new origin that names the old one as its predecessor.
  * - "behind": it has its metadata record but a new origin, and lacks the latest writes, like a replica or a snapshot.
  * - "empty": it has nothing.
+ * - "flushed": it has nothing, and its uptime doesn't show that.
  */
-type Return = "intact" | "promoted" | "behind" | "empty";
+type Return = "intact" | "promoted" | "behind" | "empty" | "flushed";
 
 interface Setup {
   readonly urls: readonly string[];
@@ -45,8 +46,9 @@ const SETUPS: Readonly<Record<string, Setup>> = {
     servers: 1,
     events: {
       "Restart from a snapshot or AOF": ["behind", 1],
+      "Restart without persistence": ["empty", 1],
       Failover: ["behind", 1],
-      "Total data loss": ["empty", 1],
+      "Flush, or switch to an empty spare": ["flushed", 1],
     },
   },
   "Three Redis servers": {
@@ -55,7 +57,8 @@ const SETUPS: Readonly<Record<string, Setup>> = {
     events: {
       "One restarts, fails over or loses its data": ["empty", 1],
       "Two do so at once": ["empty", 2],
-      "All three lose their data at once": ["empty", 3],
+      "All three restart without persistence": ["empty", 3],
+      "All three are flushed, or switch to empty spares": ["flushed", 3],
     },
   },
   "One consensus cluster": {
@@ -211,7 +214,7 @@ describe("the remedies for one Redis server", () => {
   const REDIS = "redis://127.0.0.1:1";
 
   test.each([
-    [/always pauses for (\d+ s)/, "empty", { restartGuard: "strict" }],
+    [/always pauses for (\d+ s)/, "flushed", { restartGuard: "strict" }],
     [/`maxValidityMs: 5_000` shortens the long pause to (\d+ s)/, "behind", { maxValidityMs: 5_000 }],
     [/doesn't \[vote\]\S+ for up to (\d+ s)/, "behind", {}],
   ] as const)("%s", async (sentence, how, options) => {
@@ -223,7 +226,7 @@ describe("the remedies for one Redis server", () => {
 
   test.each([1, 3])('"strict" prevents a second holder on %i servers', async (servers) => {
     const world = await createWorld(REDIS, servers, { restartGuard: "strict" });
-    expect(await hasTwoHolders(world, "empty", servers)).toBe(false);
+    expect(await hasTwoHolders(world, "flushed", servers)).toBe(false);
   });
 
   test("a durable server restarts without a pause", async () => {
@@ -297,6 +300,7 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
       const store = server.open(ANY_DEPLOYMENT);
       const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
       if (how === "promoted") server.switchOver();
+      else if (how === "flushed") server.flush();
       else if (how !== "intact") server.restart("lost");
       if (how === "behind" && metadata !== undefined) await store.swapMetadata(metadata.value, undefined, "");
     }

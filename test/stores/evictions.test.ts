@@ -86,7 +86,7 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
 
     test.concurrent("grants locks with the second choice, and check only warns", async ({ started, cli }) => {
       const { port, url } = await started(server, { args });
-      expect(await cli(["run", "--backend", url, "--key", "k", "--", "true"]).exited).toBe(0);
+      expect(await cli(["init", "--backend", url]).exited).toBe(0);
       await deleteMetadata(port);
 
       const env = { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "off" };

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.ts";
 import type { Locker } from "../../../src/index.ts";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
@@ -152,6 +153,7 @@ await describeWithServer("redis-7", "two of three Redis servers", () => {
         aclLines: [`user default on >${PASSWORD} ~* &* +@all`],
       });
       onTestFinished(async () => void (await Promise.all(servers.map((server) => server.stop()))));
+      await initServers(servers);
       await expectEverywhere(cause, {
         cli,
         backends: servers.map(({ url }) => url),

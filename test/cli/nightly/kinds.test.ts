@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
+import { initServers } from "../../tools/init-servers.ts";
 import { freePort } from "../../tools/servers/free-port.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
@@ -127,12 +128,14 @@ for (const [kind, name] of SERVER_OF) {
     let server: RunningServer;
     beforeAll(async () => {
       server = await startServer(name);
+      await initServers([server]);
     });
     afterAll(() => server.stop());
 
     test("show the holder, and lock with rising tokens, also through the usual address", async ({ cli }) => {
       const first = await expectHolderShown(cli, server.url, LONGEST);
       const usual = `${server.url}${USUAL_END[kind] ?? ""}`;
+      await initServers([usual]);
       expect(await lockOver(cli, usual)).toBeGreaterThan(first);
     });
 

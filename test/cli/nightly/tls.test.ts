@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { createServer } from "node:tls";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
+import { initServers } from "../../tools/init-servers.ts";
 import { certificate as pem, requirePostgresTls } from "../../tools/servers/certificates.ts";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
@@ -94,6 +95,10 @@ for (const [name, scheme] of PLAIN) {
       const port = await tlsBefore(await started(name));
       const options = scheme === "mongodb" ? "/?directConnection=true" : "";
       const url = `${scheme}://127.0.0.1:${port}${options}`;
+      if (scheme === "rediss") {
+        const query = Object.entries(ALL).map(([option, value]) => `tls.${option}=${value}`);
+        await initServers([`${url}?${query.join("&")}`]);
+      }
       const right = await lockOver({ cli, folder }, url, ALL);
       expect([right.stdout(), right.stderr()]).toEqual(["locked\n", ""]);
       const { ca, ...known } = ALL;

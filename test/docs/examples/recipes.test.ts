@@ -7,6 +7,7 @@ import { Queue } from "bullmq";
 import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startRedis } from "../../tools/servers/redis-server.ts";
 import { respCall } from "../../tools/servers/resp-call.ts";
@@ -117,6 +118,7 @@ await describeWithServer("redis-7", "two BullMQ workers", () => {
   test("encode a video once, even if its job stalls", async () => {
     const server = await startRedis();
     onTestFinished(() => server.stop());
+    await initServers([server]);
     const connection = { host: "127.0.0.1", port: server.port };
     const queue = new Queue("videos", { connection });
     onTestFinished(() => queue.close());

@@ -56,8 +56,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
     clients = servers.map(({ port }) => new Redis({ port }));
     observer = createLocker({ backends: clients.map((client) => redis(client)) });
     project = await install(["express", "fastify", "ioredis", "croner"]);
-    // The first client of new servers logs that it is waiting for them to bootstrap.
-    await observer.withLock("first", () => undefined);
+    await observer.admin.bootstrap();
   });
   afterAll(async () => {
     await observer.close();

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { createPool } from "mysql2/promise";
 import { expect, onTestFinished, test } from "vitest";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 import { root } from "../package/installed.ts";
@@ -57,6 +58,7 @@ for (const [name, product] of [
       onTestFinished(() => server.stop());
       const staging = new URL(server.url);
       staging.search = new RegExp(`^\\|.*${product}.*\`(\\?.*)\``, "m").exec(pageOf("production"))?.[1] ?? "";
+      await Promise.all([initServers([staging.href]), initServers([server])]);
       expect([await pay(staging.href), await pay(server.url)]).toEqual(["paid\n", "paid\n"]);
     });
   });

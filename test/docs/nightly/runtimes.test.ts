@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { rolldown } from "rolldown";
 import { runtime } from "../../../scripts/runtimes.mjs";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.ts";
 import { install, type Installed } from "../package/installed.ts";
@@ -25,6 +26,7 @@ await describeWithServer("redis-7", "locks in", () => {
   let server: RunningRedis;
   beforeAll(async () => {
     server = await startRedis();
+    await initServers([server]);
     project = await install(["ioredis"]);
     const imports = `
       import { Redis } from "ioredis";

@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startServer } from "../../tools/servers/start-server.ts";
 import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
@@ -26,6 +27,7 @@ await describeWithServer("redis-7", "under Yarn Plug'n'Play", () => {
 
   beforeAll(async () => {
     server = await startServer("redis-7");
+    await initServers([server]);
     project = await npmInstall({ "@yarnpkg/cli-dist": "4" });
     const { dependencies } = JSON.parse(await readFile(join(project.dir, "package.json"), "utf8"));
     const manifest = { dependencies: { "quorum-lock": dependencies["quorum-lock"], ioredis: "6.0.0" } };

@@ -6,7 +6,7 @@ import { describe, expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
 import type { Locker } from "../../../src/index.js";
-import { eventually, test } from "../../tools/kit.ts";
+import { test } from "../../tools/kit.ts";
 import { describeWithAllServers } from "../../tools/servers/needs.ts";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.ts";
 import type { After } from "../every/store.ts";
@@ -72,10 +72,7 @@ async function startQuorum(after: After) {
   const servers = await Promise.all(QUORUM.map((name) => start(name, after)));
   const urls = servers.map(({ url }) => url);
   const locker = await open(urls, after);
-  await (await locker.acquire("first")).release();
-  await eventually("all servers vote", async () =>
-    locker.status().backends.every(({ state }) => state === "voting"),
-  );
+  await locker.admin.bootstrap();
   return { servers, urls, locker };
 }
 

@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import { loadConfig } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { test, type Kit } from "../../tools/kit.ts";
 import { start, type Store } from "./store.ts";
 
@@ -19,6 +20,7 @@ export function itSharesLocksWithTheCli(store: Store): void {
       const server = await start(store);
       after(() => server.stop());
       const url = `${server.url}${ending}`;
+      await initServers([url]);
       const service = locker({
         backends: [store.fromUrl?.(url, after) ?? expect.fail("the store has no fromUrl")],
       });

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { install, root } from "../../docs/package/installed.ts";
 import { start, type StoreOfKind } from "./store.ts";
+import { initServers } from "../../tools/init-servers.ts";
 
 export function itsExampleRuns(store: StoreOfKind): void {
   const { example, kind } = store;
@@ -26,6 +27,7 @@ export function itsExampleRuns(store: StoreOfKind): void {
         expect(await project.run(process.execPath, ["example.mjs"])).toMatch(/^reporting with token \d+\n$/);
       };
       try {
+        await initServers(servers);
         await runWith(servers.map(addressOf));
         const [server] = servers;
         if (example.leastRights === undefined || server === undefined) return;

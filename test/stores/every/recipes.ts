@@ -11,6 +11,7 @@ import type { Holder, Hosts, RecipeCase } from "./recipe-case.ts";
 import { severalKeysCases } from "./several-keys.cases.ts";
 import { sharingCases } from "./sharing.cases.ts";
 import { start, type Running, type StoreOfKind } from "./store.ts";
+import { initServers } from "../../tools/init-servers.ts";
 
 const CASES: readonly RecipeCase[] = [
   ...severalKeysCases,
@@ -29,6 +30,7 @@ export function itRunsRecipesOn(quorum: readonly StoreOfKind[]): void {
   let servers: readonly Running[] = [];
   beforeAll(async () => {
     servers = await Promise.all(quorum.map((store) => start(store)));
+    await initServers(servers);
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
   for (const [i, { name, run }] of CASES.entries()) {

@@ -14,6 +14,7 @@ import {
   test as plainTest,
 } from "../../tools/kit.ts";
 import { processSystem } from "../../../src/locker/time/system.js";
+import { initBackends } from "../../tools/init-servers.ts";
 import { changed } from "../../tools/vitest/changed.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { freshPlace, start, type Running, type StoreOfKind } from "./store.ts";
@@ -43,10 +44,10 @@ export function itHandsOver(store: StoreOfKind): void {
     place: async ({ after }, use) => {
       const { port, dir } = server ?? expect.fail("no server");
       const place = freshPlace();
-      await use({
-        port,
-        backend: (through) => store.connect({ host: "127.0.0.1", port: through, dir, place }, after),
-      });
+      const backend = (through: number): Backend =>
+        store.connect({ host: "127.0.0.1", port: through, dir, place }, after);
+      await initBackends({ backends: [backend(port)] });
+      await use({ port, backend });
     },
     lockerOn: async ({ locker }, use) => {
       await use((backend, system) => locker({ backends: [backend], ttlMs: TTL_MS, system }));

@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
 import { SameBackendError } from "../../../src/errors/errors.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { ALICE, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { textCall } from "../../tools/servers/text-call.ts";
@@ -18,6 +19,7 @@ await describeWithServer(NAME, "a client of the user's own", () => {
   test("works beside the backend, and is neither closed nor changed", async ({ server, client, locker }) => {
     const three = await Promise.all([0, 1, 2].map(() => server(NAME)));
     const clients = three.map((each) => client(each));
+    await initServers(three, SHORT);
     const [own] = clients;
     if (own === undefined) throw new Error("no client");
     const before = JSON.stringify([own.options, own.servers.map(({ host, port }) => [host, port])]);

@@ -43,7 +43,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       const lookedBy = await serverMs();
       await eventually("a later time", async () => (await serverMs()) > lookedBy + 20);
       const askedAt = await serverMs();
-      const ended = opened.endQuarantine(identity.incarnation, { inMs: 1_000 });
+      const ended = opened.shortenQuarantine(identity, 1_000);
       proxy.heal();
       await Promise.all([looked, ended]);
       const [, , , until] = String(await redisServer.cli("GET", "ql:meta")).split(" ");

@@ -8,6 +8,7 @@ import { redis, type NodeRedisLike } from "../../../src/backends/redis.js";
 import type { Backend, BackendSession } from "../../../src/store/backend.js";
 import { InvalidOptionError, SameBackendError } from "../../../src/errors/errors.js";
 import { createLocker } from "../../../src/api/create-locker.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { freePort } from "../../tools/servers/free-port.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningRedis } from "../../tools/servers/redis-server.ts";
@@ -49,6 +50,7 @@ for (const [version, make] of VERSIONS) {
   await describeWithServer("redis-7", `a client of node-redis ${version} of the user's own`, () => {
     test("stays free for other code, and all lockers share one duplicate", async ({ server, locker }) => {
       const redisServer = await server();
+      await initServers([redisServer]);
       const { port } = redisServer;
       const own = version === "6" ? createClient({ socket: { port } }) : createClient5({ socket: { port } });
       own.on("error", () => undefined);
@@ -79,6 +81,7 @@ for (const [version, make] of VERSIONS) {
 
     test("need not be connected, and stays so", async ({ server, locker }) => {
       const redisServer = await server();
+      await initServers([redisServer]);
       const own = make(redisServer);
       const one = locker({ backends: [redis(own)] });
       expect(await one.withLock("k", async ({ token }) => token)).toBeGreaterThan(0n);

@@ -15,6 +15,9 @@ await describeWithServer("redis-7", "the README's examples over Redis", () => {
   beforeAll(async () => {
     servers = await startRedises(3);
     project = await install(["ioredis", "croner"]);
+    await project.run("node_modules/.bin/quorum-lock", ["init"], {
+      QUORUM_LOCK_BACKENDS: servers.map(({ url }) => url).join(),
+    });
   });
   afterAll(async () => {
     await Promise.all(servers.map((server) => server.stop()));

@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import type { AcquireReply } from "../../../src/store/backend.js";
 import { LUA } from "../../../src/backends/redis/lua.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { BOB, acquire, eventually, expectFault, grant, test } from "../../tools/kit.ts";
@@ -14,6 +15,7 @@ await describeWithServer("redis-7", "after a review", () => {
     locker,
   }) => {
     const group = await servers(3);
+    await initServers(group);
     const late = group[2] ?? expect.fail("three servers");
     const clients = group.map((server) => client(server));
     const one = locker({ backends: clients.map((each) => redis(each)), ttlMs: 30_000 });
@@ -58,6 +60,7 @@ await describeWithServer("redis-7", "after a review", () => {
 
   test("a client with `stringNumbers` can release", async ({ servers, client, locker }) => {
     const group = await servers(3);
+    await initServers(group);
     const backends = group.map((server) => redis(client(server, { stringNumbers: true })));
     const lease = await locker({ backends }).acquire("key");
     expect(await lease.release()).toBe("released");

@@ -1,8 +1,11 @@
 /** A server that restarts from a snapshot has the right owner for a lock, but may have an old expiry. */
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
+import type { Locker } from "../../../src/index.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { ALICE, DEPLOYMENT, eventually, grant, test } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
 import { SNAPSHOTS } from "./change-servers.cases.ts";
 
 const { maxValidityMs, clockSkewMs } = DEPLOYMENT;
@@ -17,6 +20,7 @@ await describeWithServer("redis-7", "a restart from a snapshot", () => {
     const three = await servers(3, { args: SNAPSHOTS });
     const [first = expect.fail("no server"), second = expect.fail("no server")] = three;
     const backends = three.map((each) => redis(client(each)));
+    await initServers(three, { maxValidityMs, clockSkewMs });
     // This holder's heartbeat ends the quarantine.
     await locker({ backends, maxValidityMs, clockSkewMs }).acquire("other", { ttlMs: maxValidityMs });
 
@@ -35,5 +39,36 @@ await describeWithServer("redis-7", "a restart from a snapshot", () => {
     const { lock: extended } = await witness.inspect("job");
     expect(extended?.remainingMs, "it has ended early").toBeGreaterThan(maxValidityMs / 4);
     expect(lock?.remainingMs).toBeGreaterThanOrEqual(extended?.remainingMs ?? Infinity);
+  });
+
+  test("with the stock configuration, brings back a released lock that blocks nobody and revokes no lease", async ({
+    servers,
+    client,
+    locker,
+  }) => {
+    const three = await servers(3, { args: STOCK_PERSISTENCE });
+    const [first = expect.fail("no server")] = three;
+    await initServers(three);
+    const open = (): Locker => locker({ backends: three.map((each) => redis(client(each))), fanOut: "all" });
+    const hasLock = async (): Promise<boolean> => (await first.cli("EXISTS", "{ql:job}:l")) === 1;
+
+    await open().withLock("job", { ttlMs: 600_000 }, async () => {
+      await eventually("the lock", hasLock);
+      await first.cli("SAVE");
+    });
+    await eventually("the release", async () => !(await hasLock()));
+    await first.restart("kept");
+    expect(await hasLock()).toBe(true);
+
+    // The first lock makes sure that the second attempt hears from the restarted server.
+    const next = open();
+    await next.withLock("other", () =>
+      eventually("a quarantine", async () => next.status().backends[0]?.state === "quarantined"),
+    );
+    for (let i = 0; i < 20; i++) {
+      const lease = await next.acquire("job", { waitMs: 5_000 });
+      await lease.extend();
+      await lease.release();
+    }
   });
 });

@@ -3,6 +3,7 @@ import { readdirSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { loadConfig } from "../../../src/config/index.js";
 import { createLocker } from "../../../src/index.js";
+import { initServers } from "../../tools/init-servers.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
@@ -13,6 +14,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   const one = (): readonly string[] => servers.slice(0, 1).map(({ url }) => url);
   beforeAll(async () => {
     servers = await Promise.all([name, name, name, name].map((each) => startServer(each)));
+    await initServers(one());
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
 

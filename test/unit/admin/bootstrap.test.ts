@@ -21,7 +21,9 @@ describe("first contact with a new deployment", () => {
     for (const key of ["a", "b"]) await stage.wait(locker.acquire(key));
     const warnings = events("warning").filter(({ code }) => code === "VOLATILE_BACKEND");
     expect(warnings).toHaveLength(1);
-    expect(warnings[0]?.message).toMatch(/b1 is the only backend.*durable.*strict/s);
+    expect(warnings[0]?.message).toMatch(
+      /b1 is the only backend.*pauses locking for about 63s.*Make it durable/s,
+    );
   });
 
   it('is refused under "strict" with an error that says for how long, and works after bootstrap()', async () => {

@@ -14,7 +14,7 @@ it.each<[string, Pick<Testimony, "own" | "others">, number]>([
   ["nobody has a lock", { own: locks(), others: [locks(), locks()] }, 0],
   ["it has lost locks", { own: locks(), others: [locks({ a: 300 }), locks({ b: 500 })] }, 500],
   ["its copy wasn't prolonged", { own: locks({ a: 200 }), others: [locks({ a: 500 }), locks()] }, 500],
-  ["a witness has lost data too", { own: locks(), others: [locks({}, 900), locks()] }, 900],
+  ["a witness has lost data too", { own: locks(), others: [locks({}, 900), locks()] }, Infinity],
   ["only it has a lock", { own: locks({ stale: 700 }), others: [locks(), locks()] }, 700],
   ["a witness is silent", { own: locks(), others: [undefined, locks()] }, Infinity],
   ["its own locks are unknown", { own: undefined, others: [locks(), locks()] }, Infinity],

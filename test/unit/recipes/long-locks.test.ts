@@ -97,9 +97,9 @@ describe("a long lock", () => {
     await stage.wait(locker.acquire("k", { ttlMs: 3_600_000 }));
     process.crash();
     for (const backend of [1, 2]) await stage.session(backend).forceRelease("k");
-    stage.memoryBackends[0]?.restart("kept");
-
     const rival = stage.client(SETTINGS);
+    await stage.wait(rival.locker.admin.quarantine("b1"));
+
     expect((await stage.wait(tryWithDetails(rival.locker, "k"))).acquired).toBe(false);
     rival.links[0]?.hang();
     expect(await takenAfterS(stage, rival.locker)).toBeLessThan(36);

@@ -11,6 +11,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "v
 import type { ServerName } from "../../../../scripts/servers.mjs";
 import { postgresMarksSchema } from "../../../../src/guard/postgres.js";
 import { install, root, type Installed } from "../../../docs/package/installed.ts";
+import { initServers } from "../../../tools/init-servers.ts";
 import { eventually } from "../../../tools/kit.ts";
 import { describeWithAllServers } from "../../../tools/servers/needs.ts";
 import { clientOf } from "../../../tools/servers/start-dynamodb.ts";
@@ -66,6 +67,7 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
     let account: Account;
     beforeAll(async () => {
       locks = await startServer("redis-7");
+      await initServers([locks]);
       data = await startServer(recipe.server);
       account = await recipe.open(data);
     });

@@ -39,7 +39,7 @@ await describeWithServer("redis-7", "a host that doesn't poll", () => {
         store.connect({ host: "127.0.0.1", port, dir: server.dir, place: "sleeping" }, after),
       ];
       const host = locker({ backends, jobPollIntervalMs: 0 });
-      await host.withLock("bootstrap", () => undefined);
+      await host.admin.bootstrap();
 
       // Some of these calls need more connections, and some have to wait for another locker.
       const rival = locker({ backends });

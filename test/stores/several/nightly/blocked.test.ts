@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { ServerName } from "../../../../scripts/servers.mjs";
+import { initServers } from "../../../tools/init-servers.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { startCluster } from "../../../tools/servers/redis-groups.ts";
 import { startServer, type RunningServer } from "../../../tools/servers/start-server.ts";
@@ -19,6 +20,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   const one = (): readonly string[] => servers.slice(0, 1).map(({ url }) => url);
   beforeAll(async () => {
     servers = await Promise.all([name, name, name, name].map((each) => startServer(each)));
+    await initServers(one());
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
@@ -86,6 +88,7 @@ for (const [name, own] of OTHERS) {
       async (client) => {
         const server = await startServer(name);
         try {
+          await initServers([server]);
           expectKept(await play({ urls: [server.url], ...(client && { client }) }));
         } finally {
           await server.stop();

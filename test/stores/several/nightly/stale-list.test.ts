@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from "vitest";
 import { openLocker } from "../../../../src/config/index.ts";
 import type { Locker } from "../../../../src/index.ts";
+import { initServers } from "../../../tools/init-servers.ts";
 import { describeWithServer } from "../../../tools/servers/needs.ts";
 import { startServer } from "../../../tools/servers/start-server.ts";
 import { startTcpProxy } from "../../../tools/servers/tcp-proxy.ts";
@@ -22,10 +23,9 @@ for (const server of ["redis-7", "memcached-1.6.38"] as const) {
       const farUrl = a.url.replace(`:${a.port}`, `:${proxy.port}`);
       const urls = [farUrl, b.url, c.url];
 
-      const first = await lockerOn(urls);
-      await first.withLock("warm", () => undefined);
-      await first.close();
+      await initServers(urls);
       await a.restart("lost");
+      await initServers([farUrl]);
       const lease = await (await lockerOn([farUrl])).acquire("job", { waitMs: 60_000 });
 
       const rival = await lockerOn(urls);

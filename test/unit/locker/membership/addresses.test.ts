@@ -336,11 +336,9 @@ describe("a member that stores an abandoned deployment", () => {
 
     const seen = formatMembership({ ...ours, deploymentId: "other", version: 1 });
     const session = sessionOn(stage, 2);
-    await session.installMembership(
-      (await session.status()).identity.incarnation,
-      formatMembership(ours),
-      seen,
-    );
+    await session.installMembership((await session.status()).identity.incarnation, formatMembership(ours), {
+      leftover: seen,
+    });
     expect(await storedOn(stage, 2)).toMatchObject({ deploymentId: "other" });
   });
 });

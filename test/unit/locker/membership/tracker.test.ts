@@ -182,7 +182,7 @@ describe("a read-only command", () => {
     expect(await stage.wait(newcomer.admin.checkHealth())).toMatchObject([
       { status: { reply: { kind: "unused" } } },
     ]);
-    expect(await stage.session(0).peek()).toEqual({ kind: "unused" });
+    expect(await stage.session(0).peek()).toMatchObject({ kind: "unused" });
     expect((await stage.wait(locker.acquire("key"))).remainingMs).toBeGreaterThan(0);
   });
 

@@ -1,0 +1,87 @@
+// What an operator sees and does around restarts: the first minute on new servers, and a rolling restart of idle ones.
+import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.ts";
+import { describeWithServer } from "../tools/servers/needs.ts";
+import { STOCK_PERSISTENCE } from "../tools/servers/start-redis.ts";
+import { waitUntil } from "../tools/servers/wait-until.ts";
+import { backendsOf, test } from "./running-cli.ts";
+
+const ADVICE = "to skip the wait, run quorum-lock init, but only if the servers are new";
+const oneLine = (text: string): string => text.replace(/\s+/g, " ");
+
+await describeWithServer("redis-7", "servers that have just started", (server) => {
+  test.concurrent("make run and check advise init, which works after a first try", async ({
+    cli,
+    redises,
+  }) => {
+    const backends = backendsOf(await redises(3, { server }));
+    const run = ["run", ...backends, "--key", "k", "--wait", "0", "--", "true"];
+    const before = cli(["check", ...backends]);
+    expect([await before.exited, before.stdout()]).toEqual([0, expect.stringContaining(ADVICE)]);
+
+    const refused = cli(run);
+    expect(await refused.exited).toBe(69);
+    const during = cli(["check", ...backends]);
+    expect(await during.exited).toBe(1);
+    for (const text of [refused.lines().at(-1) ?? "", during.stdout()].map(oneLine)) {
+      expect(text).toMatch(/may have lost locks in a recent restart\. Locking starts in \d+s/);
+      expect(text).toContain(ADVICE);
+      expect(text).not.toContain("change-servers");
+    }
+
+    const init = cli(["init", ...backends]);
+    expect([await init.exited, init.stderr()]).toEqual([0, ""]);
+    expect(await cli(run).exited).toBe(0);
+  });
+
+  test.concurrent.for([
+    ["from a snapshot", "kept"],
+    ["empty", "lost"],
+  ] as const)(
+    "vote again after the runbook's restart on an idle day, if they come back %s",
+    async ([, data], { cli, redises }) => {
+      const servers = await redises(3, { server, args: STOCK_PERSISTENCE });
+      await initServers(servers, { maxValidityMs: 1_000 });
+      const options = [...backendsOf(servers), "--max-validity", "1s"];
+      const check = async (...more: readonly string[]): Promise<string> => {
+        const run = cli(["check", ...more, ...options]);
+        await run.exited;
+        return oneLine(run.stdout());
+      };
+      const [first = expect.fail("no server")] = servers;
+      await first.cli("SAVE");
+      await first.restart(data);
+      const record = await first.cli("GET", "ql:meta");
+
+      const readOnly = await check("--read-only");
+      expect(readOnly).toContain("run quorum-lock check without --read-only");
+      expect(readOnly).not.toContain(": wait");
+      expect(await first.cli("GET", "ql:meta")).toBe(record);
+
+      await check();
+      await waitUntil({ what: "three votes", timeoutMs: 60_000 }, async () =>
+        (await check("--read-only")).includes("3 of 3 voting"),
+      );
+    },
+  );
+
+  test.concurrent.for([
+    ["--max-validity", "", ["--max-validity", "5s"]],
+    ["durable", "?durable=true", []],
+  ] as const)(
+    "get no metadata record from a check with the wrong %s",
+    async ([, query, options], { cli, redises }) => {
+      const servers = await redises(3, { server });
+      await initServers(servers);
+      await servers[0]?.restart("lost");
+
+      await cli([
+        "check",
+        ...backendsOf(servers.slice(0, 1), query),
+        ...backendsOf(servers.slice(1)),
+        ...options,
+      ]).exited;
+      expect(await servers[0]?.cli("EXISTS", "ql:meta")).toBe(0);
+    },
+  );
+});

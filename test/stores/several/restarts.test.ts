@@ -1,0 +1,3 @@
+import { describeRestarts } from "./restarts.cases.ts";
+
+await describeRestarts("redis-7");
