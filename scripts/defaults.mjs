@@ -24,13 +24,10 @@ const TIMES = {
     defaultWaitMs(ttlMs, deployment.maxValidityMs),
   "A [quarantine](glossary.md#quarantine) lasts about": ({ deployment }) =>
     Math.round(deployment.quarantineMs / 1_000) * 1_000,
-  "The first lock on empty backends waits about": ({ backends, deployment, clockBounds }) =>
-    needsBootstrapPause(
-      deployment.restartGuard,
-      backends.map(({ capabilities }) => capabilities),
-    )
-      ? bootstrapPauseMs(deployment, clockBounds.driftPpm)
-      : 0,
+  "The first lock on empty backends waits about": (options) =>
+    hasPause(options) ? bootstrapPauseMs(options.deployment, options.clockBounds.driftPpm) : 0,
+  "If they have just started, and you haven't run `init`, about": (options) =>
+    hasPause(options) ? Math.round(options.deployment.quarantineMs / 1_000) * 1_000 : 0,
   "A [vote](glossary.md#vote) counts if it arrives within": ({ backends, ttlMs, deployment }) =>
     voteWindowMs(maxAttemptMs(deployment.maxValidityMs), lateVoteMs(backends, { ttlMs, isRenewed: true })),
 };
@@ -82,4 +79,9 @@ export function limitRows() {
       days(JOB_RETENTION_MS),
     ],
   ].map((row) => row.map(String));
+}
+
+function hasPause({ backends, deployment }) {
+  const stores = backends.map(({ capabilities }) => capabilities);
+  return needsBootstrapPause(deployment.restartGuard, stores);
 }
