@@ -42,7 +42,7 @@ export function useDeployment(server: ServerName): Deployment {
     },
     async leave(key, on, owner = OTHER): Promise<void> {
       for (const i of on) {
-        await servers[i]?.cli("SET", `{ql:${key}}:l`, `${owner}|1795500000000000`, "PX", 60_000);
+        await servers[i]?.cli("SET", `ql:{:${key}}:l`, `${owner}|1795500000000000`, "PX", 60_000);
       }
     },
   };

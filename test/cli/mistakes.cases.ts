@@ -207,7 +207,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "another application's data under the same keys",
     make: async (server) => {
-      await redisCall(server, "HSET", "{ql:job}:l", "field", "value");
+      await redisCall(server, "HSET", "ql:{:job}:l", "field", "value");
       return { correct: `${server.url}?prefix=own` };
     },
     says: /; use a dedicated prefix or table for the locks$/,

@@ -43,7 +43,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     await leave("torn", [0], "a".repeat(32));
     await leave("torn", [1], "b".repeat(32));
     await hold(cli, "haunted");
-    await servers[2]?.cli("SET", "{ql:haunted}:l", `${OTHER}|1795500000000000`, "PX", 60_000);
+    await servers[2]?.cli("SET", "ql:{:haunted}:l", `${OTHER}|1795500000000000`, "PX", 60_000);
     const texts = await Promise.all(
       ["orphaned", "torn", "haunted", "never"].map(async (key) => {
         const run = cli(["inspect", key, ...backends]);

@@ -87,7 +87,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expect(run.lines().join()).toMatch(
       /quorum-lock itself was killed.*key "k" stays locked until its 3s TTL expires/,
     );
-    expect(Number(await servers[0]?.cli("PTTL", "{ql:k}:l"))).toBeGreaterThan(0);
+    expect(Number(await servers[0]?.cli("PTTL", "ql:{:k}:l"))).toBeGreaterThan(0);
   });
 
   test("ends the command in time when quorum-lock is killed while it is ending the command", async ({
@@ -118,7 +118,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
 
   test("ends the command when the lock is released by force", async ({ startJob }) => {
     const { run, servers } = await startJob({ server, words: [] });
-    await Promise.all(servers.map((each) => each.cli("DEL", "{ql:k}:l")));
+    await Promise.all(servers.map((each) => each.cli("DEL", "ql:{:k}:l")));
     expect(await run.exited).toBe(76);
     expect(run.stderr()).toMatch(/lock "k" was revoked: it is gone from a majority of backends/);
   });

@@ -30,7 +30,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     await untilGone(beats);
     expectGoneInTime("quorum-lock stopped with a long lock", run, beats);
 
-    expect(await servers[0]?.cli("PTTL", "{ql:k}:l")).toBeGreaterThan(3_500_000);
+    expect(await servers[0]?.cli("PTTL", "ql:{:k}:l")).toBeGreaterThan(3_500_000);
     run.signal("SIGKILL");
   });
 
@@ -110,7 +110,7 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
       expect(await run.exited).toBe(70);
       expect(run.stderr()).toMatch(/^quorum-lock: the watchdog could not be restarted[^\n]*\n$/);
       expect(existsSync(ran)).toBe(false);
-      expect(await redis?.cli("EXISTS", "{ql:k}:l")).toBe(0);
+      expect(await redis?.cli("EXISTS", "ql:{:k}:l")).toBe(0);
     } finally {
       rmSync(copy, { recursive: true });
     }
@@ -130,6 +130,6 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     expect(await run.exited).toBe(70);
     expect(run.stderr()).toMatch(/^quorum-lock: the watchdog could not be restarted.*\n$/);
     expect(beatsIn(beats).some(({ pid }) => isAlive(pid))).toBe(false);
-    expect(await servers[0]?.cli("EXISTS", "{ql:k}:l")).toBe(0);
+    expect(await servers[0]?.cli("EXISTS", "ql:{:k}:l")).toBe(0);
   });
 });

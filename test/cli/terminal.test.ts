@@ -12,7 +12,7 @@ const CODE = /\x1b/;
 
 await describeWithServer("redis-7", "the command line in a terminal", (server) => {
   const { servers, backends, leave } = useDeployment(server);
-  const stored = (key: string): Promise<unknown> | undefined => servers[0]?.cli("EXISTS", `{ql:${key}}:l`);
+  const stored = (key: string): Promise<unknown> | undefined => servers[0]?.cli("EXISTS", `ql:{:${key}}:l`);
 
   test("release asks, takes anything but yes for no, and says that nothing was changed", async () => {
     await leave("asked", [0, 1, 2]);

@@ -135,10 +135,10 @@ await describeWithServer("redis-7", "a Redis that evicts keys with an expiry", (
 
       await eventually("it is deleted", async () => {
         await write("daily", 86_400_000);
-        return (await running.cli("EXISTS", "app:{ql:}:once:j")) === 0;
+        return (await running.cli("EXISTS", "app:ql:{:}:once:j")) === 0;
       });
       const keys = (await running.cli("KEYS", "*:j")) as string[];
-      expect(keys.toSorted()).toEqual(["app:{ql:}:daily:j", "app:{ql:}:paused later:j"]);
+      expect(keys.toSorted()).toEqual(["app:ql:{:}:daily:j", "app:ql:{:}:paused later:j"]);
     },
   );
 });

@@ -91,9 +91,9 @@ export async function describeBatches(name: ServerName): Promise<void> {
     test("are granted although others in the same call fail", async ({ server, inService }) => {
       const redisServer = await server({ server: serverName });
       const session = await inService(redisServer);
-      await redisServer.cli("RPUSH", "{ql:list}:l", "a");
-      await redisServer.cli("SET", "{ql:text}:l", "hello");
-      await redisServer.cli("SET", "{ql:count}:f", "many\nlines");
+      await redisServer.cli("RPUSH", "ql:{:list}:l", "a");
+      await redisServer.cli("SET", "ql:{:text}:l", "hello");
+      await redisServer.cli("SET", "ql:{:count}:f", "many\nlines");
       // The first two of a quiet session are sent alone.
       const [, , first, list, text, count, last] = ["a", "b", "first", "list", "text", "count", "last"].map(
         (key) => acquire(session, key),
@@ -106,7 +106,7 @@ export async function describeBatches(name: ServerName): Promise<void> {
       ]);
       expect((await first)?.kind).toBe("granted");
       expect((await last)?.kind).toBe("granted");
-      expect(await redisServer.cli("GET", "{ql:text}:l")).toBe("hello");
+      expect(await redisServer.cli("GET", "ql:{:text}:l")).toBe("hello");
     });
 
     test("keep their own arguments after one of any kind has failed", async ({ server, inService }) => {
@@ -114,7 +114,7 @@ export async function describeBatches(name: ServerName): Promise<void> {
       const session = await inService(redisServer);
       const fence = await grant(session, "mine");
       const foreign = Array.from({ length: 6 }, (_, i) => `list${i}`);
-      for (const key of foreign) await redisServer.cli("RPUSH", `{ql:${key}}:l`, "a");
+      for (const key of foreign) await redisServer.cli("RPUSH", `ql:{:${key}}:l`, "a");
       const token = fence + 7n;
       const ticket = (id: number) => ({ id: `${id}`, since: 1n, waitsMs: 1_000 });
       const request = { ttlMs: 15_000, proposal: proposal() };

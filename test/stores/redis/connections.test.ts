@@ -73,7 +73,7 @@ await describeWithServer("redis-7", "a Sentinel group", () => {
           figure(`connections to the new master after its announcement, ${name}`, `${ms.toFixed(0)} ms`);
           const extend = { key: "k", owner: ALICE, ttlMs: 15_000, token, mayHeal: true };
           expect((await opened.extend(extend)).kind).toMatch(/extended|recreated/);
-          expect(await replica.cli("EXISTS", "{ql:k}:l")).toBe(1);
+          expect(await replica.cli("EXISTS", "ql:{:k}:l")).toBe(1);
         },
       );
     }

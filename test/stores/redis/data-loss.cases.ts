@@ -176,7 +176,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       await grant(session, "k");
       await makeReplica(first, second);
       await first.cli("REPLICAOF", "NO", "ONE");
-      expect(await first.cli("EXISTS", "{ql:k}:l"), "the lock is lost").toBe(0);
+      expect(await first.cli("EXISTS", "ql:{:k}:l"), "the lock is lost").toBe(0);
       await new Promise((resolve) => setTimeout(resolve, 1_100));
       expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
     });

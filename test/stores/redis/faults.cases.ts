@@ -49,7 +49,7 @@ export async function describeRefusals(name: ServerName): Promise<void> {
       await expectFault(acquire(durableThere, "k"), "BACKEND_READONLY", /read-only replica/);
       await expectFault(acquire(durableThere, "held", { owner: BOB }), "BACKEND_READONLY");
       await expectFault(durableThere.release("held", ALICE), "BACKEND_READONLY");
-      expect(await master.cli("EXISTS", "{durable:held}:l")).toBe(1);
+      expect(await master.cli("EXISTS", "durable:{:held}:l")).toBe(1);
     });
 
     test("even a read once it has been demoted, since a replica may lag behind", async ({
@@ -73,7 +73,7 @@ export async function describeRefusals(name: ServerName): Promise<void> {
         /out of memory \(OOM/,
       );
       expect(error.effect, "its words say what the first write met, not what came before").toBe("unknown");
-      expect(await redisServer.cli("EXISTS", "{ql:other}:l", "{ql:other}:f")).toBe(0);
+      expect(await redisServer.cli("EXISTS", "ql:{:other}:l", "ql:{:other}:f")).toBe(0);
       const extend = { key: "k", owner: ALICE, ttlMs: 1_900, token, mayHeal: false };
       expect((await session.extend(extend)).kind).toBe("extended");
       const raise = { key: "k", owner: ALICE, fence: token, token: token + 9n };
@@ -129,7 +129,7 @@ export async function describeRefusals(name: ServerName): Promise<void> {
 
 /** The permissions for the wait queue and for wake-ups. */
 export const QUEUE = "&ql:i:* +subscribe +publish +zadd +zrem +zpopmin +zrange";
-export const LEAST = "on >secret ~{ql:* ~ql:meta +evalsha +eval +info +get +set +del +pttl +pexpire +time";
+export const LEAST = "on >secret ~ql:* +evalsha +eval +info +get +set +del +pttl +pexpire +time";
 const COMMANDS = ["evalsha", "eval", "info", "get", "set", "del", "pttl", "pexpire", "time"];
 
 export async function describeMinimalAcl(name: ServerName): Promise<void> {
@@ -157,7 +157,7 @@ export async function describeMinimalAcl(name: ServerName): Promise<void> {
       expect(await isWoken(opened)).toBe(false);
     });
 
-    for (const removed of [...COMMANDS.map((command) => `+${command}`), "~{ql:*", "~ql:meta"]) {
+    for (const removed of [...COMMANDS.map((command) => `+${command}`), "~ql:*"]) {
       test(`without ${removed} makes an operation fail with the reason`, async ({
         server,
         client,

@@ -23,7 +23,7 @@ await describeWithServer("redis-7", "a refusal", () => {
       String(await redisServer.cli("INFO", "persistence")).includes("rdb_last_bgsave_status:err"),
     );
     await expectFault(acquire(session, "k"), "BACKEND_OUT_OF_MEMORY", /disk is full \(MISCONF/);
-    expect(await redisServer.cli("EXISTS", "{ql:k}:l", "{ql:k}:f")).toBe(0);
+    expect(await redisServer.cli("EXISTS", "ql:{:k}:l", "ql:{:k}:f")).toBe(0);
     await redisServer.cli("CONFIG", "SET", "save", "");
     await grant(session, "k");
   });

@@ -101,7 +101,7 @@ await describeWithServers(["redis-6", "redis-7"], "a server that counters have f
       "for i = 1, 20000 do redis.call('SET', ARGV[1] .. redis.sha1hex(i) .. '}:f', '1798318389597000', 'PX', 600000) end";
     await running.cli("EVAL", fill, 0, "{another:");
     const before = await usedBytes();
-    await running.cli("EVAL", fill, 0, "{ql:");
+    await running.cli("EVAL", fill, 0, "ql:{:");
     const oursMb = ((await usedBytes()) - before) / 1024 ** 2;
     await running.cli("CONFIG", "SET", "maxmemory", before);
 

@@ -18,7 +18,7 @@ await describeWithServer("redis-7", "after a review", () => {
     const clients = group.map((server) => client(server));
     const one = locker({ backends: clients.map((each) => redis(each)), ttlMs: 30_000 });
     const lease = await one.acquire("key");
-    const holds = async (): Promise<boolean> => (await late.cli("EXISTS", "{ql:key}:l")) === 1;
+    const holds = async (): Promise<boolean> => (await late.cli("EXISTS", "ql:{:key}:l")) === 1;
     await waitUntil({ what: "all three to grant", timeoutMs: 5_000 }, holds);
     await late.cli("SCRIPT", "FLUSH");
     await late.freeze();

@@ -46,7 +46,7 @@ export async function describeScripts(name: ServerName): Promise<void> {
 
 export async function describeWaitQueue(name: ServerName): Promise<void> {
   await describeWithServer(name, "the wait queue of a lock", (serverName) => {
-    const LOCK = "{ql:k}:l";
+    const LOCK = "ql:{:k}:l";
     /** Acquires with a ticket, batched with other operations, and returns the kind of the reply. */
     async function waits(session: BackendSession, owner: string, id: string): Promise<string> {
       const asked = {
@@ -131,7 +131,7 @@ export async function describeWaitQueue(name: ServerName): Promise<void> {
         await take(fence);
         expect(await session.release("k", ALICE)).toBe("released");
         expect(String(await redisServer.cli("GET", LOCK))).toMatch(/^r\|11\|/);
-        await redisServer.cli("DEL", LOCK, "{ql:k}:w");
+        await redisServer.cli("DEL", LOCK, "ql:{:k}:w");
       }
     });
   });
