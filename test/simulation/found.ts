@@ -1,7 +1,8 @@
 /** The start of a deployment that is in service before the world begins. */
 import type { Deployment } from "../../src/store/backend.js";
 import { forcedMembership, formatMembership } from "../../src/protocol/membership.js";
-import { shortHash } from "../../src/locker/short-hash.js";
+import { addressIdsOf } from "../../src/locker/endpoint/address-ids.js";
+import { addressOf } from "../../src/store/address.js";
 import type { Running } from "./drain.js";
 import type { Kernel } from "./kernel.js";
 import type { Server } from "./server.js";
@@ -14,13 +15,22 @@ export function* found(servers: readonly Server[], deployment: Deployment, kerne
 
 /** Puts one server into service, as if it had never lost its membership. */
 export function foundOn(server: Server, servers: readonly Server[], deployment: Deployment): void {
-  const ids = servers.map(({ name }) => shortHash(name));
+  const ids = servers.map(idOf);
   const set = { ...forcedMembership("found", { ids, quorum: deployment.quorum }, 0), version: 2 };
-  const membership = formatMembership({ ...set, self: shortHash(server.name) });
+  const membership = formatMembership({ ...set, self: idOf(server) });
   const session = server.inspector(deployment);
   void session.status().then(async ({ identity }) => {
     await session.endQuarantine(identity.incarnation, { membership });
     // Under "off" there is no quarantine to end.
     if (deployment.restartGuard === "off") await session.installMembership(identity.incarnation, membership);
   });
+}
+
+/** The id that a locker derives from the address that `network.ts` gives to the server. */
+function idOf({ name }: { readonly name: string }): string {
+  const [id = ""] = addressIdsOf(
+    [{ name, address: addressOf({ server: undefined, namespace: [] }) }],
+    "host",
+  );
+  return id;
 }

@@ -5,6 +5,7 @@ import type { LockRecord } from "../../src/protocol/lock-record.js";
 import type { Backend } from "../../src/store/backend.js";
 import type { Read, Store, Stored, Swapped } from "../../src/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
+import { addressOf } from "../../src/store/address.js";
 
 type Rows = ReadonlyMap<string, Stored<unknown, object>>;
 
@@ -64,7 +65,14 @@ export class ReplicatedServer {
       acquireRoundTrips: 2,
       failoverMs: SQL_MAINTENANCE_MS,
     };
-    return { kind: "postgres", name: "db", client: {}, capabilities, open: () => store };
+    return {
+      kind: "postgres",
+      name: "db",
+      address: addressOf({ server: undefined, namespace: [] }),
+      client: {},
+      capabilities,
+      open: () => store,
+    };
   }
 
   #read(name = ""): Read<object> {

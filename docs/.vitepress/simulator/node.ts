@@ -47,4 +47,4 @@ export const hostname = (): string => "simulator";
 function missing(): never {
   throw new Error("the simulator has no real process");
 }
-export { missing as createHash, missing as processSystem, missing as randomBytes };
+export { missing as createHash, missing as processSystem, missing as randomBytes, missing as resolve };

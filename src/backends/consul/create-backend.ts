@@ -7,6 +7,7 @@ import { readOptions } from "../shared/read-options.js";
 import { HttpAgent } from "./agent.js";
 import type { ConsulBackendOptions } from "./options.js";
 import { accessAdvice, ConsulStore } from "./store.js";
+import { addressOf, serverAt } from "../../store/address.js";
 
 /** An election of two rounds with Consul's default timing (`raft_multiplier` 5). See `electionOf` in health-check.ts. */
 const ELECTION_MS = 25_000;
@@ -32,10 +33,13 @@ export function createConsulBackend(
     throw new InvalidOptionError({ call: "consul", name: "fetch" }, "a function like fetch", fetch);
   }
 
+  const port = Number(url.port || (url.protocol === "https:" ? 443 : 80));
+  // A reverse proxy may route each path to a different cluster.
+  const path = url.pathname.replace(/\/+$/, "");
   return {
     kind: "consul",
     name,
-    address: url.host,
+    address: addressOf({ server: serverAt({ host: url.hostname, port }), namespace: [path, prefix] }),
     capabilities: {
       ...DURABLE_BY_WALL_CLOCK,
       // The clock has a resolution of one second, which is added once to the expiry and once when checking it.

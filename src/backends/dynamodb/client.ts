@@ -3,6 +3,7 @@ import { BackendError, messageOf, type BackendErrorCode } from "../../errors/err
 import { adviceOf, DOCS, MAY_STILL_EXECUTE } from "../../errors/remedies.js";
 import { fieldOf } from "../shared/field-of.js";
 import { unanswered } from "../shared/http.js";
+import { addressOf, serverAt, type Address } from "../../store/address.js";
 
 /** A `DynamoDB` client from @aws-sdk/client-dynamodb. The type is structural, so that no client is imported. */
 export interface DynamoLike {
@@ -75,6 +76,36 @@ export function ownView(client: DynamoLike, requestHandler: unknown): DynamoLike
     middlewareStack: { value: stack },
     config: { value: config },
   }) as DynamoLike;
+}
+
+/** All of AWS's own endpoints for a region lead to the same tables, including those for FIPS, IPv6 and VPCs. */
+const AWS_HOST = /\.(amazonaws\.com(\.cn)?|api\.aws)$/;
+
+/** The SDK only reveals the region and the endpoint asynchronously, because they may come from a file. */
+export async function resolveAddress({ config }: DynamoLike, table: string): Promise<Address> {
+  const namespace = [await config.region(), table];
+  const url = await customEndpointOf(config);
+  if (url === undefined || AWS_HOST.test(url.hostname)) return addressOf({ server: "aws", namespace });
+
+  const port = Number(url.port || (url.protocol === "https:" ? 443 : 80));
+  const path = url.pathname.replace(/\/+$/, "");
+  return addressOf({ server: serverAt({ host: url.hostname, port }), namespace: [path, ...namespace] });
+}
+
+/** The client's `endpoint`, or else the one in the environment or in the AWS configuration file. */
+async function customEndpointOf(config: object): Promise<URL | undefined> {
+  const { endpoint, serviceConfiguredEndpoint, ignoreConfiguredEndpointUrls } = config as {
+    endpoint?(): Promise<{ protocol: string; hostname: string; port?: number; path: string }>;
+    serviceConfiguredEndpoint?(): Promise<string | undefined>;
+    readonly ignoreConfiguredEndpointUrls?: boolean;
+  };
+  if (endpoint !== undefined) {
+    const { protocol, hostname, port, path } = await endpoint();
+    return new URL(`${protocol}//${hostname}:${port ?? ""}${path}`);
+  }
+
+  const configured = ignoreConfiguredEndpointUrls === true ? undefined : await serviceConfiguredEndpoint?.();
+  return configured ? new URL(configured) : undefined;
 }
 
 /** True if a write's condition failed. */

@@ -2,6 +2,7 @@
 import type { Socket } from "node:net";
 import { fieldOf } from "../shared/field-of.js";
 import { createStatsFilter } from "./stats-filter.js";
+import { serverAt } from "../../store/address.js";
 
 /** A memjs `Client` with one server. The type is structural, so that no client is imported. */
 export interface MemcachedLike {
@@ -107,7 +108,16 @@ export function nextSeq(client: OneConnection): number {
   return client.seq;
 }
 
-export function nameOf({ servers }: MemcachedLike): string {
-  const [server] = servers;
-  return `${server?.host ?? "localhost"}:${server?.port ?? 11_211}`;
+export function nameOf(client: MemcachedLike): string {
+  const { host, port } = nodeOf(client);
+  return `${host}:${port}`;
+}
+
+/** The server, for the backend's address. */
+export function serverOf(client: MemcachedLike): string {
+  return serverAt(nodeOf(client));
+}
+
+function nodeOf({ servers: [server] }: MemcachedLike): { readonly host: string; readonly port: number } {
+  return { host: server?.host ?? "localhost", port: Number(server?.port ?? 11_211) };
 }

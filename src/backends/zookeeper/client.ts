@@ -79,7 +79,7 @@ export function isClient(client: unknown): client is ZooKeeperLike {
   );
 }
 
-export function addressOf(client: ZooKeeperLike): string {
+export function connectionStringOf(client: ZooKeeperLike): string {
   return fieldOf(client, "connectionManager", "connectionStringParser", "connectionString") as string;
 }
 
@@ -97,13 +97,13 @@ export function sessionTimeoutOf(client: ZooKeeperLike): unknown {
 
 /** The client's chroot path, or "" if it has none. */
 export function chrootOf(client: ZooKeeperLike): string {
-  return /\/.+$/.exec(addressOf(client))?.[0] ?? "";
+  return /\/.+$/.exec(connectionStringOf(client))?.[0] ?? "";
 }
 
 /** A new, unconnected client with the same servers and credentials, but without the chroot. */
 export function clientLike(client: ZooKeeperLike): OwnClient {
   const Client = client.constructor as new (address: string, options: object) => OwnClient;
-  const own = new Client(addressOf(client).replace(/\/.*$/, ""), {
+  const own = new Client(connectionStringOf(client).replace(/\/.*$/, ""), {
     sessionTimeout: SESSION_TIMEOUT_MS,
     spinDelay: 0,
     retries: 0,

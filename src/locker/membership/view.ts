@@ -123,6 +123,12 @@ export class MembershipView {
     this.#publish({ ...this.#view, membership, isPinned: true });
   }
 
+  /** Replaces the hashed addresses, once the clients have revealed them all; see `Backend.resolveAddress`. */
+  setAddressIds(addressIds: readonly string[]): void {
+    const endpoints = addressIds.map((addressId, index) => ({ ...this.#endpoint(index), addressId }));
+    this.#publish({ ...this.#view, endpoints });
+  }
+
   #observe(index: number, event: Reply | "failed"): void {
     this.#publish(rules.observe(this.#view, index, event, this.#holdsLease()));
   }
@@ -187,6 +193,11 @@ export class MembershipView {
     const { membership, endpoints } = this.#view;
     const endpoint = this.#endpoint(index);
     return membership ? rules.idIn(membership, endpoint, endpoints) : endpoint.addressId;
+  }
+
+  /** The member id that follows from the address. The membership may know the server by a different id. */
+  addressIdOf(index: number): string {
+    return this.#endpoint(index).addressId;
   }
 
   /** The id of the deployment that the endpoint stores. */

@@ -1,6 +1,14 @@
 /** An adapter for object stores with conditional writes (If-Match, If-None-Match), such as S3, written from docs/internals/writing-an-adapter.md. */
 import { BackendError, type Backend } from "quorum-lock";
-import { formatRecord, parseRecord, type Store, type Read, type Swapped } from "quorum-lock/adapter";
+import {
+  addressOf,
+  formatRecord,
+  parseRecord,
+  serverAt,
+  type Store,
+  type Read,
+  type Swapped,
+} from "quorum-lock/adapter";
 
 const DEADLINE_MS = 10_000;
 
@@ -87,9 +95,12 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     metadataLocation: { description: "the object meta" },
   };
 
+  const { hostname, port, protocol, pathname } = new URL(bucket);
+  const server = serverAt({ host: hostname, port: Number(port || (protocol === "https:" ? 443 : 80)) });
   return {
     kind: "object-store",
     name,
+    address: addressOf({ server, namespace: [pathname] }),
     capabilities: {
       earlyByMs: 0,
       lateByMs: 2_001, // up to a second when the expiry is written, and another when it is checked

@@ -27,7 +27,7 @@ export interface Address {
   readonly connectTimeoutMs?: number | undefined;
 }
 
-/** "deployment": the tests of `deployment.ts`, which need to run on only one variant of each kind. */
+/** "deployment": the tests of `deployment.ts` and `options.ts`, which need to run on only one variant of each kind. */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export interface Store {

@@ -1,7 +1,8 @@
 /** DynamoDB, on the emulator dynalite. */
 import { dynamodb } from "../../../src/backends/dynamodb.js";
-import { clientOf, createTable, emptyTable } from "../../tools/servers/start-dynamodb.ts";
+import { clientOf, createTable, emptyTable, startDynamodb } from "../../tools/servers/start-dynamodb.ts";
 import type { Running, Store } from "../every/store.ts";
+import { LOGIN_TRIALS, NAME_TRIALS, other, refused, same, type OptionTable } from "../every/option-table.ts";
 
 async function withClient(server: Running, use: (client: ReturnType<typeof clientOf>) => Promise<void>) {
   const client = clientOf(server);
@@ -37,3 +38,42 @@ export const stores: readonly Store[] = [
     },
   },
 ];
+
+export const optionTable: OptionTable = {
+  adapter: dynamodb,
+  trials: {
+    ...NAME_TRIALS,
+    ...LOGIN_TRIALS,
+    table: [
+      same("table=quorum-lock"),
+      other(async (server) => {
+        await withClient(server, (client) => createTable(client, "locks"));
+        return `${server.url}?table=locks`;
+      }),
+    ],
+    client: [
+      same((server, after) => {
+        const client = clientOf(server);
+        after(() => client.destroy());
+        return dynamodb(client);
+      }),
+    ],
+    // The emulator has one set of tables for all regions, like a global table.
+    region: [
+      refused((server, after) => {
+        const client = clientOf(server, "eu-west-1");
+        after(() => client.destroy());
+        return dynamodb(client);
+      }),
+    ],
+    endpoint: [
+      other(async (server, after) => {
+        const second = await startDynamodb();
+        after(() => second.stop());
+        const client = clientOf(second);
+        after(() => client.destroy());
+        return dynamodb(client, { name: `127.0.0.1:${server.port}` });
+      }),
+    ],
+  },
+};

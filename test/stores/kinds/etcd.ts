@@ -3,6 +3,15 @@ import { Etcd3, type IOptions } from "etcd3";
 import { etcd } from "../../../src/backends/etcd.js";
 import { startEtcd } from "../../tools/servers/start-etcd.ts";
 import { PASSWORDS, type Store } from "../every/store.ts";
+import {
+  access,
+  LOGIN_TRIALS,
+  NAME_TRIALS,
+  other,
+  same,
+  TLS_TRIALS,
+  type OptionTable,
+} from "../every/option-table.ts";
 
 const newest: Store = {
   server: "etcd-3.5",
@@ -59,3 +68,15 @@ export const stores: readonly Store[] = [
   newest,
   { ...newest, server: "etcd-3.4", lists: ["conformance", "faults"], only: "the server" },
 ];
+
+export const optionTable: OptionTable = {
+  adapter: etcd,
+  trials: {
+    ...NAME_TRIALS,
+    ...LOGIN_TRIALS,
+    ...TLS_TRIALS,
+    // etcd3 can't turn verification off, so `false` is rejected.
+    "tls.rejectUnauthorized": [access("tls.rejectUnauthorized=true")],
+    prefix: [same("prefix=ql"), other("prefix=shop")],
+  },
+};

@@ -5,6 +5,7 @@ import { memcached } from "../../../src/backends/memcached.js";
 import { itemKeyOf } from "../../../src/backends/memcached/store.js";
 import { textCall } from "../../tools/servers/text-call.ts";
 import type { Running, Store } from "../every/store.ts";
+import { LOGIN_TRIALS, NAME_TRIALS, other, same, type OptionTable } from "../every/option-table.ts";
 
 const PAGE = "x".repeat(200_000);
 
@@ -57,3 +58,8 @@ export const stores: readonly Store[] = [
   newest,
   { ...newest, server: "memcached-1.6.18", lists: ["conformance", "faults"], only: "the server" },
 ];
+
+export const optionTable: OptionTable = {
+  adapter: memcached,
+  trials: { ...NAME_TRIALS, ...LOGIN_TRIALS, prefix: [same("prefix=ql"), other("prefix=shop")] },
+};

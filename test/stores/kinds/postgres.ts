@@ -6,6 +6,15 @@ import { postgres } from "../../../src/backends/postgres.js";
 import { startPostgres } from "../../tools/servers/start-sql.ts";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
 import { PASSWORDS, type After, type Running, type Store } from "../every/store.ts";
+import {
+  alias,
+  LOGIN_TRIALS,
+  NAME_TRIALS,
+  other,
+  same,
+  TLS_TRIALS,
+  type OptionTable,
+} from "../every/option-table.ts";
 
 /** Each case has connections of its own. */
 const MANY_CONNECTIONS = ["-c", "max_connections=200"];
@@ -109,3 +118,41 @@ export const stores: readonly Store[] = [
     lists: ["conformance"],
   },
 ];
+
+export const optionTable: OptionTable = {
+  adapter: postgres,
+  trials: {
+    ...NAME_TRIALS,
+    ...LOGIN_TRIALS,
+    ...TLS_TRIALS,
+    table: [
+      same("table=public.quorum_lock"),
+      same("table=quorum_lock.quorum_lock"),
+      other("table=locks"),
+      other("table=QUORUM_LOCK"),
+      other("table=app.quorum_lock"),
+    ],
+    database: [
+      other(async (server) => {
+        await query(server, "CREATE DATABASE orders");
+        return server.url.replace(/postgres$/, "orders");
+      }),
+    ],
+    socket: [
+      alias(({ dir, port }, after) => {
+        const pool = new pg.Pool({ ...ADMIN, host: dir, port });
+        after(() => pool.end());
+        return postgres(pool);
+      }),
+    ],
+    maxConnections: [same("maxConnections=2")],
+    losslessFailover: [same("losslessFailover=true")],
+    "pg client": [
+      same(({ port }, after) => {
+        const pool = new pg.Pool({ ...ADMIN, port, options: "-c search_path=app" });
+        after(() => pool.end());
+        return postgres(pool);
+      }),
+    ],
+  },
+};

@@ -1,10 +1,21 @@
 /** Redis and Valkey, with every client. */
 import { Redis } from "ioredis";
-import { redis } from "../../../src/backends/redis.js";
+import { redis, type RedisBackendOptions } from "../../../src/backends/redis.js";
 import { respCall } from "../../tools/servers/resp-call.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { PASSWORDS, type Running, type Store } from "../every/store.ts";
 import { EVERY_CLIENT } from "../redis/every-client.ts";
+import { createClient } from "redis";
+import {
+  LOGIN_TRIALS,
+  NAME_TRIALS,
+  other,
+  refused,
+  same,
+  TLS_TRIALS,
+  type OptionTable,
+  type Variant,
+} from "../every/option-table.ts";
 
 type ClientName = keyof typeof EVERY_CLIENT;
 
@@ -95,3 +106,40 @@ export const stores: readonly Store[] = [
   storeWith("ioredis 5.4", { lists: ["faults"], only: "the client" }),
   storeWith("node-redis 5", { lists: ["conformance", "faults"], only: "the client" }),
 ];
+
+const withClient =
+  (settings: object, options: RedisBackendOptions = {}): Variant =>
+  ({ port }, after) => {
+    const client = new Redis({ host: "127.0.0.1", port, lazyConnect: true, ...settings });
+    after(() => client.disconnect());
+    return redis(client, options);
+  };
+const withNodeRedis =
+  (settings: object): Variant =>
+  ({ url }) =>
+    redis(createClient({ url, ...settings }));
+
+export const optionTable: OptionTable = {
+  adapter: redis,
+  trials: {
+    ...NAME_TRIALS,
+    ...LOGIN_TRIALS,
+    ...TLS_TRIALS,
+    prefix: [same("prefix=ql"), other("prefix=shop")],
+    keyPrefix: [other("keyPrefix=app:"), same("keyPrefix=q&prefix=l")],
+    database: [same("database=0"), other("database=1"), other(({ url }) => `${url}/2`)],
+    durable: [refused("durable=true")],
+    "ioredis client": [
+      same(withClient({})),
+      same(withClient({ keyPrefix: "q" }, { prefix: "l" })),
+      other(withClient({ keyPrefix: "shop:" })),
+      other(withClient({ keyPrefix: Buffer.from("bytes:") })),
+      other(withClient({ db: 3 })),
+    ],
+    "node-redis client": [
+      same(withNodeRedis({})),
+      other(withNodeRedis({ keyPrefix: "node:" })),
+      other(withNodeRedis({ database: "4" })),
+    ],
+  },
+};

@@ -1,10 +1,11 @@
 /** SQLite in files. It has no server, and so no faults of one. */
-import { mkdtemp, readdir, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "libsql";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import type { Running, Store } from "../every/store.ts";
+import { other, same, type OptionTable } from "../every/option-table.ts";
 
 async function startFolder(): Promise<Running> {
   const dir = await mkdtemp(join(tmpdir(), "quorum-lock-sqlite-"));
@@ -44,3 +45,22 @@ export const stores: readonly Store[] = (["normal", "full"] as const).map((synch
     for (const each of [".db", ".db-wal", ".db-shm"]) await rm(join(dir, place + each), { force: true });
   },
 }));
+
+export const optionTable: OptionTable = {
+  adapter: sqlite,
+  trials: {
+    name: [same("name=another")],
+    table: [same("table=QUORUM_LOCK"), other("table=locks")],
+    synchronous: [same("synchronous=full")],
+    path: [
+      same(async ({ dir }) => {
+        await symlink(dir, join(dir, "link"));
+        return `sqlite:${dir}/link/locks.db`;
+      }),
+      other(async ({ dir }) => {
+        await mkdir(join(dir, "worker"));
+        return `sqlite:${dir}/worker/locks.db`;
+      }),
+    ],
+  },
+};

@@ -130,7 +130,7 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
     const prefixed = session(redis(createClient({ socket: { port }, keyPrefix: "app:" }), { durable: true }));
     await putInService(prefixed);
     await grant(prefixed, "k");
-    expect(await redisServer.cli("EXISTS", "app:{ql:k}:l", "app:{ql:k}:f", "app:ql:meta")).toBe(3);
+    expect(await redisServer.cli("EXISTS", "app:ql:{:k}:l", "app:ql:{:k}:f", "app:ql:meta")).toBe(3);
     const same = session(redis(client(redisServer, { keyPrefix: "app:" }), { durable: true }));
     expect((await acquire(same, "k", { owner: BOB })).kind).toBe("held");
     expect(await prefixed.list({ prefix: "", cursor: undefined, pageSize: 100 })).toMatchObject({
@@ -171,9 +171,8 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
     expect(redis(createClient({ socket: { path: "/run/redis.sock", tls: false } })).name).toBe(
       "/run/redis.sock",
     );
-    // The stored membership contains this address. Changing it would lock out clients of other versions.
     const texts = { socket: { host: "db.internal", port: "7000" as never }, database: "3" as never };
-    expect(redis(createClient(texts)).address).toBe("db.internal:6379");
+    expect(redis(createClient(texts)).name).toBe("db.internal:7000/3");
   });
 
   test("of a Cluster, a Sentinel group or a pool is refused by name", () => {

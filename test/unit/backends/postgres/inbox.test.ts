@@ -37,7 +37,8 @@ test("a connection that ends during LISTEN is opened again", async () => {
     make: () => leavingClient(asked),
     name: "h:1/d",
     connectTimeout: () => 0,
-    address: "h:1/d",
+    location: "h:1",
+    database: "d",
   };
   const inbox = createInbox(server);
   inbox.watch(() => undefined);
@@ -59,7 +60,8 @@ test.each([
     make: () => ({ ...leavingClient([]), on: () => undefined }),
     name: "h:1/d",
     connectTimeout: () => 0,
-    address: "h:1/d",
+    location: "h:1",
+    database: "d",
   });
   inbox.watch(() => undefined);
   inbox.joined?.({ id: "1", since: 1n, waitsMs });

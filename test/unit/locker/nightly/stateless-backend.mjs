@@ -34,5 +34,5 @@ export function stateless(name, answer = async () => undefined) {
     },
     close: async () => undefined,
   });
-  return { kind: "stateless", name, client: {}, capabilities, open, asked: () => asked };
+  return { kind: "stateless", name, address: name, client: {}, capabilities, open, asked: () => asked };
 }

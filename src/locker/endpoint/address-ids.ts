@@ -1,0 +1,42 @@
+/** Derives member ids from the backends' addresses, so that all clients arrive at the same ids. */
+import { withServer } from "../../store/address.js";
+import type { Backend } from "../../store/backend.js";
+import { shortHash } from "../short-hash.js";
+
+/** Matches at the start of an address on this host: a loopback address or a path. */
+const LOOPBACK = /^(localhost|127\.0\.0\.1|\[?::1\]?)(?=:\d)|^(?=\/)/;
+
+/**
+ * Returns a short hash of each backend's address. There are two special cases:
+ *
+ * - Different servers can have the same address, as behind a pooler that routes by user. The backend's name then
+ *   distinguishes them.
+ * - In a list that also has remote servers, `localhost` means a different server on each host, so the host name
+ *   replaces it.
+ */
+export function addressIdsOf(
+  backends: readonly Pick<Backend, "name" | "address">[],
+  hostName: string,
+): readonly string[] {
+  const addresses = backends.map(({ name, address }) => withServer(address, name));
+  const host = addresses.every((address) => LOOPBACK.test(address)) ? "localhost" : hostName;
+  const locations = addresses.map((address) => address.replace(LOOPBACK, host));
+
+  return locations.map((location, index) => {
+    const isShared = locations.indexOf(location) !== locations.lastIndexOf(location);
+    return shortHash(isShared ? `${location} ${backends[index]?.name}` : location);
+  });
+}
+
+/** Like {@link addressIdsOf}, with the addresses that clients only reveal asynchronously. Never rejects. */
+export async function resolveAddressIds(
+  backends: readonly Backend[],
+  hostName: string,
+): Promise<readonly string[]> {
+  const resolved = backends.map(async ({ name, address, resolveAddress }) => ({
+    name,
+    // A client that can't tell where its server is can't send requests either, and those report the cause.
+    address: (await resolveAddress?.().catch(() => undefined)) ?? address,
+  }));
+  return addressIdsOf(await Promise.all(resolved), hostName);
+}

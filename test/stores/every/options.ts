@@ -1,0 +1,154 @@
+/**
+ * Two lockers that differ in one option, on one backend of three. Each file in `../kinds/` exports a table that says what
+ * every option of its adapter and of its URLs does.
+ */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect } from "vitest";
+import { memory } from "../../../src/backends/memory.js";
+import { loadConfig } from "../../../src/config/index.js";
+import { KINDS } from "../../../src/config/kinds.js";
+import { InvalidOptionError } from "../../../src/errors/errors.js";
+import { createLocker, type Locker } from "../../../src/index.js";
+import type { Backend } from "../../../src/store/backend.js";
+import { faulty } from "../../../src/testing/index.js";
+import { eventually, putInService, test, timed, type Kit } from "../../tools/kit.ts";
+import { start, type After, type Running, type StoreOfKind } from "./store.ts";
+import type { OptionTable, Trial, Variant } from "./option-table.ts";
+
+const SETTINGS = { maxValidityMs: 20_000, clockSkewMs: 500, maxBlockMs: 0, fanOut: "all" } as const;
+
+/** An application that locks on the store, at the server's plain URL, and on two memory backends. */
+interface Service {
+  readonly server: Running;
+  readonly backend: Backend;
+  readonly locker: Locker;
+  /** The service can only reach the first of them. */
+  readonly others: readonly [Backend, Backend];
+}
+
+export async function loadOptionTable({ kind }: StoreOfKind): Promise<OptionTable> {
+  return ((await import(`../kinds/${kind}.ts`)) as { readonly optionTable: OptionTable }).optionTable;
+}
+
+export function itSurvivesOneDifferingOption(store: StoreOfKind, table: OptionTable): void {
+  const closes: (() => unknown)[] = [];
+  let service: Service;
+  beforeAll(async () => {
+    service = await startService(store, (close) => closes.push(close));
+  });
+  afterAll(async () => {
+    for (const close of closes.toReversed()) await close();
+  });
+
+  test("has a trial for every option of the adapter and of its URLs", () => {
+    const fields = KINDS.find(({ kind }) => kind === store.kind)?.fields ?? [];
+    const all = [...fields, ...adapterOptions(table, service)];
+    expect(all.filter((option) => (table.trials[option] ?? []).length === 0)).toEqual([]);
+  });
+
+  const trials = Object.entries(table.trials).flatMap(([option, list]) =>
+    list.map((trial, i) => ({ ...trial, title: `${option} (${i + 1}) ${trial.effect}` })),
+  );
+  for (const { title, ...trial } of trials) {
+    test(`a worker's ${title}`, ({ after, locker, session }) =>
+      runTrial(trial, { service, key: title }, { after, locker, session }));
+  }
+}
+
+async function runTrial(
+  { effect, variant }: Trial,
+  { service, key }: { readonly service: Service; readonly key: string },
+  kit: Pick<Kit, "after" | "locker" | "session">,
+): Promise<void> {
+  const backend = await backendOf(variant, service.server, kit.after);
+  if (effect === "only affects access") {
+    // The server would turn this worker away, so a race would prove nothing.
+    expect(await finalAddressOf(backend)).toBe(await finalAddressOf(service.backend));
+    return;
+  }
+  // Without this, the quarantine of an empty namespace would hide a second vote.
+  if (effect === "selects another namespace") {
+    const session = kit.session(backend, SETTINGS);
+    await eventually("the namespace is in service", () => putInService(session));
+  }
+
+  const [nearService, nearWorker] = [faulty(service.others[0]), service.others[1]];
+  const worker = kit.locker({ ...SETTINGS, backends: [backend, nearService, nearWorker] });
+  const warnings: string[] = [];
+  worker.on("warning", ({ code }) => warnings.push(code));
+  // This is when the worker would install the membership on a namespace that it takes for a restarted member.
+  await worker.withLock(`${key} before`, { waitMs: 20_000 }, () => undefined);
+  await worker.admin.checkHealth();
+
+  // From now on, the store is the only backend that both can reach.
+  nearService.kill();
+  const lease = await service.locker.acquire(key);
+  kit.after(() => lease.release());
+  const { value: second, error } = await timed(worker.acquire(key, { waitMs: 200 }));
+  lease.assertHeld();
+  expect(second?.token, "the token of a second holder").toBeUndefined();
+
+  switch (effect) {
+    case "shares the locks":
+      expect(await finalAddressOf(backend)).toBe(await finalAddressOf(service.backend));
+      expect(error).toMatchObject({ code: "LOCK_HELD" });
+      expect(warnings).not.toContain("MEMBERSHIP_MISMATCH");
+      return;
+    case "shares the locks under an alias":
+      expect(error).toMatchObject({ code: "LOCK_HELD" });
+      return;
+    case "selects another namespace":
+      expect(await finalAddressOf(backend)).not.toBe(await finalAddressOf(service.backend));
+      expect(String(error)).toContain("prefix, keyPrefix, table, collection and database");
+      return;
+    case "is refused by the server":
+      expect(error).toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
+      return;
+  }
+}
+
+async function startService(store: StoreOfKind, after: After): Promise<Service> {
+  const server = await start(store);
+  after(() => server.stop());
+  await writeFile(join(server.dir, "password"), "secret");
+
+  const backend = await backendOf(() => server.url, server, after);
+  const others = [memory({ name: "near-service" }), memory({ name: "near-worker" })] as const;
+  const nearWorker = faulty(others[1]);
+  const locker = createLocker({ ...SETTINGS, backends: [backend, others[0], nearWorker] });
+  after(() => locker.close());
+  locker.on("warning", () => undefined);
+  await locker.admin.bootstrap();
+  await locker.withLock("first", () => undefined);
+  nearWorker.kill();
+  return { server, backend, locker, others };
+}
+
+async function backendOf(variant: Variant, server: Running, after: After): Promise<Backend> {
+  const made =
+    typeof variant === "string"
+      ? `${server.url}?${variant.replaceAll("DIR", server.dir)}`
+      : await variant(server, after);
+  if (typeof made !== "string") return made;
+
+  const config = await loadConfig({ file: false, env: {}, backends: [made] });
+  after(() => config.close());
+  return config.options.backends[0] ?? expect.fail("no backend");
+}
+
+async function finalAddressOf({ address, resolveAddress }: Backend): Promise<string> {
+  return (await resolveAddress?.()) ?? address;
+}
+
+/** An adapter lists its options when it is given an unknown one. */
+function adapterOptions({ adapter }: OptionTable, { backend }: Service): readonly string[] {
+  try {
+    adapter(backend.client as never, { unknown: true } as never);
+  } catch (error) {
+    if (error instanceof InvalidOptionError && error.option === "unknown")
+      return error.rule.replace(/.*: /, "").split(", ");
+    throw error;
+  }
+  return expect.fail("the adapter accepted an unknown option");
+}
