@@ -6,6 +6,7 @@ export const consulKind: Kind = {
   schemes: { consul: { tls: false }, consuls: { tls: true } },
   forms: "consul://[:ACL-TOKEN@]HOST[:PORT] or consuls://… (TLS)",
   fields: ["name", "prefix", "password", "passwordFile", ...TLS_FIELDS],
+  namespaceDefaults: { prefix: "quorum-lock" },
   hosts: "one",
   port: 8500,
   pathIs: "nothing",

@@ -12,6 +12,7 @@ export const dynamodbKind: Kind = {
   schemes: { dynamodb: { tls: false } },
   forms: "dynamodb://REGION, or dynamodb://HOST:PORT for DynamoDB Local",
   fields: ["name", "table", ...LOGIN_FIELDS],
+  namespaceDefaults: { table: "quorum-lock" },
   hosts: "one",
   port: HTTPS_PORT,
   pathIs: "nothing",

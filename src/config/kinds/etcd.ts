@@ -9,6 +9,7 @@ export const etcdKind: Kind = {
   schemes: { etcd: { tls: false }, etcds: { tls: true } },
   forms: "etcd://[USER:PASSWORD@]HOST[:PORT][,HOST…] (the members of one cluster) or etcds://… (TLS)",
   fields: ["name", "prefix", ...LOGIN_FIELDS, ...TLS_FIELDS],
+  namespaceDefaults: { prefix: "ql" },
   hosts: "many",
   port: 2379,
   pathIs: "nothing",

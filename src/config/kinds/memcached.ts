@@ -8,6 +8,7 @@ export const memcachedKind: Kind = {
   schemes: { memcached: { tls: false } },
   forms: "memcached://[USER:PASSWORD@]HOST[:PORT]",
   fields: ["name", "prefix", ...LOGIN_FIELDS],
+  namespaceDefaults: { prefix: "ql" },
   hosts: "one",
   port: 11_211,
   pathIs: "nothing",

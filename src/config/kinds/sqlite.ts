@@ -14,6 +14,7 @@ export const sqliteKind: Kind = {
   schemes: { sqlite: { tls: false } },
   forms: "sqlite:PATH (locks within one host)",
   fields: ["name", "table", "synchronous"],
+  namespaceDefaults: { table: "quorum_lock" },
   hosts: "none",
   port: 0,
   pathIs: "file",

@@ -12,6 +12,7 @@ export const zookeeperKind: Kind = {
   schemes: { zookeeper: { tls: false } },
   forms: "zookeeper://[USER:PASSWORD@]HOST[:PORT][,HOST…][/CHROOT] (the members of one ensemble)",
   fields: ["name", "prefix", "chroot", ...LOGIN_FIELDS],
+  namespaceDefaults: { prefix: "quorum-lock" },
   hosts: "many",
   port: 2181,
   pathIs: "chroot",

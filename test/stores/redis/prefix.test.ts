@@ -3,6 +3,7 @@ import { fc } from "../../tools/fast-check.ts";
 import { expect, it } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { keyStart, lockKey } from "../../../src/backends/redis/keys.js";
+import { openLocker } from "../../../src/config/index.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { ALICE, BOB, grant, putInService, test } from "../../tools/kit.ts";
 
@@ -28,8 +29,8 @@ it("two prefixes never share a name on the server, whatever colons and braces th
     }),
     { numRuns: 5_000 },
   );
-  expect(lockKey(keyStart("ql"), "k")).toBe("{ql:k}:l");
-  expect(lockKey(keyStart("myapp:locks"), "k")).toBe("myapp:{locks:k}:l");
+  expect(lockKey(keyStart("ql"), "k")).toBe("ql:{:k}:l");
+  expect(lockKey(keyStart("myapp:locks"), "k")).toBe("myapp:locks:{:k}:l");
 });
 
 await describeWithServer("redis-7", "prefixes with colons", (server) => {
@@ -47,5 +48,36 @@ await describeWithServer("redis-7", "prefixes with colons", (server) => {
       expect(keys).toEqual([PLACES[i]?.[1]]);
     }
     expect(await redisServer.cli("EXISTS", ...PLACES.map(([prefix]) => `${prefix}:meta`))).toBe(4);
+  });
+});
+
+await describeWithServer("redis-7", "a client's keyPrefix", (server) => {
+  test("starts every key, and shares locks with a URL that has it or a prefix that imitates it", async ({
+    server: start,
+    client,
+    locker,
+    after,
+  }) => {
+    const redisServer = await start({ server });
+    const service = locker({ backends: [redis(client(redisServer, { keyPrefix: "shop_" }))] });
+    service.on("warning", () => undefined);
+    await service.admin.bootstrap();
+    await service.runOnce(
+      "report",
+      { scheduledAt: new Date(Math.floor(Date.now() / 60_000) * 60_000), ifUnknown: "run" },
+      () => undefined,
+    );
+    await service.acquire("invoice");
+
+    for (const parameter of ["keyPrefix=shop_", "prefix=shop_ql"]) {
+      const cron = await openLocker({ file: false, env: {}, backends: [`${redisServer.url}?${parameter}`] });
+      after(() => cron.close());
+      await expect(cron.acquire("invoice", { waitMs: 0 })).rejects.toMatchObject({ code: "LOCK_HELD" });
+    }
+    const keys = (await redisServer.cli("KEYS", "*")) as readonly string[];
+    expect(keys).toEqual(
+      expect.arrayContaining(["shop_ql:meta", "shop_ql:{:invoice}:l", "shop_ql:{:}:jobs"]),
+    );
+    expect(keys.filter((key) => !key.startsWith("shop_ql:"))).toEqual([]);
   });
 });

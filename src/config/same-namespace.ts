@@ -1,0 +1,39 @@
+/**
+ * Rejects a list in which a namespace was probably meant for all backends, but applies to only some.
+ *
+ * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client recognizes only C, and is refused. But once C
+ * restarts empty, the client finds three empty places, and can bootstrap a second deployment beside the real one.
+ */
+import { InvalidConfigError } from "../errors/errors.js";
+import { kindOf } from "./kinds.js";
+import type { BackendSettings, NamespaceField } from "./kind.js";
+
+/** Throws an `InvalidConfigError`. */
+export function rejectMixedNamespaces(backends: readonly BackendSettings[]): void {
+  for (const backend of backends) {
+    const sameKind = backends.filter(({ kind }) => kind === backend.kind);
+    const defaults = kindOf(backend.scheme)?.namespaceDefaults ?? {};
+
+    for (const field of Object.keys(defaults) as NamespaceField[]) {
+      const valueOf = ({ fields }: BackendSettings): string | undefined => fields[field] ?? defaults[field];
+      const other = sameKind.find((each) => valueOf(each) !== valueOf(backend));
+      if (other === undefined || sameKind.every((each) => isDeliberate(each, field))) continue;
+
+      const found = [backend, other].map((each) => `${JSON.stringify(valueOf(each))} for ${each.url}`);
+      const rule =
+        `a list whose ${backend.kind} backends all have the same ${field} ` +
+        `(a parameter only applies to its own URL, so repeat ${field}=… in each)`;
+      throw new InvalidConfigError(backend.place, rule, found.join(", but "));
+    }
+  }
+}
+
+/**
+ * Values may differ if each backend states its own. A prefix must then be set outside the URL, in the file or in a
+ * variable, because the URLs of a list must agree on it.
+ */
+function isDeliberate({ shown, place }: BackendSettings, field: NamespaceField): boolean {
+  const given = shown.find(({ name }) => name === field);
+  const isPrefix = field === "prefix" || field === "keyPrefix";
+  return given !== undefined && !(isPrefix && given.place === place);
+}
