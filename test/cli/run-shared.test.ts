@@ -26,9 +26,6 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     const holders = cli(["list", "k#permit-", ...backendsOf(servers)]);
     expect(await holders.exited).toBe(0);
     expect(holders.stdout()).toMatch(/^KEY .*\n(k#permit-[12] +held .*\n){2}$/);
-    const fewer = cli(runArgs(servers, "--key k --permits 1 --wait 1s", ["true"]));
-    expect(await fewer.exited).toBe(75);
-    expect(fewer.stderr()).toContain('semaphore "k" has a limit of 1 here, but "k#permit-2" is held');
     for (const each of two) each.signal("SIGTERM");
     for (const each of two) expect(await each.exited).toBe(143);
     expect(await run("20s", "exit 7").exited).toBe(7);
@@ -37,7 +34,7 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
   test("restarts the command on re-election, until it is signalled", async ({ startJob }) => {
     const { run, servers, beats } = await startJob({ server, options: "--leader", words: [] });
     const pids = (): ReadonlySet<number> => new Set(beatsIn(beats).map(({ pid }) => pid));
-    await Promise.all(servers.map((each) => each.cli("DEL", "{ql:k}:l")));
+    await Promise.all(servers.map((each) => each.cli("DEL", "ql:{:k}:l")));
     await waitUntil({ what: "it runs again", timeoutMs: 60_000 }, async () => pids().size === 2);
     expect(run.stderr()).toMatch(/lock "k" was revoked[^]*waiting for re-election as leader of "k"/);
     run.signal("SIGTERM");
@@ -49,7 +46,7 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     const { run, servers } = await startJob({ server, options: "--leader", words: [] });
     const next = cli(runArgs(servers, "--key k --wait 60s", ["sh", "-c", "echo leads; exec sleep 60"]));
     await waitUntil({ what: "the next one waits", timeoutMs: 60_000, detail: next.stderr }, async () => {
-      const waiting = await Promise.all(servers.map((each) => each.cli("ZCARD", "{ql:k}:w")));
+      const waiting = await Promise.all(servers.map((each) => each.cli("ZCARD", "ql:{:k}:w")));
       return waiting.every((tickets) => Number(tickets) === 1);
     });
     const forced = cli(["release", "k", "--force", "--yes", ...backendsOf(servers)]);

@@ -36,8 +36,7 @@ test("a logger gets the code and the subject instead", () => {
 test("a standing condition warns once per subject, for a bounded number of subjects", () => {
   const { reporter, printed } = reporterWith();
   for (let round = 0; round < 2; round++) {
-    for (let i = 0; i < 5_000; i++)
-      reporter.warnOnce({ code: "SEMAPHORE_EXCEEDED", message: "", key: `${i}` });
+    for (let i = 0; i < 5_000; i++) reporter.warnOnce({ code: "LONG_HOLD", message: "", key: `${i}` });
   }
   expect(printed).toHaveLength(1_000);
   reporter.warnOnce({ code: "WRONG_CLOCK", message: "" });
