@@ -1,5 +1,5 @@
 /** `openLocker`: a locker from the environment, which owns its clients. */
-import { createLockerOwning } from "../api/create-locker.js";
+import { openLockerOwning } from "../api/create-locker.js";
 import type { Locker } from "../api/locker.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import type { Logger } from "../options/locker.js";
@@ -15,9 +15,12 @@ const OPTIONS = optionNames<OpenLockerOptions>({ ...LOAD_CONFIG_NAMES, logger: t
 
 /**
  * Opens a locker that uses the backends configured in `QUORUM_LOCK_BACKENDS` or `quorum-lock.yaml`
- * (docs/configuration.md). It connects in the background, and its `close()` also closes the clients.
+ * (docs/configuration.md). Its `close()` also closes the clients.
  *
- * Rejects with `INVALID_CONFIG` if no backend is configured or a setting is invalid, with `INVALID_OPTION`, or with
+ * It waits up to four seconds for the servers, and rejects with `DEPLOYMENT_MISMATCH` if they store other settings, such
+ * as another `maxValidityMs`. Servers that are down or slower than that don't make it reject.
+ *
+ * It also rejects with `INVALID_CONFIG` if no backend is configured or a setting is invalid, with `INVALID_OPTION`, or with
  * `MISSING_PACKAGE` if a client library is not installed.
  *
  * @example
@@ -33,10 +36,5 @@ export async function openLocker(options: OpenLockerOptions = {}): Promise<Locke
   rejectUnknownOptions(options, OPTIONS, "the options of openLocker()");
   const { logger, ...configOptions } = options;
   const config = await loadConfig(configOptions);
-  try {
-    return createLockerOwning({ ...config.options, logger }, () => config.close());
-  } catch (error) {
-    await config.close();
-    throw error;
-  }
+  return openLockerOwning({ ...config.options, logger }, () => config.close());
 }

@@ -24,7 +24,7 @@ const MAX_OFFERS = 10;
 const MAX_JOB_FEEDS = 50;
 
 export function createPageReader(locker: Locker): PageReader {
-  const { deployment, ttlMs } = QuorumLocker.coreOf(locker).resolved;
+  const { deployment, ttlMs, configuredQuorum } = QuorumLocker.coreOf(locker).resolved;
   const feedOf = <T>(read: () => Promise<T>): Feed<T> =>
     new Feed(read, (error) => failureText(locker, error));
 
@@ -41,7 +41,7 @@ export function createPageReader(locker: Locker): PageReader {
   async function checkBackends(): Promise<CheckReport> {
     const examined = await locker.admin.checkHealth();
     const current = examined.map((each) => ({ ...roundTrips.smoothed(each), connect: undefined }));
-    return diagnose(current, { ...deployment, ttlMs }, new Map());
+    return diagnose(current, { ...deployment, ttlMs, configuredQuorum }, new Map());
   }
 
   async function listJobs(): Promise<JobListing> {

@@ -19,9 +19,9 @@ import { hostWrongByMs, type ClockOffset } from "../protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../errors/errors.js";
 import { isNew, type BackendHealth } from "../admin/check-health.js";
 import { classify, type BackendClass, type Evidence } from "../locker/query/classify.js";
-import { movedText } from "../locker/membership/problems.js";
+import { ALIGN_QUORUM, ignoredQuorumText, movedText } from "../locker/membership/problems.js";
 import { formatMs } from "../config/duration.js";
-import { GRANT_PERMISSIONS, specificRemedy, STOP_EVICTIONS } from "../errors/remedies.js";
+import { COMPARE_NAMESPACES, GRANT_PERMISSIONS, specificRemedy, STOP_EVICTIONS } from "../errors/remedies.js";
 
 export const TOPICS = [
   "version",
@@ -67,8 +67,11 @@ export interface CheckReport {
   readonly quorum: number;
 }
 
-/** `ttlMs` is the default TTL of a lock. */
-export type CheckedDeployment = Deployment & { readonly ttlMs?: number };
+/** `ttlMs` is the default TTL of a lock, and `configuredQuorum` is the `quorum` option, if it is set. */
+export type CheckedDeployment = Deployment & {
+  readonly ttlMs?: number;
+  readonly configuredQuorum?: number | undefined;
+};
 
 export interface TestLock {
   /** Why the backend cannot grant a lock. */
@@ -198,7 +201,7 @@ function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Over
   const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, testLockError));
   const findings: CheckFinding[] = [];
 
-  findings.push(...stateFindings(each, state, isInUse));
+  findings.push(...namespaceFindings(each, overview), ...stateFindings(each, state, isInUse));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
   findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each, deployment));
@@ -217,7 +220,7 @@ function diagnoseDeployment(backends: readonly BackendReport[], overview: Overvi
   // If more backends are configured than are members, their own findings already say how to add them.
   if (examined.length <= size) findings.push(...redundancyFindings(size, examined));
   if (membership !== undefined) findings.push(...reconfigurationFindings(membership, examined));
-  findings.push(...movedFindings(examined));
+  findings.push(...movedFindings(examined), ...ignoredQuorumFindings(overview));
   findings.push(...backends.flatMap(sameServerFindings));
   if (hostOffsetMs !== 0) findings.push(hostClockFinding(hostOffsetMs, deployment));
   findings.push(...clockSpreadFindings(clocks, deployment));
@@ -353,6 +356,21 @@ function nonMemberFinding({ backend, isForeign, isMember }: BackendHealth, isInU
     "not voting: it is new, was removed or lost its data, while the others are in use",
     `if it is new, ${RECONFIGURE} once all clients list it; if it lost its data, wait for a running client to restore it`,
   );
+}
+
+/** An empty backend that takes the place of a missing member is often that member's server, with another namespace. */
+function namespaceFindings(each: BackendHealth, { examined, size }: Overview): readonly CheckFinding[] {
+  const lacksMembers = examined.filter(({ isMember }) => isMember).length < size;
+  const hasReplied = each.status.kind === "reply" || isNotAMember(each);
+  if (!lacksMembers || each.isMember || !hasReplied || storedBy(each) !== undefined || each.isForeign)
+    return [];
+  return [
+    warning(
+      "membership",
+      "it is empty, and a member is missing from this list",
+      `first ${COMPARE_NAMESPACES}`,
+    ),
+  ];
 }
 
 /** Warns if a lease with the configured TTL would expire while the backend elects a new leader. */
@@ -521,6 +539,11 @@ function movedFindings(examined: readonly BackendHealth[]): readonly CheckFindin
   return [
     warning("membership", movedText(names), `if the addresses have changed for all clients, ${RECONFIGURE}`),
   ];
+}
+
+function ignoredQuorumFindings({ deployment, membership }: Overview): readonly CheckFinding[] {
+  const text = ignoredQuorumText(deployment.configuredQuorum, membership);
+  return text === undefined ? [] : [problem("membership", text, ALIGN_QUORUM)];
 }
 
 function reconfigurationFindings(

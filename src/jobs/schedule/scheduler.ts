@@ -34,6 +34,20 @@ export class Scheduler {
 
   /** See `Locker.schedule`. */
   async add(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<ScheduledJob> {
+    const { membership, system } = this.#context.core;
+    const schedule = await this.#start(name, options, job);
+
+    // A test may await this call before it advances virtual time, and no reply would ever arrive.
+    if (system.isStopped?.() !== true) await this.#probe?.firstReplies;
+
+    // This must fail the start of the process; see `locker/query/stored-settings.ts`.
+    const mismatch = membership.settingsMismatch();
+    if (mismatch === undefined) return schedule;
+    await schedule.stop();
+    throw mismatch;
+  }
+
+  async #start(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<Schedule> {
     const { core } = this.#context;
     if (this.#schedules.has(checkJobName(name))) {
       throw new InvalidOptionError("name", "a name that is not already scheduled on this locker", name);

@@ -7,6 +7,8 @@
  */
 import { awaitConnections } from "../../locker/query/await-connections.js";
 import { probe } from "../../locker/query/query.js";
+import { MAX_START_DELAY_MS } from "../../locker/query/stored-settings.js";
+import { orTimeout } from "../../locker/time/interruption.js";
 import type { LockerCore } from "../../locker/core.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 
@@ -18,6 +20,8 @@ const SHARED_MS = 500;
 export class ServerProbe {
   /** Settles when the first probe is over. Never rejects. */
   readonly first: Promise<void>;
+  /** Resolves when the servers have replied to the first probe or failed, or have delayed a start for long enough. */
+  readonly firstReplies: Promise<unknown>;
   readonly #core: LockerCore;
   readonly #onChange: () => void;
   /** How long before a scheduled time the servers are probed, the longest first. */
@@ -33,7 +37,9 @@ export class ServerProbe {
     this.#onChange = onChange;
     this.#leadsMs = [lastLeadMs + quarantineMs, lastLeadMs];
     this.#probedAt = core.system.now();
-    this.first = this.#probe();
+    const replies = this.#askAll();
+    this.firstReplies = orTimeout(core.system, MAX_START_DELAY_MS, replies);
+    this.first = this.#actOn(replies);
   }
 
   /** Probes if a run that is due in `dueInMs` needs it. Returns the time until the next probe, or until the run. */
@@ -44,15 +50,20 @@ export class ServerProbe {
   }
 
   probeIfOlderThan(ageMs: number): void {
-    if (elapsedMs(this.#probedAt, this.#core.system.now()) >= ageMs) void this.#probe();
+    if (elapsedMs(this.#probedAt, this.#core.system.now()) >= ageMs) void this.#actOn(this.#askAll());
   }
 
-  async #probe(): Promise<void> {
-    const { endpoints, membership, draining, system } = this.#core;
+  async #askAll(): Promise<void> {
+    const { endpoints, system } = this.#core;
     this.#probedAt = system.now();
     await awaitConnections(this.#core, "quorum");
     // A probe rejects only if the locker is closed.
     await Promise.allSettled(endpoints.map((endpoint) => probe(this.#core, endpoint)));
+  }
+
+  async #actOn(replies: Promise<void>): Promise<void> {
+    const { endpoints, membership, draining } = this.#core;
+    await replies;
     if (draining.interrupted()) return;
 
     // New servers must be bootstrapped well before the first run, too.

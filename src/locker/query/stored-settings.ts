@@ -1,0 +1,51 @@
+/**
+ * Fails the start of a process whose settings differ from those that the servers store.
+ *
+ * Suppose a release changes `maxValidityMs`. If its processes started normally, a rolling update would go on to stop all
+ * the old ones. From then on no lock would be granted, and no job would run.
+ */
+import type { ResolvedOptions } from "../../options/locker.js";
+import type { System } from "../../protocol/time.js";
+import type { LockerCore } from "../core.js";
+import { createCore } from "../create-core.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import { orTimeout } from "../time/interruption.js";
+import { peekAt } from "./query.js";
+
+/** How long servers that don't respond may delay a start. They never fail it. */
+export const MAX_START_DELAY_MS = 4_000;
+
+/**
+ * Asks the servers for their settings, and changes nothing on them. Rejects with `DEPLOYMENT_MISMATCH`.
+ *
+ * It has a core of its own, which reports nothing. A locker reports each fault only once, and the application can't have
+ * added its listeners yet.
+ */
+export async function rejectOtherSettings(resolved: ResolvedOptions, system: System): Promise<void> {
+  const core = createCore({ ...resolved, logger: undefined }, { system, holdsLease: () => false });
+  try {
+    await orTimeout(system, MAX_START_DELAY_MS, peekUntilQuorum(core));
+    const mismatch = core.membership.settingsMismatch();
+    if (mismatch !== undefined) throw mismatch;
+  } finally {
+    core.closing.interrupt();
+    // Closing waits for requests in flight, and a server that hangs must not delay the start any further.
+    for (const endpoint of core.endpoints) void endpoint.close();
+  }
+}
+
+/** Resolves when a quorum has accepted our settings, or when every backend has replied or failed. */
+function peekUntilQuorum(core: LockerCore): Promise<unknown> {
+  return new Promise((resolve) => {
+    let accepted = 0;
+    const peek = async (endpoint: Endpoint): Promise<void> => {
+      endpoint.connect();
+      await endpoint.pendingDial()?.ended;
+      const answer = await peekAt(core, endpoint);
+      if (answer.kind === "reply" && answer.reply.kind !== "unused") accepted++;
+      if (accepted >= core.membership.quorum) resolve(undefined);
+    };
+    // A peek rejects only once the core is closed.
+    void Promise.allSettled(core.endpoints.map(peek)).then(resolve);
+  });
+}

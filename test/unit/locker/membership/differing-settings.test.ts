@@ -1,0 +1,153 @@
+/** A client whose namespace or settings differ from those of the deployment is told so. */
+import { describe, expect, it } from "vitest";
+import { memory } from "../../../../src/backends/memory.js";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
+import { createLocker, type Locker } from "../../../../src/index.js";
+import { addressOf } from "../../../../src/store/address.js";
+import { diagnose, findingsOf } from "../../../../src/summary/diagnose.js";
+import { createStage, type Client, type Stage } from "../stage.js";
+
+const COMPARE = /compare this client's prefix, keyPrefix, table, collection and database/;
+const EVERY_MINUTE = { cron: "* * * * *" };
+
+async function inUse(n = 3): Promise<Stage> {
+  const stage = createStage({ n });
+  const { locker } = stage.client();
+  await stage.wait(locker.admin.bootstrap());
+  await stage.wait(locker.withLock("job", () => undefined));
+  await stage.wait(locker.close());
+  return stage;
+}
+
+/** The findings of `check`, each with its level and its remedy. */
+async function check(stage: Stage, locker: Locker): Promise<readonly string[]> {
+  const { deployment, configuredQuorum } = QuorumLocker.coreOf(locker).resolved;
+  const examined = await stage.wait(locker.admin.checkHealth());
+  return findingsOf(diagnose(examined, { ...deployment, configuredQuorum }, new Map())).map(
+    ({ finding: { level, text, remedy } }) => `${level}: ${text}; ${remedy}`,
+  );
+}
+
+describe("a client with another namespace", () => {
+  function differingOn(stage: Stage, count: number): Locker {
+    const backends = stage.memoryBackends.map((backend, i) => {
+      if (i >= count) return backend;
+      const empty = memory({ name: backend.name, clock: stage.time.backendClock() });
+      return { ...empty, address: addressOf({ server: undefined, namespace: ["shop"] }) };
+    });
+    return createLocker({ backends, maxValidityMs: 60_000, system: stage.time.process() });
+  }
+
+  it("on most backends is told to compare it, before any advice to change the servers", async () => {
+    const stage = await inUse();
+    const locker = differingOn(stage, 2);
+    const { code, message } = await stage.error(locker.acquire("job"));
+    expect(code).toBe("DEPLOYMENT_MISMATCH");
+    expect(message.split("change-servers")[0]).toMatch(COMPARE);
+    expect((await check(stage, locker)).join("\n").split("change-servers")[0]).toMatch(COMPARE);
+  });
+
+  it("on one backend gets the same advice in its warning", async () => {
+    const stage = await inUse();
+    const locker = differingOn(stage, 1);
+    const warnings: string[] = [];
+    locker.on("warning", ({ code, message }) => code === "MEMBERSHIP_MISMATCH" && warnings.push(message));
+    await stage.wait(locker.withLock("job", () => undefined));
+    expect(warnings.join().split("change-servers")[0]).toMatch(COMPARE);
+  });
+
+  it("is not suspected of a client that only lists an additional server", async () => {
+    const stage = createStage({ n: 4 });
+    await stage.wait(stage.client({ of: [0, 1, 2] }).locker.admin.bootstrap());
+    const client = stage.client({ waitMs: 10_000 });
+    await stage.wait(client.locker.withLock("job", () => undefined));
+    const said = [
+      ...client.events("warning").map(({ message }) => message),
+      ...(await check(stage, client.locker)),
+    ];
+    expect(said.join()).toContain("change-servers");
+    expect(said.join()).not.toMatch(COMPARE);
+  });
+});
+
+describe("a quorum that differs from the stored one", () => {
+  const IGNORED = "the configured quorum of 4 is ignored, because the backends store a quorum of 3";
+
+  async function warningsOf(stage: Stage, client: Client): Promise<readonly string[]> {
+    for (let i = 0; i < 2; i++) await stage.wait(client.locker.withLock("job", () => undefined));
+    return client.events("warning").map(({ code, message }) => `${code}: ${message}`);
+  }
+
+  it("causes one warning, and a problem in check", async () => {
+    const stage = await inUse(5);
+    const client = stage.client({ quorum: 4 });
+    expect(await warningsOf(stage, client)).toEqual([
+      expect.stringContaining(`MEMBERSHIP_MISMATCH: ${IGNORED}`),
+    ]);
+    expect(await check(stage, client.locker)).toContainEqual(expect.stringContaining(`problem: ${IGNORED}`));
+  });
+
+  it("is stored by change-servers, after which only a client that sets the old one is warned", async () => {
+    const stage = await inUse(5);
+    await stage.wait(stage.client({ quorum: 4 }).locker.admin.changeServers());
+    expect(await warningsOf(stage, stage.client({ quorum: 4 }))).toEqual([]);
+    expect(await warningsOf(stage, stage.client())).toEqual([]);
+    expect(await warningsOf(stage, stage.client({ quorum: 3 }))).toEqual([
+      expect.stringContaining("quorum of 3 is ignored"),
+    ]);
+  });
+});
+
+describe("schedule", () => {
+  /** Loads croner first, which takes real time. */
+  async function schedule(stage: Stage, { locker }: Client, job = (): void => undefined): Promise<unknown> {
+    await (await createStage().client().locker.schedule("first", EVERY_MINUTE, job)).stop();
+    return stage.wait(locker.schedule("report", EVERY_MINUTE, job));
+  }
+
+  it("rejects if the servers store another maxValidityMs, and leaves no job behind", async () => {
+    const stage = await inUse();
+    const client = stage.client({ maxValidityMs: 10_000 });
+    for (const link of client.links) link.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+    const mismatch = { code: "DEPLOYMENT_MISMATCH", message: expect.stringContaining("maxValidityMs 60000") };
+    await expect(schedule(stage, client)).rejects.toMatchObject(mismatch);
+    await expect(schedule(stage, client)).rejects.toMatchObject(mismatch);
+    expect(await stage.atRest()).toBe(true);
+  });
+
+  it("rejects if the only server that replies stores other settings", async () => {
+    const stage = await inUse();
+    const client = stage.client({ restartGuard: "off" });
+    for (const link of client.links.slice(1)) link.kill();
+    await expect(schedule(stage, client)).rejects.toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
+  });
+
+  it.for(["kill", "hang"] as const)("resolves within four seconds if all servers %s", async (fault) => {
+    const stage = await inUse();
+    const client = stage.client({ maxValidityMs: 10_000 });
+    for (const link of client.links) link[fault]();
+    const startedMs = stage.time.trueMs();
+    await schedule(stage, client);
+    expect(stage.time.trueMs() - startedMs).toBeLessThanOrEqual(4_000);
+  });
+
+  it("resolves if a single stray server stores other settings", async () => {
+    const stage = await inUse();
+    await stage.wait(stage.client({ of: [0], maxValidityMs: 10_000 }).locker.admin.quarantine("b1"));
+    await expect(schedule(stage, stage.client())).resolves.toMatchObject({ name: "report" });
+  });
+
+  it("runs the job with a new maxValidityMs after the steps in docs/configuration.md", async () => {
+    const stage = await inUse();
+    for (const name of ["b1", "b2", "b3"]) {
+      const { locker } = stage.client({ maxValidityMs: 10_000 });
+      await stage.wait(locker.admin.quarantine(name));
+      await stage.wait(locker.close());
+    }
+
+    let runs = 0;
+    await schedule(stage, stage.client({ maxValidityMs: 10_000 }), () => void runs++);
+    await stage.time.advance(180_000);
+    expect(runs).toBeGreaterThanOrEqual(2);
+  });
+});
