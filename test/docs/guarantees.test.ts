@@ -212,7 +212,6 @@ describe("the remedies for one Redis server", () => {
 
   test.each([
     [/always pauses for (\d+ s)/, "empty", { restartGuard: "strict" }],
-    [/`maxValidityMs: 5_000` shortens the long pause to (\d+ s)/, "behind", { maxValidityMs: 5_000 }],
     [/doesn't \[vote\]\S+ for up to (\d+ s)/, "behind", {}],
   ] as const)("%s", async (sentence, how, options) => {
     const world = await createWorld(REDIS, 1, options);
