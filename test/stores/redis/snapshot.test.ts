@@ -50,7 +50,7 @@ await describeWithServer("redis-7", "a restart from a snapshot", () => {
     const [first = expect.fail("no server")] = three;
     await initServers(three);
     const open = (): Locker => locker({ backends: three.map((each) => redis(client(each))), fanOut: "all" });
-    const hasLock = async (): Promise<boolean> => (await first.cli("EXISTS", "{ql:job}:l")) === 1;
+    const hasLock = async (): Promise<boolean> => (await first.cli("EXISTS", "ql:{:job}:l")) === 1;
 
     await open().withLock("job", { ttlMs: 600_000 }, async () => {
       await eventually("the lock", hasLock);
