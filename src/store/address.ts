@@ -40,9 +40,20 @@ export function withServer(address: Address, server: string): Address {
   return address.startsWith(" ") ? ((server + address) as Address) : address;
 }
 
+/** Where a client connects. */
+export interface ServerNode {
+  readonly host: string;
+  readonly port: number;
+  /** The client's TLS option of that name. A proxy may pick the server by it (SNI). Ignored unless it is a string. */
+  readonly servername?: unknown;
+}
+
 /** Identifies a server by its host and port, or a cluster by those of its nodes. Order and letter case don't matter. */
-export function serverAt(...nodes: readonly { readonly host: string; readonly port: number }[]): string {
-  const names = nodes.map(({ host, port }) => `${plainHost(host)}:${port}`);
+export function serverAt(...nodes: readonly ServerNode[]): string {
+  const names = nodes.map(({ host, port, servername }) => {
+    const name = plainHost(typeof servername === "string" && servername !== "" ? servername : host);
+    return `${plainHost(host)}:${port}${name === plainHost(host) ? "" : `(${name})`}`;
+  });
   return [...new Set(names)].sort().join(",");
 }
 

@@ -36,10 +36,11 @@ export function createConsulBackend(
   const port = Number(url.port || (url.protocol === "https:" ? 443 : 80));
   // A reverse proxy may route each path to a different cluster.
   const path = url.pathname.replace(/\/+$/, "");
+  const server = serverAt({ host: url.hostname, port, servername: tls.servername });
   return {
     kind: "consul",
     name,
-    address: addressOf({ server: serverAt({ host: url.hostname, port }), namespace: [path, prefix] }),
+    address: addressOf({ server, namespace: [path, prefix] }),
     capabilities: {
       ...DURABLE_BY_WALL_CLOCK,
       // The clock has a resolution of one second, which is added once to the expiry and once when checking it.

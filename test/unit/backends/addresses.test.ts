@@ -40,12 +40,18 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
       "redis://a",
       "redis://A:6379/0",
       "rediss://user:secret@a?name=b",
+      "rediss://a?tls.servername=A",
       ioredis({ host: "a" }),
       redis(createClient({ url: "redis://a" })),
     ],
     [
       "redis://a:7000/3",
       redis(createClient({ socket: { host: "a", port: "7000" as never }, database: "3" as never })),
+    ],
+    [
+      "rediss://a?tls.servername=b",
+      ioredis({ host: "a", tls: { servername: "b" } }),
+      redis(createClient({ socket: { host: "a", tls: true, servername: "b" } })),
     ],
     ["redis://a?keyPrefix=shop:", "redis://a?prefix=shop:ql", ioredis({ host: "a", keyPrefix: "shop:" })],
     ["redis://a?prefix=shop_ql", ioredis({ host: "a", keyPrefix: "shop_" })],
@@ -65,6 +71,7 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
   etcd: () => [
     ["etcd://a,b", "etcds://b:2379,A", etcd(new Etcd3({ hosts: ["http://b:2379/", "a:2379"] }))],
     ["etcd://a,b?prefix=shop"],
+    ["etcds://a,b?tls.servername=c"],
     ["etcd://localhost", etcd(new Etcd3())],
   ],
   memcached: () => [
@@ -82,6 +89,10 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
     ["postgres://a/orders", postgres(new pg.Pool({ host: "a", user: "orders" }))],
     ["postgres://a/app?table=app.quorum_lock"],
     [
+      "postgres://a/app?tls.servername=b",
+      postgres(new pg.Pool({ host: "a", user: "app", ssl: { servername: "b" } })),
+    ],
+    [
       "postgres:///app?host=/run/postgresql",
       postgres(new pg.Pool({ host: "/run/postgresql/", database: "app" })),
     ],
@@ -91,10 +102,11 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
     [
       "mysql://a/app",
       "mariadb://A:3306/orders?table=app.quorum_lock",
-      "mysql://a/app?tls.servername=b&name=c",
+      "mysql://a/app?tls=true&name=c",
       mysql(createPool("mysql://a/app")),
     ],
     ["mysql://a/orders"],
+    ["mysql://a/app?tls.servername=b"],
     ["mysql://a/app?table=locks&tls=true", mysql(createPool("mysql://a/app"), { table: "locks" })],
     [
       "mysql:///app?socket=/run/mysqld.sock",
@@ -105,6 +117,10 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
     ["mongodb://a,b", mongodb(new MongoClient("mongodb://B:27017,a/shop?replicaSet=rs0"))],
     ["mongodb://a,b?database=shop"],
     ["mongodb://a,b?collection=jobs"],
+    [
+      "mongodb://a,b?tls.servername=c",
+      mongodb(new MongoClient("mongodb://a,b", { tls: true, servername: "c" })),
+    ],
     ["mongodb+srv://cluster.a.example", mongodb(new MongoClient("mongodb+srv://cluster.a.example/shop"))],
     [mongodb(new MongoClient("mongodb://%2Frun%2Fmongodb.sock"))],
   ],
@@ -124,6 +140,7 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
     ["consul://a", "consuls://A:8500", consul("http://a:8500/")],
     ["consul://a:443", consul("https://a")],
     ["consul://a?prefix=shop"],
+    ["consuls://a?tls.servername=b"],
     [consul("http://a:8500/staging")],
   ],
   zookeeper: () => [
