@@ -208,6 +208,7 @@ const ON_REDIS: readonly Mistake[] = [
   {
     name: "another application's data under the same keys",
     make: async (server) => {
+      await initServers([server]);
       await redisCall(server, "HSET", "ql:{:job}:l", "field", "value");
       return { correct: `${server.url}?prefix=own` };
     },

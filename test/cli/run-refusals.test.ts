@@ -15,6 +15,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
     const line = await refusal(run, 69);
     expect(line).toMatch(/wrong username or password.*check the username and password/);
     expect(line).not.toMatch(/wr(%40|@)ng/);
+    await initServers([String(redis?.url)]);
     const right = cli(["run", "--backend", `${redis?.url}?name=only`, "--key", "k", "--", "true"]);
     expect([await right.exited, right.stderr()]).toEqual([0, ""]);
   });
@@ -36,7 +37,7 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
 
   test.concurrent("explains that it lists too few members", async ({ cli, redises }) => {
     const servers = await redises(3, { server });
-    expect(await cli(["run", ...backendsOf(servers), "--key", "k", "--", "true"]).exited).toBe(0);
+    await initServers(servers);
     const run = cli(["run", ...backendsOf(servers.slice(0, 1)), "--key", "k", "--", "echo", "ran"]);
     expect(await refusal(run, 64)).toMatch(
       /the membership now has 3 backends and this client lists 1 of them, too few for a quorum: add the others/,

@@ -2,6 +2,7 @@
 import { expect, type TestAPI } from "vitest";
 import type { Locker } from "../../../src/api/locker.js";
 import type { Backend } from "../../../src/store/backend.js";
+import { initBackends } from "../../tools/init-servers.ts";
 import { eventually, IN_TIME_MS, timed, type Kit } from "../../tools/kit.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
@@ -29,10 +30,11 @@ export function itLocksOverSlowNetworks(
   const test = serverTest.extend<{ proxy: TcpProxy; lockerWith: (connectTimeoutMs?: number) => Locker }>({
     proxy: async ({ proxyTo, running }, use) => use(await proxyTo(running)),
     lockerWith: async ({ proxy, running, locker, after }, use) => {
-      await use((connectTimeoutMs) => {
-        const address = { host: "127.0.0.1", port: proxy.port, dir: running.dir, connectTimeoutMs };
-        return locker({ backends: [connect(address, after)], maxBlockMs: 0 });
-      });
+      const address = { host: "127.0.0.1", port: proxy.port, dir: running.dir };
+      await initBackends({ backends: [connect(address, after)] });
+      await use((connectTimeoutMs) =>
+        locker({ backends: [connect({ ...address, connectTimeoutMs }, after)], maxBlockMs: 0 }),
+      );
     },
   });
 

@@ -14,6 +14,7 @@ import {
   test as plainTest,
 } from "../../tools/kit.ts";
 import { processSystem } from "../../../src/locker/time/system.js";
+import { DEFAULTS } from "../../../src/options/limits.js";
 import { initBackends } from "../../tools/init-servers.ts";
 import { changed } from "../../tools/vitest/changed.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
@@ -89,7 +90,7 @@ export function itHandsOver(store: StoreOfKind): void {
     session,
   }) => {
     const [holder, waiter] = [1, 2].map(() =>
-      session(place.backend(place.port), { maxValidityMs: TTL_MS }),
+      session(place.backend(place.port), { maxValidityMs: DEFAULTS.maxValidityMs }),
     ) as [BackendSession, BackendSession];
     await putInService(holder);
     const called = new Set<string>();
