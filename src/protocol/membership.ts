@@ -165,10 +165,14 @@ export function isSameMembership(one: Membership, other: Membership): boolean {
  * Two clients that know the same servers by different addresses can bootstrap them at the same time. They derive
  * the same deployment id from the servers' incarnations, but different member ids. Without a tie-break, A could
  * keep one spelling and B the other indefinitely. So the ids that sort first count as newer.
+ *
+ * They can also differ in their `quorum`. Then the smaller one wins, because a client that overestimates how many servers
+ * have each lock would ask too few of them ({@link witnessesNeeded}).
  */
 export function isNewer(one: Membership, other: Membership): boolean {
-  const isFirst =
-    isSameMembership(one, other) && one.version === other.version && one.ids.join() < other.ids.join();
+  const [ids, otherIds] = [one.ids.join(), other.ids.join()];
+  const winsTie = ids === otherIds ? one.quorum < other.quorum : ids < otherIds;
+  const isFirst = isSameMembership(one, other) && one.version === other.version && winsTie;
   return isFirst || (one.deploymentId === other.deploymentId && one.version > other.version);
 }
 

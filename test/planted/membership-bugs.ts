@@ -17,6 +17,11 @@ const VIEW = "src/protocol/membership-view";
 const SPLIT_BRAIN_CHECK = "src/locker/vote/split-brain-check";
 const RECONFIGURATION = "src/protocol/reconfiguration";
 const CHANGE_SERVERS = "src/admin/change-servers";
+const OWN_QUARANTINE_LENGTH: Edit = {
+  file: "src/protocol/metadata",
+  find: "quarantineMs: quarantineMs === undefined ? undefined : Number(quarantineMs),",
+  put: "",
+};
 
 const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
 
@@ -123,9 +128,24 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "a new client respects a stale client's lock that it has seen long before its quorum",
   },
   {
-    without: "all clients agree on the length of a server's quarantine",
-    edits: [edit("src/locker/endpoint/endpoint", "deploymentOn(backend, resolved)", "resolved.deployment")],
-    history: "a holder doesn't restore its lock sooner because it also lists a store with a coarse clock",
+    without: "a lock is restored by the stored length of a quarantine",
+    edits: [OWN_QUARANTINE_LENGTH],
+    history: "doesn't restore its lock any sooner",
+  },
+  {
+    without: "an early end goes by the stored length of a quarantine",
+    edits: [OWN_QUARANTINE_LENGTH],
+    history: "doesn't end the quarantine early any sooner",
+  },
+  {
+    without: "the bootstrap pause goes by the stored length of a quarantine",
+    edits: [OWN_QUARANTINE_LENGTH],
+    history: "doesn't cut the bootstrap pause short",
+  },
+  {
+    without: "all servers end with the same quorum after two bootstraps at once",
+    edits: [edit(MEMBERSHIP_RULES, "one.quorum < other.quorum", "false")],
+    history: "two clients that bootstrap at once with different quorums agree on the smaller one",
   },
   {
     without: "only a current silence ends the wait for a server",

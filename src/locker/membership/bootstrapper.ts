@@ -205,7 +205,8 @@ export class Bootstrapper {
 
     const now = this.#parts.system.now();
     const quarantineLeftMs = elapsedMs(now, quarantine.endsAt);
-    const leftMs = unusedInMs(deployment, { pauseMs: this.#pauseMs, quarantineLeftMs });
+    const lengths = { ...deployment, quarantineMs: quarantine.quarantineMs };
+    const leftMs = unusedInMs(lengths, { pauseMs: this.#pauseMs, quarantineLeftMs });
     return leftMs > 0 ? after(now, leftMs) : askedAt;
   }
 

@@ -10,6 +10,7 @@ import { failedWith } from "../../tools/vitest/run-planted.ts";
 const FILES = [
   "admin/slow/change-servers.test.ts",
   "reclaimed.test.ts",
+  "differing-settings.test.ts",
   "endpoint-lists.test.ts",
   "membership/addresses.test.ts",
   "membership-view.test.ts",

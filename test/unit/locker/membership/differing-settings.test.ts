@@ -3,9 +3,10 @@ import { describe, expect, it } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker, type Locker } from "../../../../src/index.js";
+import { mayEndEarly } from "../../../../src/locker/recovery/end-quarantine.js";
 import { addressOf } from "../../../../src/store/address.js";
 import { diagnose, findingsOf } from "../../../../src/summary/diagnose.js";
-import { createStage, type Client, type Stage } from "../stage.js";
+import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
 
 const COMPARE = /compare this client's prefix, keyPrefix, table, collection and database/;
 const EVERY_MINUTE = { cron: "* * * * *" };
@@ -150,4 +151,79 @@ describe("schedule", () => {
     await stage.time.advance(180_000);
     expect(runs).toBeGreaterThanOrEqual(2);
   });
+});
+
+describe("a client that allows for worse clocks than the one that started a quarantine", () => {
+  const USUAL = { ttlMs: 30_000, maxValidityMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
+  const CAUTIOUS = [{ clockSkewMs: 5_000 }, { driftPpm: 100_000 }];
+
+  /** The first server restarts, and `other` starts its quarantine. */
+  async function restartUnder(stage: Stage, other: Client): Promise<void> {
+    stage.memoryBackends[0]?.restart("lost");
+    await stage.wait(other.locker.withLock("other", () => undefined));
+  }
+
+  it("doesn't restore its lock any sooner", async () => {
+    for (const cautious of CAUTIOUS) {
+      const stage = createStage();
+      makeVolatile(stage);
+      const other = await startedClient(stage, USUAL);
+      const lease = await stage.wait(stage.client({ ...USUAL, ...cautious }).locker.acquire("job"));
+      await restartUnder(stage, other);
+
+      const isRestored = async (): Promise<boolean> => {
+        for (let i = 0; i < 2; i++) await stage.wait(lease.extend());
+        await stage.time.advance(10);
+        return (await stage.owners("job"))[0] !== undefined;
+      };
+      expect(await isRestored()).toBe(false);
+      await stage.time.advance(2_500);
+      expect(await isRestored()).toBe(true);
+    }
+  });
+
+  it("doesn't end the quarantine early any sooner", async () => {
+    const stage = createStage();
+    makeVolatile(stage);
+    const other = await startedClient(stage, USUAL);
+    const { locker } = await startedClient(stage, { ...USUAL, driftPpm: 100_000 });
+    await restartUnder(stage, other);
+
+    const core = QuorumLocker.coreOf(locker);
+    await stage.wait(locker.withLock("job", () => undefined));
+    expect(core.endpoints[0]?.quarantine).toBeDefined();
+    expect(core.endpoints.some((endpoint) => mayEndEarly(core, endpoint))).toBe(false);
+  });
+
+  it("doesn't cut the bootstrap pause short", async () => {
+    const stage = createStage();
+    makeVolatile(stage);
+    const other = stage.client(USUAL);
+    void other.locker.acquire("job").catch(() => undefined);
+    await stage.time.advance(10);
+    await stage.wait(other.locker.close());
+
+    const { locker } = stage.client({ ...USUAL, clockSkewMs: 5_000 });
+    expect(await stage.lasting(locker.acquire("job"))).toBeGreaterThan(2_400);
+  });
+});
+
+it("two clients that bootstrap at once with different quorums agree on the smaller one", async () => {
+  const stage = createStage();
+  makeVolatile(stage);
+  const clients = [2, 3].map((quorum) => {
+    const client = stage.client({ quorum, waitMs: 60_000 });
+    for (const [i, link] of client.links.entries()) {
+      const ms = i < 2 === (quorum === 2) ? 1 : 5;
+      link.setDelay({ toMs: [ms, ms], backMs: [ms, ms] });
+    }
+    return client;
+  });
+  const lock = ({ locker }: Client, i: number): Promise<void> => locker.withLock(`job-${i}`, () => undefined);
+  for (let round = 0; round < 3; round++) await stage.wait(Promise.all(clients.map(lock)));
+
+  expect(clients.map(({ locker }) => locker.status().servers?.quorum)).toEqual([2, 2]);
+  expect(clients[1]?.events("warning").map(({ message }) => message)).toContainEqual(
+    expect.stringMatching(/quorum/),
+  );
 });

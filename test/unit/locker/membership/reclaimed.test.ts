@@ -538,3 +538,17 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.lasting(locker.acquire("first"))).toBe(5);
   });
 });
+
+it("a new client respects a stale client's lock that it has seen long before its quorum", async () => {
+  const stage = createForgetfulStage();
+  await startedClient(stage, OPTIONS);
+  stage.memoryBackends[0]?.restart("lost");
+  const old = stage.client({ ...OPTIONS, of: [0] });
+  const lease = await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
+
+  const { locker, links } = stage.client(OPTIONS);
+  links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+  links[2]?.setDelay({ toMs: [0, 0], backMs: [600, 600] });
+  const second = await stage.wait(locker.acquire("job", { waitMs: 5_000 }).catch(() => undefined));
+  expect([lease.remainingMs > 0, second]).toEqual([true, undefined]);
+});
