@@ -14,7 +14,10 @@ await describeWithServer("redis-7", "the README", () => {
     const readme = await readmeFor(clone);
     const blocks = [...readme.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code = ""]) => code);
     const [inClone = "", install = "", servers, lock = "", schedule = "", backup, ...unread] = blocks;
-    const inline = [...readme.matchAll(/\b(?:run|server with) `(.*?)`/gi)].map(([, command]) => command);
+    // A single word, such as `init`, names a subcommand, and must not reach the shell.
+    const inline = [...readme.matchAll(/\b(?:run|server with) `([^`]* [^`]*)`/gi)].map(
+      ([, command]) => command,
+    );
     const [runLock, stopThird, check, installCron] = inline;
     expect(unread).toEqual([]);
 
