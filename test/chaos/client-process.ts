@@ -78,6 +78,13 @@ export async function startClient(task: Omit<ClientTask, "control">): Promise<Cl
       await waitUntil({ what, timeoutMs: MAX_DEPLOY_MS }, async () => times() > before);
     },
     async end() {
+      // The checkers would only see that its leases never ended.
+      if (!child.running() && endedMs === Number.POSITIVE_INFINITY) {
+        await gone();
+        throw new Error(
+          `client ${task.name} ended unasked (${child.status()}): ${await readFile(log, "utf8")}`,
+        );
+      }
       signal(child.pid, "SIGCONT");
       control.send({ stop: true });
       const what = `client ${task.name} done`;

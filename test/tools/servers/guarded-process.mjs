@@ -31,6 +31,7 @@ const guardRedisScript = `
  * @typedef {object} GuardedProcess
  * @property {number} pid
  * @property {() => boolean} running
+ * @property {() => number | NodeJS.Signals | null} status the exit code or the signal; null while it runs
  * @property {Promise<void>} ended resolves when the process is gone and reaped
  */
 
@@ -69,7 +70,7 @@ export function startGuarded(program, place) {
   // A test file that forgets a server must end all the same.
   child.unref();
   leash.unref();
-  return { pid, running: () => alive.has(pid), ended };
+  return { pid, running: () => alive.has(pid), status: () => child.exitCode ?? child.signalCode, ended };
 }
 
 /** @param {number} pid @param {NodeJS.Signals} name @returns {boolean} false when there is no such process */
