@@ -109,8 +109,9 @@ export function isQuarantineBinding(restartGuard: RestartGuard, membership: stri
  * For how long a member that has confirmed the membership can't have granted a key to a client with a stale list.
  *
  * That client would first have to find the server empty for a whole bootstrap pause. Trusting only half of it leaves the
- * other half for the new holder's heartbeat to reach the member before such a client bootstraps it.
+ * other half for the new holder's heartbeat to reach the member before such a client bootstraps it. We don't know that
+ * client's clock settings, so we assume the shortest pause that it can have.
  */
-export function confirmationMs(pauseMs: number): number {
-  return pauseMs / 2;
+export function confirmationMs({ maxValidityMs }: { readonly maxValidityMs: number }): number {
+  return bootstrapPauseMs({ maxValidityMs, clockSkewMs: 0 }, 0) / 2;
 }

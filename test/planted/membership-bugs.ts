@@ -143,6 +143,11 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "doesn't cut the bootstrap pause short",
   },
   {
+    without: "a confirmation is trusted for half of the shortest pause",
+    edits: [edit("src/protocol/bootstrap-pause", "clockSkewMs: 0 }, 0)", "clockSkewMs: 10_000 }, 0)")],
+    history: "is awaited by a client whose own bootstrap pause is longer",
+  },
+  {
     without: "all servers end with the same quorum after two bootstraps at once",
     edits: [edit(MEMBERSHIP_RULES, "one.quorum < other.quorum", "false")],
     history: "two clients that bootstrap at once with different quorums agree on the smaller one",

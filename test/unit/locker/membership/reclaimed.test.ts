@@ -415,6 +415,16 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
   });
 
+  it("is awaited by a client whose own bootstrap pause is longer", async () => {
+    const stage = createForgetfulStage();
+    const { locker, links } = await startedClient(stage, { ...OPTIONS, clockSkewMs: 10_000 });
+    await stage.wait(locker.withLock("other", () => undefined));
+    await takeOver(stage);
+
+    links[0]?.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+    expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
+  });
+
   /** A client whose connection to the first server is controlled by the test. */
   function connectingClient(stage: Stage) {
     const { links } = stage.client(OPTIONS);
