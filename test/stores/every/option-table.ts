@@ -17,7 +17,8 @@ export interface Trial {
     | "shares the locks under an alias"
     | "selects another namespace"
     | "is refused by the server"
-    | "only affects access";
+    | "only affects access"
+    | "may select another server behind a proxy";
   readonly variant: Variant;
 }
 
@@ -52,7 +53,7 @@ export const TLS_TRIALS: OptionTable["trials"] = {
   "tls.ca": [access(`tls.ca=${certificate("ca.pem")}`)],
   "tls.cert": [access(KEY_PAIR)],
   "tls.key": [access(KEY_PAIR)],
-  "tls.servername": [access("tls.servername=locks.example")],
+  "tls.servername": [trial("may select another server behind a proxy")("tls.servername=locks.example")],
   "tls.rejectUnauthorized": [access("tls.rejectUnauthorized=false")],
 };
 

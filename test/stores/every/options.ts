@@ -67,6 +67,10 @@ async function runTrial(
     expect(await finalAddressOf(backend)).toBe(await finalAddressOf(service.backend));
     return;
   }
+  if (effect === "may select another server behind a proxy") {
+    expect(await finalAddressOf(backend)).not.toBe(await finalAddressOf(service.backend));
+    return;
+  }
   // Without this, the quarantine of an empty namespace would hide a second vote.
   if (effect === "selects another namespace") {
     const session = kit.session(backend, SETTINGS);
