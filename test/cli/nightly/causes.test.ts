@@ -116,7 +116,7 @@ const ON_REDIS: readonly Cause<RunningRedis>[] = [
     allowsReads: true,
     make: (redis) => redis.cli("REPLICAOF", "127.0.0.1", "1"),
   },
-  { name: "a refused connection", says: /ECONNREFUSED/, showsAtLogin: true, make: (redis) => redis.kill() },
+  { name: "a refused connection", says: /ECONNREFUSED/, make: (redis) => redis.kill() },
   {
     name: "a silent server",
     says: /timed out|no response|not responded|waiting for the login|the login has not finished/,
