@@ -116,7 +116,7 @@ const ON_REDIS: readonly Cause<RunningRedis>[] = [
     allowsReads: true,
     make: (redis) => redis.cli("REPLICAOF", "127.0.0.1", "1"),
   },
-  { name: "a refused connection", says: /ECONNREFUSED/, make: (redis) => redis.kill() },
+  { name: "a refused connection", says: /ECONNREFUSED/, showsAtLogin: true, make: (redis) => redis.kill() },
   {
     name: "a silent server",
     says: /timed out|no response|not responded|waiting for the login|the login has not finished/,
@@ -198,13 +198,13 @@ async function expectEverywhere<Server>(
     await (await locker.schedule("report", NEVER, () => undefined)).trigger();
     const lease = await locker.acquire("held", { ttlMs: 4_000 });
     const lost = once(lease.signal, "abort");
-    const refused = new Set<string>();
-    locker.on("backendError", ({ backend, error }) => cause.says.test(error.message) && refused.add(backend));
     await Promise.all(victims.map(cause.make));
     if (cause.showsAtLogin) {
       await waitUntil({ what: "the logins are rejected", timeoutMs: 20_000 }, async () => {
-        await locker.admin.inspect("held").catch(() => undefined);
-        return refused.size === victims.length;
+        const refused = (await locker.admin.checkHealth()).filter(
+          ({ status }) => status.kind === "fault" && cause.says.test(status.error.message),
+        );
+        return refused.length === victims.length;
       });
     }
 
