@@ -15,7 +15,7 @@ await describeWithServer("redis-7", "the README's examples over Redis", () => {
   beforeAll(async () => {
     servers = await startRedises(3);
     project = await install(["ioredis", "croner"]);
-    await project.run("node_modules/.bin/quorum-lock", ["init"], {
+    await project.run(process.execPath, ["node_modules/quorum-lock/dist/bin/main.js", "init"], {
       QUORUM_LOCK_BACKENDS: servers.map(({ url }) => url).join(),
     });
   });
