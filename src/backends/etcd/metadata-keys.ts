@@ -72,7 +72,13 @@ export class MetadataKeys {
     const lease = quarantineMs > 0 && !isOngoing ? await this.#leases.grant(quarantineMs) : undefined;
 
     // Times mean nothing without a clock. And since a quarantine keeps its lease, there is no early end to withdraw.
-    const timeless = metadata && { ...metadata, quarantinedUntil: 0, fullQuarantineUntil: undefined };
+    const timeless = metadata && {
+      ...metadata,
+      quarantinedUntil: 0,
+      fullQuarantineUntil: undefined,
+      // The length belongs to the lease. A longer one from another client would make the quarantine look older than it is.
+      quarantineMs: isOngoing ? before?.quarantineMs : metadata.quarantineMs,
+    };
     const success = [
       put(metadataKey, timeless === undefined ? text : formatMetadata(timeless)),
       ...(lease === undefined ? [] : [put(quarantineKey, metadata?.incarnation ?? "", lease)]),

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import { acquire, ALICE, grant, proposal, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
-import { adaptersClient, keysOf, test, TTL_MS } from "./kit.ts";
+import { adaptersClient, DEPLOYMENT, keysOf, test, TTL_MS } from "./kit.ts";
 
 const MORE = { ttlMs: TTL_MS };
 
@@ -59,6 +59,25 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     const reply = await opened.acquire({ key: "b", owner: ALICE, ttlMs: TTL_MS, proposal: fence });
     expect(reply).toMatchObject({ kind: "granted", fence });
     expect(await keysOf(running, "ql/f/")).toEqual(["ql/f/b"]);
+  });
+
+  test("a quarantine doesn't look older after a client with a longer one reclaims the server", async ({
+    server,
+    client,
+    session,
+  }) => {
+    const running = await server("etcd-3.5");
+    const first = session(etcd(client(running)));
+    const { incarnation } = (await first.status()).identity;
+    const [leftover, ours] = ["old/2.0/a/a/1", "new/2.0/a/a/1"];
+    await first.installMembership(incarnation, leftover);
+
+    const cautious = session(etcd(client(running)), { quarantineMs: 600_000 });
+    await cautious.installMembership(incarnation, ours, { leftover });
+    const status = await cautious.status();
+    expect(status.identity.membership).toBe(ours);
+    if (status.kind !== "quarantined") expect.fail("the quarantine is over");
+    expect(status.quarantineMs - status.remainingMs).toBeLessThan(DEPLOYMENT.quarantineMs);
   });
 
   test("a metadata record that was deleted during its quarantine is written again", async ({
