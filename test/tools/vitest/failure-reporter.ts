@@ -18,8 +18,9 @@ export default class FailureReporter implements Reporter {
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly { message?: string }[]): void {
     for (const module of modules) {
-      for (const { message } of module.errors())
-        addToSummary("failed", `${module.relativeModuleId}: ${message}`);
+      // An error in `beforeAll` belongs to its suite, whose tests are only reported as skipped.
+      const errors = [module, ...module.children.allSuites()].flatMap((each) => each.errors());
+      for (const { message } of errors) addToSummary("failed", `${module.relativeModuleId}: ${message}`);
     }
     for (const { message } of unhandled) addToSummary("failed", `outside of a test: ${message}`);
   }
