@@ -11,7 +11,7 @@ const ANSWER_WITHIN_MS = 300_000;
 export async function confirm(command: string, args: Arguments, question: string): Promise<void> {
   if (args.has("yes")) return;
   if (!canAsk()) {
-    // Whoever adds --yes should have read the warning, which is all that precedes the last line.
+    // Print the warning before suggesting --yes. It is everything but the last line of the question.
     writeStderr(question.slice(0, question.lastIndexOf("\n") + 1));
     throw usage(command, `${command} needs confirmation, but there is no terminal: add --yes to proceed`);
   }

@@ -50,11 +50,11 @@ function isVolatileServer({ durable, inProcess }: StoreKind): boolean {
 }
 
 /**
- * True if a restart may have emptied the server so recently that a lease on one of its locks is still valid. If that goes
- * for any server in its list, a client's bootstrap ends no quarantine.
+ * True if a restart may have emptied the server so recently that a lease on one of its locks is still valid. If that is true
+ * of any server in its list, a client's bootstrap ends no quarantine.
  *
  * Suppose A, B and C restart while a holder is frozen or cut off. Nobody repairs them during the pause, so they look new,
- * and only their uptime gives them away. The other servers must wait too: if B and C were wiped in some other way, they
+ * and only their uptime shows the restart. The other servers must wait too: if B and C were wiped in some other way, they
  * would outvote A.
  *
  * A long uptime proves less. A flush or a switch to an empty spare loses locks without a restart, so uptime never shortens
@@ -109,8 +109,10 @@ export function isQuarantineBinding(restartGuard: RestartGuard, membership: stri
  * For how long a member that has confirmed the membership can't have granted a key to a client with a stale list.
  *
  * That client would first have to find the server empty for a whole bootstrap pause. Trusting only half of it leaves the
- * other half for the new holder's heartbeat to reach the member before such a client bootstraps it. We don't know that
- * client's clock settings, so we assume the shortest pause that it can have.
+ * other half for the new holder's heartbeat to reach the member before such a client bootstraps it.
+ *
+ * We assume the shortest pause that any client can have. Suppose our own `clockSkewMs` made us trust A for five seconds. A
+ * is flushed, a client with the default bootstraps it after 2.5 and locks a key, and we lock that key on B and C.
  */
 export function confirmationMs({ maxValidityMs }: { readonly maxValidityMs: number }): number {
   return bootstrapPauseMs({ maxValidityMs, clockSkewMs: 0 }, 0) / 2;

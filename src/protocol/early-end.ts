@@ -3,7 +3,7 @@
  * are much shorter, and the other members know which ones exist.
  *
  * Suppose A restarts empty. Any lease that counted A's vote is also on B or on C (`witnessesNeeded`). So A may vote
- * again once the locks on these witnesses have expired. Two rules say whose word counts:
+ * again once the locks on these witnesses have expired. Two rules restrict the witnesses:
  *
  * 1. A quarantined server is no witness ({@link mayTestify}).
  * 2. An early end only holds under the membership that its witnesses stored (`metadataShortened`).

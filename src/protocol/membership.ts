@@ -166,8 +166,9 @@ export function isSameMembership(one: Membership, other: Membership): boolean {
  * the same deployment id from the servers' incarnations, but different member ids. Without a tie-break, A could
  * keep one spelling and B the other indefinitely. So the ids that sort first count as newer.
  *
- * They can also differ in their `quorum`. Then the smaller one wins, because a client that overestimates how many servers
- * have each lock would ask too few of them ({@link witnessesNeeded}).
+ * They can also differ in their `quorum`, and then the smaller one wins. Suppose one client kept 2 and the other 3. The first
+ * locks a key on A and B, and A restarts. The second believes that every lock is on all three servers, so it would take C
+ * as the only witness ({@link witnessesNeeded}), and end A's quarantine while the lease is valid.
  */
 export function isNewer(one: Membership, other: Membership): boolean {
   const [ids, otherIds] = [one.ids.join(), other.ids.join()];

@@ -74,7 +74,7 @@ export class Bootstrapper {
     return this.#parts.endpoints.some(({ quarantine, identity }) => {
       if (quarantine === undefined) return false;
       // Suppose a bootstrap has reached A and B, which now wait, and its write to C was lost. If nobody could finish it until
-      // the wait was over, C's death in the meantime would stop A and B for good.
+      // the wait was over, and C crashed in the meantime, A and B would never grant a lock.
       const isUnfinished = quarantine.isStartup && this.#view.isBootstrapping;
       return isQuarantineBinding(restartGuard, isUnfinished ? undefined : identity?.membership);
     });
