@@ -11,6 +11,7 @@ export interface Removal extends Edit {
 
 const OVERLOAD = "test/simulation/nightly/overload.test.ts";
 const WEATHER = "test/simulation/slow/weather.test.ts";
+const OUTAGES = "test/unit/locker/wait/outages.test.ts";
 
 const ACQUIRE = "src/locker/wait/acquire";
 const LIMIT = "src/locker/wait/attempt-limit";
@@ -55,14 +56,14 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
   },
   "a call whose votes were late tries again": {
     file: ACQUIRE,
-    find: "wasOnlySlow(core, outcome)",
+    find: "wasOnlySlow(core, lost)",
     put: "false",
     needs: [WEATHER, "pauses of three"],
   },
   "a call with one chance waits for a dial": {
     file: ACQUIRE,
-    find: "mayWait ? undefined : this.#nextConnection(outcome, at)",
-    put: "undefined",
+    find: "late.length > 0,",
+    put: "false,",
     needs: ["test/unit/locker/wait/late-connections.test.ts"],
   },
   "retries back off": {
@@ -126,6 +127,24 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     find: "lateInMs !== undefined &&",
     put: "false &&",
     needs: ["test/unit/locker/vote/yield.test.ts"],
+  },
+  "a refusal waits for a quorum of replies": {
+    file: "src/locker/vote/straggler-wait",
+    find: "if (isRefusalUnconfirmed(tally)) return true;",
+    put: "",
+    needs: [OUTAGES, "the second refusal is slow"],
+  },
+  "a queued call waits for the first result": {
+    file: ACQUIRE,
+    find: "await this.#waitForFirstResult(waiter)",
+    put: "false",
+    needs: [OUTAGES, "learns from its first attempt"],
+  },
+  "a refusal doesn't outlive its quorum": {
+    file: "src/locker/wait/acquire-error",
+    find: "wasRefused &&",
+    put: "false &&",
+    needs: [OUTAGES, "overlapping calls"],
   },
   "only a quorum is asked first": {
     file: "src/locker/endpoint/hedging",
@@ -210,8 +229,8 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
   },
   "a call that has timed out doesn't look up a holder": {
     file: ACQUIRE,
-    find: 'if (reasonOf(this.#shown) === "no-quorum") return;',
-    put: "",
+    find: 'failureReason(this.#shown.tally) === "no-quorum"',
+    put: "false",
     needs: [OVERLOAD],
   },
   "a queued call needs time for a whole attempt": {

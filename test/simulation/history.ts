@@ -96,6 +96,17 @@ export interface LastAcquireRecord {
   readonly error: string | undefined;
 }
 
+/** A call failed because its key was held, and not by its own process. */
+export interface RefusalRecord {
+  readonly client: string;
+  readonly key: string;
+  readonly atMs: number;
+  /** How many backends its error lists as having granted or refused. */
+  readonly replies: number;
+  /** The smallest quorum that its client may have had. */
+  readonly quorum: number;
+}
+
 /** An operator deleted a lock everywhere. */
 export interface ForcedRecord {
   readonly key: string;
@@ -240,6 +251,7 @@ export interface History {
   /** Leases whose validity ended long ago, in a process that had not been disturbed, without a signal. */
   readonly silentLosses: readonly LeaseRecord[];
   readonly overstated: readonly OverstatedRecord[];
+  readonly refusals: readonly RefusalRecord[];
   readonly forced: readonly ForcedRecord[];
   readonly runs: readonly RunRecord[];
   readonly calls: readonly CallRecord[];
@@ -266,6 +278,7 @@ export type Promised =
   | "loss signal"
   | "duration"
   | "progress"
+  | "true refusals"
   | "wait queue"
   | "runs once"
   | "sharing"
@@ -315,6 +328,7 @@ export type CheckerName =
   | "loss signal"
   | "duration"
   | "liveness"
+  | "refusals"
   | "leaks"
   | "queue"
   | "waking"

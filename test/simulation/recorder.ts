@@ -1,7 +1,14 @@
 /** Writes the history of a world while it runs. */
 import type { HeldLease } from "../../src/locker/hold/held-lease.js";
 import { ownerHash, type LeaseEvent, type LockerEvents } from "../../src/locker/report/events.js";
-import type { ForcedRecord, LeaseRecord, LossRecord, OverstatedRecord, WriteRecord } from "./history.js";
+import type {
+  ForcedRecord,
+  LeaseRecord,
+  LossRecord,
+  OverstatedRecord,
+  RefusalRecord,
+  WriteRecord,
+} from "./history.js";
 import type { AcquireRequest, LockRecord } from "../../src/protocol/lock-record.js";
 import type { Instant } from "../../src/protocol/time.js";
 import type { Kernel } from "./kernel.js";
@@ -14,6 +21,7 @@ export interface Records {
   readonly losses: readonly LossRecord[];
   readonly silentLosses: readonly LeaseRecord[];
   readonly overstated: readonly OverstatedRecord[];
+  readonly refusals: readonly RefusalRecord[];
   readonly forced: readonly ForcedRecord[];
 }
 
@@ -23,6 +31,7 @@ export interface Recorder {
   sent(process: SimProcess, operation: string, args: readonly unknown[]): void;
   /** Returns the owner of the attempt that won it. */
   acquired(process: SimProcess, event: LockerEvents["acquired"]): string | undefined;
+  failed(process: SimProcess, event: LockerEvents["acquireFailed"], quorum: number): void;
   /** The caller received the lease that the event announced. */
   given(process: SimProcess, lease: HeldLease): LeaseRecord | undefined;
   extended(process: SimProcess, event: LockerEvents["extended"]): void;
@@ -67,6 +76,7 @@ export function createRecorder(kernel: Kernel): Recorder {
   const losses: LossRecord[] = [];
   const silentLosses: LeaseRecord[] = [];
   const overstated: OverstatedRecord[] = [];
+  const refusals: RefusalRecord[] = [];
   const forced: ForcedRecord[] = [];
   /** Caches the hashes of owners, because hashing costs more than everything else here. */
   const hashes = new Map<string, string>();
@@ -138,6 +148,18 @@ export function createRecorder(kernel: Kernel): Recorder {
       if (!raised.has(attempt.owner)) fast++;
       traceEvent(process, "lease", `holds ${event.key} with token ${event.token}`);
       return attempt.owner;
+    },
+
+    failed(process: SimProcess, { key, reason, votes }: LockerEvents["acquireFailed"], quorum: number): void {
+      if (reason !== "held" && reason !== "contended") return;
+      const atMs = process.atMs();
+      const isOwn = ({ record, process: holder }: Entry): boolean =>
+        holder === process && record.key === key && record.overAtMs >= atMs;
+      // A process needn't ask anyone to know that it holds the key itself.
+      if (votes.length === 0 && entries.some(isOwn)) return;
+
+      const replies = votes.filter(({ vote }) => vote === "held" || vote === "granted").length;
+      refusals.push({ client: process.name, key, atMs, replies, quorum });
     },
 
     given(process: SimProcess, lease: HeldLease): LeaseRecord | undefined {
@@ -244,6 +266,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       losses,
       silentLosses,
       overstated,
+      refusals,
       forced,
     }),
     fast: () => fast,

@@ -3,7 +3,7 @@
  * messages, not safety.
  */
 import type { AcquireReply } from "../../store/backend.js";
-import { failureReason, type Tally, type VoteState } from "../../protocol/tally.js";
+import { failureReason, isRefusalUnconfirmed, type Tally, type VoteState } from "../../protocol/tally.js";
 import type { Instant, Timer } from "../../protocol/time.js";
 import { BackendError } from "../../errors/errors.js";
 import type { LockerCore } from "../core.js";
@@ -39,8 +39,9 @@ export class StragglerWait {
    * Suppose A votes for us, B votes for a rival, and C hangs. Both attempts could still win with C, so they would
    * block each other until their deadlines.
    */
-  mustYield({ states, quorum }: Tally, now: Instant): boolean {
-    if (!states.includes("held")) return false;
+  mustYield(tally: Tally, now: Instant): boolean {
+    const { states, quorum } = tally;
+    if (!states.includes("held") || isRefusalUnconfirmed(tally)) return false;
 
     // The attempt can do without `spare` of the missing replies, so it is the next one that matters.
     const spare = states.filter((state) => OPEN.has(state)).length - quorum;
@@ -56,6 +57,8 @@ export class StragglerWait {
   ): boolean {
     const { states } = tally;
     if (!states.includes("unanswered")) return false;
+    // Suppose A is down, B has refused, and C is slower than B. Giving up now would report a held lock as an outage.
+    if (isRefusalUnconfirmed(tally)) return true;
 
     const mayBeNew = (state: VoteState, i: number): boolean =>
       state === "unanswered" || state === "quarantined" || isNotAMember(answers[i]);

@@ -1,6 +1,6 @@
 /** Queues the calls of one locker that wait for the same key. Only the first of them sends requests. */
 import type { System } from "../../protocol/time.js";
-import type { Interruption } from "../time/interruption.js";
+import { createInterruption, type Interruption } from "../time/interruption.js";
 
 /** One queue per key. `Shown` is the first waiter's latest result, which the others use for their errors. */
 export class LocalQueue<Shown> {
@@ -19,6 +19,8 @@ export class LocalQueue<Shown> {
 interface WaitersOfKey<Shown> {
   readonly waiting: LocalWaiter<Shown>[];
   shown: Shown | undefined;
+  /** Only exists while somebody waits for it. */
+  firstResult?: ReturnType<typeof createInterruption>;
 }
 
 /** Each waiter must call `leave` exactly once. */
@@ -63,6 +65,12 @@ export class LocalWaiter<Shown> {
 
   show(shown: Shown): void {
     this.#ofKey.shown = shown;
+    this.#ofKey.firstResult?.interrupt();
+  }
+
+  /** Fires when a result is shown. */
+  firstResult(): Interruption {
+    return (this.#ofKey.firstResult ??= createInterruption());
   }
 
   leave(): void {

@@ -1,16 +1,29 @@
 /** Decides what a call does after a lost attempt. There is no clock, timer or I/O here; `acquire.ts` has those. */
-import type { VoteReport } from "../../errors/errors.js";
+import type { QuorumLockError, VoteReport } from "../../errors/errors.js";
 import type { AcquireFailureReason } from "../../protocol/tally.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 
 export type NextStep =
+  /** Reject with an error that no other attempt could avoid. */
+  | { readonly kind: "fail"; readonly error: QuorumLockError }
   | { readonly kind: "give-up" }
-  /** Join the backends' wait queues. That takes an attempt with a ticket, and the sooner the better. */
+  /** The membership has turned out to be newer than the one that the attempt used. */
   | { readonly kind: "retry-now" }
+  /** Retry without backoff once the cause of the loss is gone. Give up if that takes too long. */
+  | { readonly kind: "await"; readonly remedy: Remedy }
+  /** Join the backends' wait queues. That takes an attempt with a ticket, and the sooner the better. */
+  | { readonly kind: "join-queue" }
   /** Back off or wait for a wake-up, but leave enough time for one more attempt. */
   | { readonly kind: "sleep"; readonly atMostMs: number }
   /** For a call that doesn't wait: let the rivals release their votes, and then retry. */
   | { readonly kind: "sleep-after-split"; readonly delayMs: number };
+
+/**
+ * - "recovery": a bootstrap or a repair, after which more backends can vote.
+ * - "connections": the dials of members that had no connection yet.
+ * - "replies": the late replies of servers that are only slow.
+ */
+export type Remedy = "recovery" | "connections" | "replies";
 
 export interface Round {
   readonly startedAt: Instant;
@@ -22,6 +35,14 @@ export interface Round {
 export interface LostRound extends Round {
   readonly reason: AcquireFailureReason;
   readonly deadlineMs: number;
+  /** See `LostAttempt`. */
+  readonly problem: QuorumLockError | undefined;
+  readonly wasMembershipStale: boolean;
+  /** True if `LostAttempt.next` is defined. */
+  readonly isRecovering: boolean;
+  /** See `late-connections.ts` for these two. */
+  readonly lackedConnections: boolean;
+  readonly wasOnlySlow: boolean;
 }
 
 export interface CallState {
@@ -30,13 +51,21 @@ export interface CallState {
   readonly quorum: number;
   /** The call doesn't wait, or its wait is shorter than one attempt may take. */
   readonly isOnlyChance: boolean;
-  /** Some backends have wait queues, and the call has no ticket yet. */
+  /** See `ResolvedAcquire`. */
+  readonly asksOnce: boolean;
+  /** How much longer a call without a wait may begin another attempt on slow servers. 0 for other calls. */
+  readonly patienceMs: number;
+  /** The call wants a turn, has no ticket yet, and some backends have wait queues. */
   readonly canJoinQueue: boolean;
+  /** How many remedies the call has already awaited. */
+  readonly remedies: number;
   /** The split votes that the call has already retried, oldest first. */
   readonly splits: readonly Round[];
 }
 
 const GIVE_UP: NextStep = { kind: "give-up" };
+/** Retries after a remedy have no backoff, so this limit prevents a busy loop. */
+const MAX_REMEDIES = 10;
 /** Each round leaves fewer rivals, so a few retries are enough. */
 const MAX_SPLIT_RETRIES = 6;
 /** The rival that goes first needs up to one round trip for its random delay, and one for its attempt. */
@@ -46,6 +75,13 @@ const STEADY_FRACTION = 0.75;
 
 /** `random` is called at most once. */
 export function nextStep(call: CallState, lost: LostRound, random: () => number): NextStep {
+  if (lost.wasMembershipStale) return { kind: "retry-now" };
+  if (lost.problem !== undefined) return { kind: "fail", error: lost.problem };
+
+  const remedy = call.remedies < MAX_REMEDIES ? remedyFor(call, lost) : undefined;
+  if (remedy !== undefined) return { kind: "await", remedy };
+  if (call.asksOnce) return GIVE_UP;
+
   // Assume that the next attempt takes as long as this one did.
   const spareMs = call.waitMs - call.waitedMs - lost.tookMs - 1;
   if (spareMs <= 0) {
@@ -53,7 +89,14 @@ export function nextStep(call: CallState, lost: LostRound, random: () => number)
   }
 
   const isHeld = lost.reason === "held" || lost.reason === "contended";
-  return isHeld && call.canJoinQueue ? { kind: "retry-now" } : { kind: "sleep", atMostMs: spareMs };
+  return isHeld && call.canJoinQueue ? { kind: "join-queue" } : { kind: "sleep", atMostMs: spareMs };
+}
+
+/** A call with a positive `waitMs` needn't wait for connections or replies, since it retries for as long as it may. */
+function remedyFor(call: CallState, lost: LostRound): Remedy | undefined {
+  if (lost.isRecovering) return "recovery";
+  if (lost.lackedConnections && call.waitMs === 0) return "connections";
+  return lost.wasOnlySlow && call.patienceMs >= 1 ? "replies" : undefined;
 }
 
 /**

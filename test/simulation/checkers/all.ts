@@ -6,6 +6,7 @@ import { checkLeaks } from "./leaks.js";
 import { checkQueue } from "./queue.js";
 import { checkLiveness } from "./liveness.js";
 import { checkLossSignal } from "./loss-signal.js";
+import { checkRefusals } from "./refusals.js";
 import { checkResurrection } from "./resurrection.js";
 import { checkRuns } from "./runs.js";
 import { checkSharing } from "./sharing.js";
@@ -24,6 +25,7 @@ export const CHECKERS: Readonly<Record<CheckerName, (history: History) => readon
   "loss signal": checkLossSignal,
   duration: checkDuration,
   liveness: checkLiveness,
+  refusals: checkRefusals,
   leaks: checkLeaks,
   queue: checkQueue,
   waking: checkWaking,

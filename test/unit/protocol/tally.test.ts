@@ -6,6 +6,7 @@ import {
   dueRaises,
   freeInMs,
   giveUp,
+  isRefusalUnconfirmed,
   raiseSent,
   failureReason,
   startTally,
@@ -142,10 +143,12 @@ describe("the reason of a refusal", () => {
     expect(failureReason(giveUp(roundOf(3, 2, held())))).toBe("no-quorum");
   });
 
-  it("is held when the round was lost before all had the time to vote", () => {
-    expect(failureReason(roundOf(3, 2, held()))).toBe("held");
-    expect(failureReason(roundOf(5, 3, fault, fault, held()))).toBe("held");
-    expect(failureReason(roundOf(5, 3, fault, fault, fault, held()))).toBe("no-quorum");
+  it("is not held while the replies that would make a quorum are missing", () => {
+    for (const tally of [roundOf(3, 2, held()), roundOf(5, 3, fault, fault, held())]) {
+      expect([failureReason(tally), isRefusalUnconfirmed(tally)]).toEqual(["no-quorum", true]);
+    }
+    expect(isRefusalUnconfirmed(roundOf(5, 3, fault, fault, fault, held()))).toBe(false);
+    expect(isRefusalUnconfirmed(roundOf(3, 2, held(), granted(7n)))).toBe(false);
   });
 
   it("is contended when the attempt had votes too, as long as those lasted", () => {

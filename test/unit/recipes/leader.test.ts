@@ -9,6 +9,9 @@ interface Candidate extends Client {
   readonly led: Promise<void>;
 }
 
+/** Candidates only poll. */
+const HANDOVER_MS = 1_000;
+
 /** Leads until it is asked to stop, and then takes `endsAfterMs` to finish. */
 async function candidate(stage: Stage, endsAfterMs = 0): Promise<Candidate> {
   const client = await startedClient(stage);
@@ -42,11 +45,10 @@ describe("a leader", () => {
     expect([a.terms.length, b.terms.length]).toEqual([1, 0]);
     a.stop.abort();
     await stage.wait(a.led);
-    await stage.time.advance(20);
+    await stage.time.advance(HANDOVER_MS);
     const [before, after] = [a.terms[0], b.terms[0]];
     expect(before?.untilMs).toBeDefined();
-    // Two round trips of 2 ms, and a little for the wake-up.
-    expect((after?.fromMs ?? 0) - (before?.untilMs ?? 0)).toBeLessThanOrEqual(6);
+    expect((after?.fromMs ?? 0) - (before?.untilMs ?? 0)).toBeLessThanOrEqual(HANDOVER_MS);
     expect(after?.lease.token).toBeGreaterThan(before?.lease.token ?? 0);
     expect(a.terms).toHaveLength(1);
   });
@@ -63,8 +65,19 @@ describe("a leader", () => {
     expect(abortedAtMs).toBeLessThan(b.terms[0]?.fromMs ?? 0);
     b.stop.abort();
     await stage.wait(b.led);
-    await stage.time.advance(20);
+    await stage.time.advance(HANDOVER_MS);
     expect(a.terms).toHaveLength(2);
+  });
+
+  it("waits without a ticket, so that an idle candidate writes nothing", async () => {
+    const stage = createStage();
+    await candidate(stage);
+    const client = await startedClient(stage);
+    // After this, the locker's calls bring a ticket to their first attempt.
+    await stage.error(client.locker.acquire("scheduler", { waitMs: 300 }));
+    void client.locker.runAsLeader("scheduler", {}, () => undefined).catch(() => undefined);
+    await stage.time.advance(5_000);
+    expect((await stage.session(0).inspect("scheduler")).waiting).toBeUndefined();
   });
 
   it("campaigns through an outage of all backends", async () => {
@@ -98,14 +111,14 @@ describe("a leader", () => {
     await stage.wait(led);
   });
 
-  it("is asked to end by a drain, so that the next one leads at once", async () => {
+  it("is asked to end by a drain, so that the next one leads within a second", async () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 30), await candidate(stage)];
     const startedAt = stage.time.trueMs();
     expect(await stage.wait(a.locker.close({ drainMs: 30_000 }))).toEqual({ unreleased: [] });
     await stage.wait(a.led);
-    await stage.time.advance(20);
-    expect((b.terms[0]?.fromMs ?? Infinity) - startedAt).toBeLessThan(50);
+    await stage.time.advance(HANDOVER_MS);
+    expect((b.terms[0]?.fromMs ?? Infinity) - startedAt).toBeLessThan(HANDOVER_MS);
   });
 
   it("sees a close without a drain as a loss", async () => {

@@ -1,0 +1,95 @@
+/** A call may only report its key as held, or skip its job, if a quorum has replied. */
+import { describe, expect, it } from "vitest";
+import type { Locker, QuorumLockError } from "../../../../src/index.js";
+import { createStage, startedClient, type Client, type Stage } from "../stage.js";
+
+const job = (): string => "ran";
+type Call = (locker: Locker, waitMs: number) => Promise<unknown>;
+
+/** Each resolves to "skipped" or rejects with `LOCK_HELD` if it finds the lock held. */
+const CALLS: Readonly<Record<string, Call>> = {
+  withLock: (locker, waitMs) => locker.withLock("k", { waitMs }, job),
+  tryWithLock: (locker) => locker.tryWithLock("k", job).then((ran) => ran?.result ?? "skipped"),
+  "several keys": (locker, waitMs) => locker.withLock(["k", "l"], { waitMs }, job),
+  semaphore: (locker, waitMs) => locker.semaphore("k", { permits: 1 }).withPermit({ waitMs }, job),
+  reader: (locker, waitMs) => locker.readWriteLock("k").withRead({ waitMs }, job),
+  writer: (locker, waitMs) => locker.readWriteLock("k").withWrite({ waitMs }, job),
+  runOnce: (locker, waitMs) =>
+    locker.runOnce("k", { everyMs: 60_000, waitMs }, job).then((outcome) => {
+      if (outcome.ran) return "ran";
+      return outcome.reason === "no-quorum" ? "NO_QUORUM" : outcome.reason;
+    }),
+};
+
+const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch(({ code }: QuorumLockError) => code);
+
+async function twoHosts(): Promise<{ readonly stage: Stage; readonly hosts: readonly [Client, Client] }> {
+  const stage = createStage();
+  const hosts = [await startedClient(stage), await startedClient(stage)] as const;
+  for (const { links } of hosts) for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+  return { stage, hosts };
+}
+
+function loseQuorum({ links: [first, second] }: Client): void {
+  first?.kill();
+  second?.hang();
+}
+
+describe.each(Object.entries(CALLS))("%s", (_name, call) => {
+  it.each([0, 20, 3_000])("reports an outage on a free key, with a wait of %i ms", async (waitMs) => {
+    const { stage, hosts } = await twoHosts();
+    hosts.forEach(loseQuorum);
+    // The last server grants one hopeless attempt and refuses the others. The later calls queue behind the patient ones.
+    for (const { locker } of hosts) void codeOf(call(locker, 10_000));
+    const calls = [...hosts, ...hosts].map(({ locker }) => codeOf(call(locker, waitMs)));
+    expect(await stage.wait(Promise.all(calls))).toEqual(calls.map(() => "NO_QUORUM"));
+  });
+});
+
+it("a lock is still reported as held if one server is down, and the second refusal is slow", async () => {
+  const { stage, hosts } = await twoHosts();
+  const [holder, { locker, links }] = hosts;
+  await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000 }));
+  links[0]?.kill();
+  links[1]?.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+  expect(await stage.wait(locker.tryWithLock("k", { ttlMs: 30_000 }, job))).toBeUndefined();
+});
+
+it.each(["withLock", "reader"])(
+  "a %s that queues behind a call learns from its first attempt",
+  async (name) => {
+    const { stage, hosts } = await twoHosts();
+    const [holder, { locker, links }] = hosts;
+    const call = CALLS[name] as Call;
+    const hold = (): Promise<void> => stage.time.sleep(20_000);
+    void holder.locker.withLock("k", hold);
+    void holder.locker.readWriteLock("k").withWrite(hold);
+    await stage.time.advance(100);
+    for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+
+    void codeOf(call(locker, 10_000));
+    const behind = codeOf(call(locker, 5));
+    expect(await stage.lasting(behind)).toBeLessThan(250);
+    expect(await behind).toBe("LOCK_HELD");
+  },
+);
+
+it("overlapping calls stop passing on a refusal from before an outage", async () => {
+  const { stage, hosts } = await twoHosts();
+  const [holder, waiter] = hosts;
+  await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000 }));
+  async function callFor(ms: number): Promise<readonly Promise<unknown>[]> {
+    const calls = [];
+    for (let atMs = 0; atMs < ms; atMs += 50) {
+      calls.push(codeOf(waiter.locker.acquire("k", { waitMs: 500, ttlMs: 30_000 })));
+      await stage.time.advance(50);
+    }
+    return calls;
+  }
+
+  const [before] = await callFor(1_000);
+  loseQuorum(waiter);
+  await callFor(2_500);
+  const during = await stage.wait(Promise.all(await callFor(1_000)));
+  expect([await before, ...new Set(during)]).toEqual(["LOCK_HELD", "NO_QUORUM"]);
+});
