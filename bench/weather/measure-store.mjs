@@ -16,6 +16,8 @@ const THINK_MS = 1_000;
 const TRY_EVERY_MS = 500;
 const LEASES = 3;
 const RIVALS = 3;
+/** These hosts wait for the first of the leases throughout. */
+const WAITERS = 20;
 /** The default size of a pool in pg and mysql2. */
 const PLAIN_CONNECTIONS = 10;
 const CALM_MS = 2_000;
@@ -57,6 +59,10 @@ async function measure(servers, condition) {
   );
   const hold = () => locker.acquire(newKey(), { ttlMs: leaseMs, keepAlive: true });
   const leases = await Promise.all(Array.from({ length: LEASES }, hold));
+  for (const waiter of await openLockers(routes[0].url, WAITERS)) {
+    // The wait ends when its locker is closed.
+    waiter.withLock(leases[0].key, { waitMs: 10 * forMs }, () => undefined).catch(() => undefined);
+  }
 
   const run = { isOver: false, ours: 0, plain: 0, failedCalls: 0, handOvers: 0, overlaps: 0 };
   const ourCycle = (key, options = {}) => locker.withLock(key, options, () => undefined);

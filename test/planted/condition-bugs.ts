@@ -217,6 +217,11 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
         "rejects a write that is based on the lost release, although a grant",
       ],
     },
+    "a write that has succeeded isn't flushed": {
+      find: "CASE WHEN NOT EXISTS (SELECT FROM ${written})",
+      put: "CASE WHEN true OR EXISTS (SELECT FROM ${written})",
+      needs: ["postgres/flushes", "waits for the disk"],
+    },
     "a swap ignores the row's version": {
       find: "WHERE ${VERSION} = $7",
       put: "WHERE true",
@@ -235,26 +240,26 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
     "a batch ignores the rows' versions": {
       find: "wait_queue = NULL WHERE",
       put: "wait_queue = NULL WHERE true OR",
-      needs: ["conditions", "a swap conflicts if the record has been created"],
+      needs: ["postgres/races", "a batch doesn't replace"],
     },
     "a batch recreates deleted rows": {
-      find: "WHERE (version IS NULL",
-      put: "WHERE (true",
+      find: "WHERE ${looksUnchanged} AND",
+      put: "WHERE true AND",
       needs: ["conditions", "a swap of a locked key conflicts after a data loss"],
     },
     "a batch ignores the metadata record": {
-      find: "WHERE key = asked_key)) AND ($8::text IS NULL",
-      put: "WHERE key = asked_key)) AND (true OR $8::text IS NULL",
+      find: "${looksUnchanged} AND ($8::text IS NULL",
+      put: "${looksUnchanged} AND (true OR $8::text IS NULL",
       needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
     },
     "a job swap ignores the row's version": {
       find: "retain_until = EXCLUDED.retain_until WHERE",
       put: "retain_until = EXCLUDED.retain_until WHERE true OR",
-      needs: ["conditions", "a job swap conflicts if the record has been created"],
+      needs: ["postgres/races", "a job swap doesn't replace"],
     },
     "a job swap recreates a deleted row": {
-      find: "WHERE version IS NULL",
-      put: "WHERE true",
+      find: "WHERE ${looksUnchanged} ORDER",
+      put: "WHERE true ORDER",
       needs: ["conditions", "a job swap conflicts after a data loss"],
     },
     "a fast acquire ignores the metadata record": {

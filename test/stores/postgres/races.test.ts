@@ -1,7 +1,11 @@
 /** A statement reads a row, and writes it a moment later. Another client may change it in between. */
 import { expect } from "vitest";
+import type pg from "pg";
+import { postgres } from "../../../src/backends/postgres.js";
+import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
+import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { statementsOn } from "../../../src/backends/postgres/statements.js";
-import { acquire, ALICE, BOB, eventually, grant } from "../../tools/kit.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, eventually, grant } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { test } from "./kit.ts";
 
@@ -11,6 +15,18 @@ const PAUSE_INSERTS = `CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql 
   END $$;
   CREATE TRIGGER pause BEFORE INSERT ON quorum_lock FOR EACH ROW EXECUTE FUNCTION pause()`;
 
+/** Runs the statement `change` when `write` has read its row, but not yet written it. */
+async function overtaken<T>(client: pg.Client, write: () => Promise<T>, change: string): Promise<T> {
+  await client.query(`${PAUSE_INSERTS}; SELECT pg_advisory_lock(1)`);
+  const writing = write();
+  await eventually("the write has read the row", async () => {
+    return (await client.query("SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'")).rowCount === 1;
+  });
+  await client.query(change);
+  await client.query("SELECT pg_advisory_unlock(1)");
+  return writing;
+}
+
 await describeWithServer("postgres", "between a read and its write", () => {
   test.for([
     ["locked", `owner = '${BOB}', fence = counter`],
@@ -19,16 +35,34 @@ await describeWithServer("postgres", "between a read and its write", () => {
     const { session, client } = await inUse();
     await grant(session, "k");
     await session.release("k", ALICE);
-    await client.query(`${PAUSE_INSERTS}; SELECT pg_advisory_lock(1)`);
 
-    const acquiring = acquire(session, "k");
-    await eventually("the acquire has read the row", async () => {
-      return (await client.query("SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'")).rowCount === 1;
-    });
-    await client.query(`UPDATE quorum_lock SET ${columns}, expires_at = now() + '10 s' WHERE key = 'k'`);
-    await client.query("SELECT pg_advisory_unlock(1)");
+    const change = `UPDATE quorum_lock SET ${columns}, expires_at = now() + '10 s' WHERE key = 'k'`;
+    expect((await overtaken(client, () => acquire(session, "k"), change)).kind).toBe("held");
+  });
 
-    expect((await acquiring).kind).toBe("held");
+  test("a batch doesn't replace a lock that has just been written", async ({ inUse, pool, after }) => {
+    const { server, session, client } = await inUse();
+    const store = postgres(pool(server)).open(DEPLOYMENT);
+    after(() => store.close());
+    await grant(session, "k");
+    const seen = await store.read("k", READ_ONLY);
+    const next = { ...EMPTY_RECORD, counter: 1n };
+    const swap = async () =>
+      store.batches?.swapMany?.([{ key: "k", next, condition: { seen, underMetadata: true } }]);
+
+    expect(await overtaken(client, swap, `UPDATE quorum_lock SET owner = '${BOB}' WHERE key = 'k'`)).toEqual([
+      "conflict",
+    ]);
+  });
+
+  test("a job swap doesn't replace a record that has just been written", async ({ inUse }) => {
+    const { session, client } = await inUse();
+    const { jobTexts } = session;
+    await jobTexts.swap("job", "first", await jobTexts.read("job", READ_ONLY));
+    const seen = await jobTexts.read("job", READ_ONLY);
+
+    const change = "UPDATE quorum_lock SET owner = 'second' WHERE owner = 'first'";
+    expect(await overtaken(client, () => jobTexts.swap("job", "third", seen), change)).toBe("conflict");
   });
 
   test("a purge keeps a row that is in use again", async ({ inUse }) => {

@@ -42,7 +42,7 @@ test("a connection that ends during LISTEN is opened again", async () => {
   };
   const inbox = createInbox(server);
   inbox.watch(() => undefined);
-  inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
+  void inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
   await vi.advanceTimersByTimeAsync(5_000);
   expect(asked.filter((text) => text.startsWith("LISTEN")).length).toBeGreaterThan(2);
   inbox.close();
@@ -64,9 +64,9 @@ test.each([
     database: "d",
   });
   inbox.watch(() => undefined);
-  inbox.joined?.({ id: "1", since: 1n, waitsMs });
+  void inbox.joined?.({ id: "1", since: 1n, waitsMs });
   await vi.advanceTimersByTimeAsync(11_000);
-  if (leaves) inbox.left?.("1");
+  if (leaves) void inbox.left?.("1");
 
   // The inbox checks every two seconds, and last saw the waiter after ten.
   await vi.advanceTimersByTimeAsync(4_999);

@@ -60,7 +60,8 @@ SELECT current_setting('server_version'), (extract(epoch FROM clock_timestamp())
 -- acquire
 WITH seen AS MATERIALIZED (
   SELECT asked.*, l.owner, l.fence, l.expires_at, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint AS now,
-    l.expires_at > clock_timestamp() AND NOT (l.fence IS NULL AND l.owner = address) AS is_taken
+    l.expires_at > clock_timestamp() AND NOT (l.fence IS NULL AND l.owner = address) AS is_taken,
+    l.wait_queue IS NOT NULL AND (l.fence IS NULL AND l.owner = address) IS NOT TRUE AS has_waiters
   FROM (SELECT * FROM unnest($2::bytea[], $3::text[], $4::float8[], $5::bigint[], $6::text[]) AS one (asked_key, asker, ttl_ms, proposal, address) ORDER BY asked_key) AS asked
     LEFT JOIN "quorum_lock"."locks" AS l ON l.key = asked_key
   WHERE EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
@@ -69,7 +70,7 @@ WITH seen AS MATERIALIZED (
   SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond' + $8::float8 * interval '1 millisecond'
   FROM (SELECT *, least(greatest(proposal, now - $7::bigint), now + $7::bigint) AS clamped FROM seen) AS seen,
     (SELECT set_config('lock_timeout', '50', true)) AS bounded
-  WHERE is_taken IS NOT TRUE ORDER BY asked_key
+  WHERE is_taken IS NOT TRUE AND NOT has_waiters ORDER BY asked_key
   ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = greatest(l.counter + 1, EXCLUDED.fence),
     counter = greatest(l.counter + 1, EXCLUDED.fence), expires_at = EXCLUDED.expires_at,
     retain_until = greatest(EXCLUDED.retain_until, 'epoch'::timestamptz + l.counter::float8 * interval '1 microsecond' + $8::float8 * interval '1 millisecond')
@@ -78,7 +79,8 @@ WITH seen AS MATERIALIZED (
   RETURNING key, owner, fence, expires_at)
 SELECT encode(key, 'hex'), owner, fence::text, (extract(epoch FROM expires_at - clock_timestamp()) * 1000)::text, how
 FROM (SELECT *, 'written' AS how FROM granted
-  UNION ALL SELECT asked_key, owner, fence, expires_at, 'seen' FROM seen WHERE is_taken) AS locks;
+  UNION ALL SELECT asked_key, owner, fence, expires_at, 'seen' FROM seen WHERE is_taken) AS locks
+UNION ALL SELECT NULL, NULL, NULL, NULL, NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM granted) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- extend
 UPDATE "quorum_lock"."locks" AS l SET expires_at = greatest(l.expires_at, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond'),
@@ -114,7 +116,8 @@ WHERE l.key = asked_key AND l.owner IS DISTINCT FROM address RETURNING encode(l.
 -- acquireOne
 WITH seen AS MATERIALIZED (
   SELECT asked.*, l.owner, l.fence, l.expires_at, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint AS now,
-    l.expires_at > clock_timestamp() AND NOT (l.fence IS NULL AND l.owner = address) AS is_taken
+    l.expires_at > clock_timestamp() AND NOT (l.fence IS NULL AND l.owner = address) AS is_taken,
+    l.wait_queue IS NOT NULL AND (l.fence IS NULL AND l.owner = address) IS NOT TRUE AS has_waiters
   FROM (SELECT $2::bytea, $3::text, $4::float8, $5::bigint, $6::text) AS asked (asked_key, asker, ttl_ms, proposal, address)
     LEFT JOIN "quorum_lock"."locks" AS l ON l.key = asked_key
   WHERE EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
@@ -123,7 +126,7 @@ WITH seen AS MATERIALIZED (
   SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond' + $8::float8 * interval '1 millisecond'
   FROM (SELECT *, least(greatest(proposal, now - $7::bigint), now + $7::bigint) AS clamped FROM seen) AS seen,
     (SELECT set_config('lock_timeout', '50', true)) AS bounded
-  WHERE is_taken IS NOT TRUE ORDER BY asked_key
+  WHERE is_taken IS NOT TRUE AND NOT has_waiters ORDER BY asked_key
   ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = greatest(l.counter + 1, EXCLUDED.fence),
     counter = greatest(l.counter + 1, EXCLUDED.fence), expires_at = EXCLUDED.expires_at,
     retain_until = greatest(EXCLUDED.retain_until, 'epoch'::timestamptz + l.counter::float8 * interval '1 microsecond' + $8::float8 * interval '1 millisecond')
@@ -132,7 +135,8 @@ WITH seen AS MATERIALIZED (
   RETURNING key, owner, fence, expires_at)
 SELECT encode(key, 'hex'), owner, fence::text, (extract(epoch FROM expires_at - clock_timestamp()) * 1000)::text, how
 FROM (SELECT *, 'written' AS how FROM granted
-  UNION ALL SELECT asked_key, owner, fence, expires_at, 'seen' FROM seen WHERE is_taken) AS locks;
+  UNION ALL SELECT asked_key, owner, fence, expires_at, 'seen' FROM seen WHERE is_taken) AS locks
+UNION ALL SELECT NULL, NULL, NULL, NULL, NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM granted) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- extendOne
 UPDATE "quorum_lock"."locks" AS l SET expires_at = greatest(l.expires_at, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond'),
@@ -171,48 +175,52 @@ SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint::text, encode(l
 FROM (SELECT) AS one LEFT JOIN "quorum_lock"."locks" AS l ON l.key = ANY(''::bytea || $1::bytea[]);
 
 -- put
-INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
+WITH written AS (INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
 SELECT $1::bytea, $2::text, $3::bigint, $4::bigint, 'epoch'::timestamptz + $5::float8 * interval '1 microsecond', 'epoch'::timestamptz + $6::float8 * interval '1 microsecond', $9::text[]
-FROM (SELECT set_config('lock_timeout', '50', true)) AS bounded
+FROM (SELECT set_config('lock_timeout', '50', true)) AS bounded, (SELECT CASE WHEN $10::int = 0 THEN set_config('synchronous_commit', 'off', true) END) AS unflushed
 WHERE ($7::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = $1))
   AND ($8::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" AS l WHERE key = '' AND concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) = $8))
 ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
   expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = EXCLUDED.wait_queue
-WHERE concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) = $7 RETURNING 'written';
+WHERE concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) = $7 RETURNING 'written')
+SELECT * FROM written UNION ALL SELECT NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- putAndNotify
-INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
+WITH written AS (INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until, wait_queue)
 SELECT $1::bytea, $2::text, $3::bigint, $4::bigint, 'epoch'::timestamptz + $5::float8 * interval '1 microsecond', 'epoch'::timestamptz + $6::float8 * interval '1 microsecond', $9::text[]
-FROM (SELECT set_config('lock_timeout', '50', true)) AS bounded
+FROM (SELECT set_config('lock_timeout', '50', true)) AS bounded, (SELECT CASE WHEN $10::int = 0 THEN set_config('synchronous_commit', 'off', true) END) AS unflushed
 WHERE ($7::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = $1))
   AND ($8::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" AS l WHERE key = '' AND concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) = $8))
 ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
   expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = EXCLUDED.wait_queue
 WHERE concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) = $7 RETURNING (SELECT count(pg_notify(channel, message))
-  FROM unnest($10::text[], $11::text[]) AS call (channel, message));
+  FROM unnest($11::text[], $12::text[]) AS call (channel, message)))
+SELECT * FROM written UNION ALL SELECT NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- failIfLocked
 SELECT FROM "quorum_lock"."locks" AS l, (SELECT CASE WHEN 0::int = 0 THEN set_config('synchronous_commit', 'off', true) END) AS unflushed WHERE l.key = ANY($1::bytea[]) FOR UPDATE OF l NOWAIT;
 
 -- putMany
-WITH asked AS MATERIALIZED (SELECT * FROM (SELECT * FROM unnest($1::bytea[], $2::text[], $3::bigint[], $4::bigint[], $5::float8[], $6::float8[], $7::text[]) AS one (asked_key, asker, granted, counted, expiry_micros, retain_micros, version) ORDER BY asked_key) AS asked)
-INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until)
+WITH asked AS MATERIALIZED (SELECT * FROM (SELECT * FROM unnest($1::bytea[], $2::text[], $3::bigint[], $4::bigint[], $5::float8[], $6::float8[], $7::text[]) AS one (asked_key, asker, granted, counted, expiry_micros, retain_micros, version) ORDER BY asked_key) AS asked),
+written AS (INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until)
 SELECT asked_key, asker, granted, counted, 'epoch'::timestamptz + expiry_micros::float8 * interval '1 microsecond', 'epoch'::timestamptz + retain_micros::float8 * interval '1 microsecond' FROM asked, (SELECT set_config('lock_timeout', '50', true)) AS bounded
-WHERE (version IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = asked_key))
+WHERE version IS NOT DISTINCT FROM (SELECT concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) FROM "quorum_lock"."locks" AS l WHERE key = asked_key)
   AND ($8::text IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" AS l WHERE key = '' AND concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) = $8)) ORDER BY asked_key
 ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
   expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = NULL
 WHERE (l.key, concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64'))) IN (SELECT asked_key, version FROM asked)
-RETURNING encode(key, 'hex');
+RETURNING encode(key, 'hex'))
+SELECT * FROM written UNION ALL SELECT NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- putJobs
-WITH asked AS MATERIALIZED (SELECT * FROM (SELECT * FROM unnest($1::bytea[], $2::text[], $3::text[], $4::float8[]) AS one (asked_key, record, version, retain_micros) ORDER BY asked_key) AS asked)
-INSERT INTO "quorum_lock"."locks" AS l (key, owner, counter, expires_at, retain_until)
+WITH asked AS MATERIALIZED (SELECT * FROM (SELECT * FROM unnest($1::bytea[], $2::text[], $3::text[], $4::float8[]) AS one (asked_key, record, version, retain_micros) ORDER BY asked_key) AS asked),
+written AS (INSERT INTO "quorum_lock"."locks" AS l (key, owner, counter, expires_at, retain_until)
 SELECT asked_key, record, 0, 'epoch', 'epoch'::timestamptz + retain_micros::float8 * interval '1 microsecond' FROM asked, (SELECT set_config('lock_timeout', '50', true)) AS bounded
-WHERE version IS NULL OR EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = asked_key) ORDER BY asked_key
+WHERE version IS NOT DISTINCT FROM (SELECT concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) FROM "quorum_lock"."locks" AS l WHERE key = asked_key) ORDER BY asked_key
 ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, retain_until = EXCLUDED.retain_until
 WHERE (l.key, concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64'))) IN (SELECT asked_key, version FROM asked)
-RETURNING encode(key, 'hex'), concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64'));
+RETURNING encode(key, 'hex'), concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')))
+SELECT * FROM written UNION ALL SELECT NULL, NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
 
 -- scan
 SELECT encode(key, 'hex'), (place > $4::int)::int::text
