@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { BackendError } from "../../../src/errors/errors.js";
 import { RENEWALS } from "../../../src/store/caller.js";
-import { createLane, createTurns } from "../../../src/store/lane.js";
+import { createLane, createTurns, createWriteLane } from "../../../src/store/lane.js";
 
 /** A lane whose earlier replies have taken this long. */
 async function laneAfter(repliesMs: readonly number[], { hasPool = true } = {}) {
@@ -99,24 +99,21 @@ test("the writes of a batch that was split take turns with later batches", async
   expect(sent.indexOf("later")).toBeLessThan(3);
 });
 
-test("a key whose writes hang holds up no other key, once one of them has timed out", async () => {
-  let hasTimedOut = false;
+test("a key whose write hangs takes one turn, and its other writes report a conflict when that has ended", async () => {
+  const sent: string[] = [];
+  let timeOut = (_error: Error): void => undefined;
   async function many(ops: readonly string[]): Promise<readonly string[]> {
-    if (!ops.includes("stuck")) return ops;
-    if (hasTimedOut) return new Promise(() => undefined);
-    hasTimedOut = true;
-    throw new BackendError("BACKEND_TIMEOUT", { backend: "test", detail: "no response" });
+    sent.push(...ops);
+    return ops.includes("stuck") ? new Promise((_, reject) => (timeOut = reject)) : ops;
   }
-  const lane = createLane<string, unknown>({
-    backend: "test",
-    max: 8,
-    monotonicMs: () => 0,
-    exclusiveKeyOf: (op) => op,
-    one: (op) => many([op]),
-    many,
-  });
-  await expect(lane.add("stuck")).rejects.toThrow("no response");
+  const options = { backend: "test", max: 8, monotonicMs: () => 0, one: (op: string) => many([op]), many };
+  const lane = createWriteLane<string, unknown>(options, (op) => op);
 
-  for (let i = 0; i < 20; i++) void lane.add("stuck");
+  const writes: Promise<unknown>[] = [];
+  for (let i = 0; i < 8; i++, await nextTurn()) writes.push(lane.add("stuck").catch(() => "timed out"));
   expect(await Promise.race([lane.add("free"), nextTurn().then(() => nextTurn())])).toEqual(["free"]);
+
+  timeOut(new BackendError("BACKEND_TIMEOUT", { backend: "test", detail: "no response" }));
+  expect(await Promise.all(writes)).toEqual(["timed out", ...Array<string>(7).fill("conflict")]);
+  expect(sent).toEqual(["stuck", "free"]);
 });
