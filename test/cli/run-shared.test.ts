@@ -44,6 +44,24 @@ await describeWithServer("redis-7", "quorum-lock run for several hosts", (server
     expect(pids().size).toBe(2);
   });
 
+  test("campaigns without a ticket", async ({ cli, startJob }) => {
+    const { servers } = await startJob({ server, options: "--leader", words: [] });
+    const [only = expect.fail()] = servers;
+    const clients = async (): Promise<number> => String(await only.cli("CLIENT", "LIST")).split("\n").length;
+    const scripts = async (): Promise<number> =>
+      Number(/cmdstat_evalsha:calls=(\d+)/.exec(String(await only.cli("INFO", "commandstats")))?.[1]);
+
+    const clientsBefore = await clients();
+    const candidate = cli(runArgs(servers, "--key k --leader", ["true"]));
+    const waiting = { timeoutMs: 60_000, detail: candidate.stderr };
+    await waitUntil({ what: "it connects", ...waiting }, async () => (await clients()) > clientsBefore);
+    const before = await scripts();
+    await waitUntil({ what: "it polls", ...waiting }, async () => (await scripts()) > before + 12);
+    expect(Number(await only.cli("ZCARD", "ql:{:k}:w"))).toBe(0);
+    candidate.signal("SIGTERM");
+    await candidate.exited;
+  });
+
   test("ends at SIGHUP while it waits to lead again", async ({ cli, startJob }) => {
     const { run, servers } = await startJob({ server, options: "--leader", words: [] });
     const next = cli(runArgs(servers, "--key k --wait 60s", ["sh", "-c", "echo leads; exec sleep 60"]));
