@@ -11,7 +11,14 @@ import { parseArgs } from "node:util";
 import { format } from "oxfmt";
 import { clusters } from "./cases/clusters.mjs";
 import { faults } from "./cases/faults.mjs";
-import { fleetCleanup, fleetContention, fleetLeaders, fleetOverload, fleetTick } from "./cases/fleet.mjs";
+import {
+  fleetCleanup,
+  fleetContention,
+  fleetLeaders,
+  fleetOverload,
+  fleetTick,
+  fleetTurns,
+} from "./cases/fleet.mjs";
 import { guards } from "./cases/guards.mjs";
 import { jobs } from "./cases/jobs.mjs";
 import { leases } from "./cases/leases.mjs";
@@ -40,6 +47,7 @@ const CASES = {
   jobs,
   manyJobs,
   fleetContention,
+  fleetTurns,
   fleetLeaders,
   fleetTick,
   fleetOverload,

@@ -1,6 +1,6 @@
 /** Many hosts on the same servers. Each host has its own client and connections, but they share two processes. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { OURS, PERMITS } from "../fleet/hosts.mjs";
+import { OURS, PERMITS, POLLING } from "../fleet/hosts.mjs";
 import { startThrottle } from "../fleet/throttle.mjs";
 
 /** @typedef {(tools: import("../tools.mjs").Tools) => Promise<import("../tools.mjs").Table>} Case */
@@ -16,12 +16,22 @@ const SETUPS = {
   etcd: one("etcd-3.5", []),
 };
 
-/** One key that is held for 5 ms, and a full semaphore whose permits are held for 200 ms. @type {Case} */
-export async function fleetContention(tools) {
-  const contend = (label, plan) => async (fleet) => {
+const CONTENTION_COLUMNS = [
+  "lock",
+  "locks/s",
+  "median wait, ms",
+  "longest wait, ms",
+  "requests per lock and server",
+  "failed calls",
+];
+
+/** Measures for twice `warmUpMs`. */
+const contend =
+  (label, plan, warmUpMs = 5_000) =>
+  async (fleet) => {
     await fleet.call("contend", { key: "busy", ...plan });
-    await fleet.during(5_000);
-    const { seconds, waitsMs, unfinishedMs, requests, failures } = await fleet.during(10_000);
+    await fleet.during(warmUpMs);
+    const { seconds, waitsMs, unfinishedMs, requests, failures } = await fleet.during(2 * warmUpMs);
     const locks = waitsMs.length;
     const medianMs = waitsMs.toSorted((a, b) => a - b)[locks >> 1] ?? null;
     return [
@@ -33,6 +43,9 @@ export async function fleetContention(tools) {
       failures,
     ];
   };
+
+/** One key that is held for 5 ms, and a full semaphore whose permits are held for 200 ms. @type {Case} */
+export async function fleetContention(tools) {
   const mutexes = {
     PostgreSQL: ["advisory lock"],
     MariaDB: ["GET_LOCK"],
@@ -41,24 +54,22 @@ export async function fleetContention(tools) {
   };
   const semaphores = { PostgreSQL: [], "3 × Redis": ["redis-semaphore"] };
 
-  return tableOf(
-    [
-      "lock",
-      "locks/s",
-      "median wait, ms",
-      "longest wait, ms",
-      "requests per lock and server",
-      "failed calls",
-    ],
-    [
-      ...(await rowsFor(tools, { peers: mutexes }, contend("one key", { holdMs: 5 }))),
-      ...(await rowsFor(
-        tools,
-        { peers: semaphores },
-        contend(`${PERMITS} permits`, { kind: "permit", holdMs: 200 }),
-      )),
-    ],
-  );
+  return tableOf(CONTENTION_COLUMNS, [
+    ...(await rowsFor(tools, { peers: mutexes }, contend("one key", { holdMs: 5 }))),
+    ...(await rowsFor(
+      tools,
+      { peers: semaphores },
+      contend(`${PERMITS} permits`, { kind: "permit", holdMs: 200 }),
+    )),
+  ]);
+}
+
+/** What the wait queue on etcd gains and costs. @type {Case} */
+export async function fleetTurns(tools) {
+  const peers = { etcd: [POLLING, "etcd3's election"] };
+  const rowsOf = (hosts, holdMs, warmUpMs) =>
+    rowsFor(tools, { peers, hosts }, contend(`${hosts} hosts, ${holdMs} ms each`, { holdMs }, warmUpMs));
+  return tableOf(CONTENTION_COLUMNS, [...(await rowsOf(10, 5, 4_000)), ...(await rowsOf(30, 500, 15_000))]);
 }
 
 /** Idle candidates for one leadership. @type {Case} */

@@ -7,6 +7,7 @@ import { openLocker } from "../../dist/lib/config/index.js";
 import { initIfNew } from "../init-if-new.mjs";
 
 export const OURS = "quorum-lock";
+export const POLLING = "quorum-lock, polling";
 export const PERMITS = 50;
 /** The same for every library that has such an option. */
 const WAIT_MS = 20_000;
@@ -26,6 +27,24 @@ export const HOSTS = {
       lead: (key) => locker.runAsLeader(key, {}, ({ signal }) => once(signal, "abort")),
       schedule: (name, cron, job) => locker.schedule(name, { cron, timeZone: "UTC" }, job),
     };
+  },
+
+  /** On etcd, as on a store without a wait queue. */
+  async [POLLING]([url], label) {
+    const [{ Etcd3 }, { createLocker }, { etcd }] = await Promise.all([
+      import("etcd3"),
+      import("../../dist/lib/index.js"),
+      import("../../dist/lib/backends/etcd.js"),
+    ]);
+    const backend = etcd(new Etcd3({ hosts: url.replace("etcd:", "http:") }));
+    const open = (deployment) =>
+      new Proxy(backend.open(deployment), {
+        get: (store, name) => (name === "wakeUps" ? undefined : (store[name]?.bind?.(store) ?? store[name])),
+      });
+    const locker = createLocker({ backends: [{ ...backend, open }], label, waitMs: WAIT_MS, maxBlockMs: 0 });
+    locker.on("warning", () => undefined);
+    await locker.withLock(label, () => undefined);
+    return { lock: (key, job) => locker.withLock(key, job) };
   },
 
   async "advisory lock"([url]) {

@@ -327,10 +327,22 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     put: "use(request)",
     needs: ["test/unit/store/lane.test.ts"],
   },
-  "a key whose write has timed out is kept apart": {
+  "a ticket isn't flushed": {
+    file: "src/store/session",
+    find: "mayBeLost: step.isBestEffort",
+    put: "mayBeLost: undefined",
+    needs: [WEATHER, "twenty waiters"],
+  },
+  "a waiter doesn't count on a wake-up from a backend that is down": {
+    file: "src/locker/wait/wait-queue",
+    find: "!each.isFailing &&",
+    put: "true ||",
+    needs: ["test/unit/locker/wait/wait-queue.test.ts", "is down"],
+  },
+  "a key has one write in flight": {
     file: LANE,
-    find: "oneAtATime === undefined",
-    put: "true",
+    find: "earlier !== undefined",
+    put: "false",
     needs: ["test/unit/store/lane.test.ts"],
   },
   "Redis holds a batch back in a backlog": {
@@ -379,9 +391,21 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
   },
   "one stuck server process doesn't stop a host": {
     file: "src/backends/connection/dialer",
-    find: "!hasTried && link.owedMs",
-    put: "false && link.owedMs",
+    find: "!hasTried && isAlone",
+    put: "false && isAlone",
     needs: ["test/unit/backends/connection/kept-connection.test.ts"],
+  },
+  "a stalled spare shows that a new connection won't help": {
+    file: "src/backends/connection/dialer",
+    find: "&& isAlone &&",
+    put: "&&",
+    needs: [WEATHER, "while commits stall"],
+  },
+  "an abandoned connection counts as the spare one": {
+    file: POOL,
+    find: "hasLeftOneBehind ? 0 : 1",
+    put: "hasLeftOneBehind ? 1 : 1",
+    needs: [WEATHER, "while commits stall"],
   },
   "patience follows slow replies": {
     file: LATENCY,

@@ -22,6 +22,8 @@ export interface Weather {
 export interface Statement<T> {
   readonly keys: number;
   readonly commits: boolean;
+  /** The rows that it locks until its commit is on disk. */
+  readonly rows?: readonly string[];
   readonly run: () => Promise<T>;
 }
 
@@ -46,8 +48,13 @@ export class LimitedServer {
   dials = 0;
   /** The most connections that the server has had at once. It keeps an abandoned one until its statement has ended. */
   mostConnections = 0;
+  /** The most statements that have waited for a commit at once. In a pool, each has a connection of its own. */
+  mostCommitting = 0;
+  #committing = 0;
   readonly #time: VirtualTime;
   readonly #sessions = new Map<string, { isOpen: boolean; running: number }>();
+  /** By row: resolves when the last statement that wants it has ended. */
+  readonly #rowLocks = new Map<string, Promise<unknown>>();
   #weather: Weather = {};
   #changedAtMs = 0;
   #droppedBefore = 0;
@@ -68,6 +75,10 @@ export class LimitedServer {
     this.#droppedBefore = this.dials;
   }
 
+  isRowLocked(row: string): boolean {
+    return this.#rowLocks.has(row);
+  }
+
   async dial(link: Link, { isInOrder }: { readonly isInOrder: boolean }): Promise<ServerConnection> {
     const number = this.dials++;
     await this.#unpaused();
@@ -86,7 +97,7 @@ export class LimitedServer {
     const send = async <T>(statement: Statement<T>): Promise<T> => {
       if (number < this.#droppedBefore) return new Promise(() => undefined);
       session.running++;
-      const reply = await this.#execute(statement);
+      const reply = await this.#withRows(statement);
       session.running--;
       endIfUnused();
 
@@ -109,6 +120,19 @@ export class LimitedServer {
     return this.#weather.roundTripMs ?? 1;
   }
 
+  #withRows<T>(statement: Statement<T>): Promise<T> {
+    const { rows = [] } = statement;
+    if (rows.length === 0) return this.#execute(statement);
+
+    const earlier = rows.flatMap((row) => this.#rowLocks.get(row) ?? []);
+    const running = Promise.all(earlier).then(() => this.#execute(statement));
+    const unlock = (): void =>
+      rows.forEach((row) => this.#rowLocks.get(row) === ended && this.#rowLocks.delete(row));
+    const ended = running.then(unlock, unlock);
+    for (const row of rows) this.#rowLocks.set(row, ended);
+    return running;
+  }
+
   async #execute<T>({ keys, commits, run }: Statement<T>): Promise<T> {
     await this.#unpaused();
     if (keys > 0) {
@@ -118,7 +142,11 @@ export class LimitedServer {
       });
       await this.#backlog;
     }
-    if (commits) await this.#flushed();
+    if (commits) {
+      this.mostCommitting = Math.max(this.mostCommitting, ++this.#committing);
+      await this.#flushed();
+      this.#committing--;
+    }
     return run();
   }
 

@@ -76,16 +76,21 @@ function storeOn(
 
   return {
     ...remote,
-    wakeUps: undefined,
+    wakeUps: kind === "postgres" ? remote.wakeUps : undefined,
     connectivity: pool ?? kept,
     close: () => (pool ?? kept).leave(),
     read: (key, intent) => read(intent.caller, () => remote.read(key, intent)),
-    swap: (key, next, condition) => write(condition.caller, () => remote.swap(key, next, condition)),
+    swap(key, next, condition) {
+      const run = () => remote.swap(key, next, condition);
+      if (kind !== "postgres") return write(condition.caller, run);
+      const statement = { keys: 1, commits: condition.mayBeLost !== true, rows: [key], run };
+      return use((connection) => connection.request(statement), condition.caller);
+    },
     swapMetadata: (text, seen, origin) => write(undefined, () => remote.swapMetadata(text, seen, origin)),
     readJob: (job, intent) => read(intent.caller, () => remote.readJob(job, intent)),
     swapJob: (job, text, seen, until, caller) => write(caller, () => remote.swapJob(job, text, seen, until)),
     fast: hasFastPath
-      ? fastPathOn(remote.fast as FastPath, { name, use, isBatched: pool !== undefined })
+      ? fastPathOn(remote.fast as FastPath, { server, use, isBatched: pool !== undefined })
       : undefined,
     batches:
       connects === "in order"
@@ -112,32 +117,48 @@ function storeOn(
 /** As on PostgreSQL, a release doesn't wait for the disk, and a batch is closed when it has its connection. */
 function fastPathOn(
   remote: FastPath,
-  { name, use, isBatched }: { readonly name: string; readonly use: Use; readonly isBatched: boolean },
+  {
+    server,
+    use,
+    isBatched,
+  }: { readonly server: LimitedServer; readonly use: Use; readonly isBatched: boolean },
 ): FastPath {
   const [ordinary, urgent] = [undefined, RENEWALS].map((batchCaller) =>
     createBatcher<Statement<unknown>, ServerConnection>({
-      backend: name,
+      backend: server.backend.name,
       max: 2 * MAX_KEYS,
       use: (work) => use(work, batchCaller),
       fits: (first, other) => first.commits === other.commits,
       async run(connection, queued) {
         const run = () => Promise.all(queued.map(({ op }) => op.run()));
         const commits = queued.some(({ op }) => op.commits);
+        const rows = queued.flatMap(({ op }) => op.rows ?? []);
         const replies =
-          queued.length === 0 ? [] : await connection.request({ keys: queued.length, commits, run });
+          queued.length === 0 ? [] : await connection.request({ keys: queued.length, commits, rows, run });
         queued.forEach(({ resolve }, i) => resolve(replies[i]));
       },
     }),
   );
-  const send = <T>(commits: boolean, caller: Caller | undefined, run: () => Promise<T>): Promise<T> => {
-    const statement = { keys: 1, commits, run };
+  const send = <T>(
+    commits: boolean,
+    caller: Caller | undefined,
+    run: () => Promise<T>,
+    rows: readonly string[] = [],
+  ): Promise<T> => {
+    const statement = { keys: 1, commits, rows: isBatched ? rows : [], run };
     const batcher = isBatched ? (caller?.isUrgent === true ? urgent : ordinary) : undefined;
     return batcher?.add(statement, caller) ?? use((connection) => connection.request(statement), caller);
   };
 
   return {
-    acquire: (request, metadata, caller) => send(true, caller, () => remote.acquire(request, metadata)),
-    extend: (request, metadata, caller) => send(true, caller, () => remote.extend(request, metadata)),
+    acquire(request, metadata, caller) {
+      const run = () => remote.acquire(request, metadata);
+      if (request.ticket === undefined) return send(true, caller, run);
+      // A ticket needs no flush. If its row is locked, the session takes over.
+      return send(false, caller, async () => (server.isRowLocked(request.key) ? undefined : run()));
+    },
+    extend: (request, metadata, caller) =>
+      send(true, caller, () => remote.extend(request, metadata), [request.key]),
     release: (key, owner) => send(false, undefined, () => remote.release(key, owner)),
   };
 }

@@ -21,12 +21,15 @@ export interface OverloadPlan {
   readonly waitMs: number | undefined;
   /** The TTL of the leases that are held throughout. Undefined for the default. */
   readonly holderTtlMs: number | undefined;
+  readonly maxValidityMs?: number;
   /** How long the hosts get to adapt to the slow servers. */
   readonly adaptMs: number;
   /** How long the servers stay slow after that. */
   readonly slowMs: number;
   /** This many jobs start on the first host when the servers become slow. */
   readonly jobs?: number;
+  /** This many further hosts wait for the first of those leases. */
+  readonly waiters?: number;
   /** The open connections are silently dropped once the hosts have adapted. */
   readonly dropsConnections?: boolean;
 }
@@ -50,6 +53,7 @@ export interface OverloadOutcome {
   readonly jobDelaysMs: readonly number[];
   /** Of the first server. */
   readonly mostConnections: number;
+  readonly mostCommitting: number;
   /** To the first server, while it was slow. */
   readonly dials: number;
 }
@@ -69,11 +73,11 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
   const time = createVirtualTime({ seed: plan.seed, drain: () => new Promise((done) => setImmediate(done)) });
   const servers = plan.servers.map((_, i) => new LimitedServer(time, `server-${i}`));
   const [firstServer] = servers as [LimitedServer];
-  const hosts: Locker[] = [];
-  for (let i = 0; i < plan.hosts; i++) {
+  async function startHost(): Promise<Locker> {
     const system = time.process();
     const host = createLocker({
       backends: servers.map((each) => backendOn(each, plan.store, system)),
+      maxValidityMs: plan.maxValidityMs,
       system,
     });
     host.on("warning", () => undefined);
@@ -81,8 +85,10 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
       host.withLock("warm-up", () => undefined),
       LIMIT,
     );
-    hosts.push(host);
+    return host;
   }
+  const hosts: Locker[] = [];
+  while (hosts.length < plan.hosts) hosts.push(await startHost());
 
   let lostLeases = 0;
   for (let i = 0; i < HOLDERS; i++) {
@@ -91,6 +97,11 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
       return new Promise(() => undefined);
     });
     await time.advance(1_000 * time.random());
+  }
+
+  for (let i = 0; i < (plan.waiters ?? 0); i++) {
+    // A waiter that gets the key shows in the lost leases.
+    void (await startHost()).acquire("held-0", { waitMs: 3_600_000 });
   }
 
   let earlyTimeouts = 0;
@@ -158,6 +169,7 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
     earlyTimeouts,
     jobDelaysMs,
     mostConnections: firstServer.mostConnections,
+    mostCommitting: firstServer.mostCommitting,
     dials,
   };
 }

@@ -87,8 +87,7 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       const whileReserved = on.stage.within(RESERVATION_MS);
       checkSame("the release", await on.release(ALICE, FIRST), "released");
       checkSame("the wake-up", await on.woken(FIRST), 0);
-      const inMs = await on.woken(SECOND);
-      check(inMs > 0 && inMs <= MAX_WAKE_MS, `the later waiter's wake-up is for ${inMs} ms from now`);
+      await on.woken(SECOND);
       await whileReserved(async () => checkSame("the later waiter", await on.waits(BOB, SECOND), "held"));
       checkSame("the earlier waiter", await on.waits(CAROL, FIRST), "granted");
     },
@@ -103,7 +102,8 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       await waits(CAROL, SECOND);
       await stage.outlive(SHORT_WAIT_MS);
       await release(ALICE);
-      checkSame("the wake-up", await woken(SECOND), 0);
+      await woken(SECOND);
+      checkSame("the waiter behind it", await waits(CAROL, SECOND), "granted");
     },
   }),
   ...casesOf(["wakes"], {

@@ -50,6 +50,11 @@ describe.each(DURABLE)("on %s", (store) => {
     },
   );
 
+  test("twenty waiters don't cost the holder its lease while commits take 1.5 s", async () => {
+    const outcome = await run(store, { commitMs: 1_500 }, { waiters: 20, slowMs: 60_000 });
+    expect(outcome).toMatchObject({ failedCalls: 0, lostLeases: 0 });
+  });
+
   test.each([400, 1_500])("a busy host outdoes a plain lock while commits take %i ms", async (commitMs) => {
     const { slowRate, lostLeases } = await run(store, { commitMs }, BUSY);
     expect(slowRate).toBeGreaterThan(2 * plainRate(commitMs));
@@ -94,6 +99,17 @@ describe.each(DURABLE)("on %s", (store) => {
     // When the stall ends, the calls that are waiting stay for their turn.
     expect(longestWaitMs).toBeLessThan(15_000);
   });
+
+  test.runIf(store !== "mongodb").each([
+    ["soon", 10_000],
+    ["late", 45_000],
+  ])(
+    "while commits stall, a host whose renewal is due %s keeps two connections",
+    async (_when, holderTtlMs) => {
+      const changes = { holderTtlMs, maxValidityMs: 60_000, slowMs: 60_000 };
+      expect((await run(store, { commitMs: Infinity }, changes)).mostCommitting).toBe(2);
+    },
+  );
 
   test("a connection that is dropped while commits are slow is replaced before it costs a lease", async () => {
     const outcome = await run(store, { commitMs: 1_500 }, { dropsConnections: true, holderTtlMs: undefined });

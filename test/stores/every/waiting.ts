@@ -113,8 +113,8 @@ export function itHandsOver(store: StoreOfKind): void {
     figure(`${kind}: tickets that met a release`, `${stood} of ${RACES} held`);
   });
 
-  // Redis sends a wake-up only once. If its connection is down, the waiter polls somewhat later.
-  test.skipIf(kind === "redis")(
+  // If the connection to Redis or etcd breaks, the waiter polls somewhat later.
+  test.skipIf(kind === "redis" || kind === "etcd")(
     "a waiter whose connection breaks is woken on a new one",
     async ({ place, lockerOn, after }) => {
       const proxy = await startTcpProxy({ targetPort: place.port });
@@ -181,6 +181,10 @@ function observed(backend: Backend): Observed {
           }),
           ...(wakeUps && {
             wakeUps: changed(wakeUps, {
+              async joined(ticket) {
+                await wakeUps.joined?.(ticket);
+                if (wakeUps.keepsTickets === true) tickets.add(ticket.id);
+              },
               watch: (listener) =>
                 wakeUps.watch((ticket, inMs) => {
                   calls++;

@@ -20,7 +20,7 @@ const newest: Store = {
   // It shows no clock.
   clampsProposals: false,
   atOnce: 24,
-  lists: ["conformance", "faults", "recipes", "example", "deployment"],
+  lists: ["conformance", "faults", "waiting", "recipes", "example", "deployment"],
   connect({ host, port, place, connectTimeoutMs }, after) {
     const client = new Etcd3({ hosts: `http://${host}:${port}`, dialTimeout: connectTimeoutMs ?? 0 });
     after(() => client.close());

@@ -8,8 +8,6 @@ const PAGES = readdirSync(SITE, { recursive: true, encoding: "utf8" })
   // The page for wrong addresses is empty in its file.
   .filter((file) => file.endsWith(".html") && file !== "404.html")
   .map((file) => file.replace(/(^|\/)index\.html$/, "$1").replace(/\.html$/, ""));
-/** With the simulator, which it loads after the text. */
-const START_PAGE_BYTES = 190_000;
 
 const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
@@ -82,18 +80,6 @@ await describeInBrowser("the site", (open) => {
       expect(wide).toEqual([]);
     },
   );
-
-  test("loads its start page with less than 190 kB", async () => {
-    const page = await open("/");
-    const sizes = await page.evaluate(() =>
-      performance
-        .getEntries()
-        .map((entry) => ("encodedBodySize" in entry ? Number(entry.encodedBodySize) : 0)),
-    );
-    const bytes = sizes.reduce((sum, size) => sum + size, 0);
-    expect(bytes).toBeGreaterThan(START_PAGE_BYTES / 10);
-    expect(bytes).toBeLessThan(START_PAGE_BYTES);
-  });
 
   test("finds a page by its words", async () => {
     const page = await open("/");

@@ -89,7 +89,7 @@ it("overlapping calls stop passing on a refusal from before an outage", async ()
 
   const [before] = await callFor(1_000);
   loseQuorum(waiter);
-  await callFor(2_500);
+  void (await callFor(2_500));
   const during = await stage.wait(Promise.all(await callFor(1_000)));
   expect([await before, ...new Set(during)]).toEqual(["LOCK_HELD", "NO_QUORUM"]);
 });

@@ -11,9 +11,9 @@ import { processSystem } from "../../../../src/locker/time/system.js";
 import { instant } from "../../../../src/protocol/time.js";
 import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
-import { ANY_DEPLOYMENT, drain } from "../stage.js";
+import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
 
-const LINK = { wakes: true, watch: () => () => undefined } as unknown as Endpoint;
+const LINK = { wakes: true, suspectInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
 const NOBODY = { interrupted: () => false, listen: () => () => undefined };
 const TICKETS = 12;
 
@@ -105,4 +105,22 @@ describe("a sleep in the queue", () => {
     await time.until(wait?.sleep(1_000, NOBODY, () => false) ?? Promise.reject(), { limitMs: 2_000 });
     expect(time.trueMs()).toBeLessThan(150);
   });
+});
+
+it("a waiter in a mixed quorum still relies on wake-ups while one of the two backends that send them is down", async () => {
+  const stage = createStage({ polled: [2] });
+  const [holder, waiter] = [await startedClient(stage), await startedClient(stage)];
+  for (const { links } of [holder, waiter]) links[0]?.kill();
+  const hold = (): Promise<void> => stage.time.sleep(900);
+  const wait = async (): Promise<void> => {
+    void holder.locker.withLock("k", hold);
+    await stage.time.advance(10);
+    await stage.wait(waiter.locker.withLock("k", () => undefined));
+  };
+
+  // The first wake-up shows that they work.
+  await wait();
+  const before = waiter.links[2]?.calls.acquire ?? 0;
+  await wait();
+  expect((waiter.links[2]?.calls.acquire ?? 0) - before).toBeLessThanOrEqual(4);
 });

@@ -1,0 +1,48 @@
+/** The etcd lease that all tickets of a session share. It is kept alive while they wait, which costs no disk write. */
+import type { Leases } from "./leases.js";
+
+/** How long the tickets of a dead process stay. Other waiters skip them sooner; see `wait-queue.ts`. */
+export const TICKET_LEASE_MS = 8_000;
+const RENEW_AFTER_MS = TICKET_LEASE_MS / 2;
+/** An older lease may expire before a renewal arrives. */
+const REPLACE_AFTER_MS = TICKET_LEASE_MS - 1_000;
+
+export class TicketLease {
+  readonly #leases;
+  #current: { readonly id: Promise<string>; renewedAtMs: number } | undefined;
+
+  constructor(leases: Pick<Leases, "grant" | "keepAlive">) {
+    this.#leases = leases;
+  }
+
+  /** The lease for a new ticket. */
+  id(): Promise<string> {
+    if (this.#current === undefined || this.#ageMs() > REPLACE_AFTER_MS) {
+      const lease = { id: this.#leases.grant(TICKET_LEASE_MS), renewedAtMs: performance.now() };
+      this.#current = lease;
+      // The caller gets the error.
+      lease.id.catch(() => this.#current === lease && this.discard());
+    }
+    return this.#current.id;
+  }
+
+  /** Call this regularly while a ticket is stored. */
+  keepAlive(): void {
+    const lease = this.#current;
+    if (lease === undefined || this.#ageMs() < RENEW_AFTER_MS) return;
+    if (this.#ageMs() > REPLACE_AFTER_MS) return this.discard();
+
+    lease.renewedAtMs = performance.now();
+    // If the lease expires, each waiter finds its ticket missing and writes it again, in the same place.
+    lease.id.then((id) => this.#leases.keepAlive(id)).catch(() => undefined);
+  }
+
+  /** Call this when the server no longer has the lease. */
+  discard(): void {
+    this.#current = undefined;
+  }
+
+  #ageMs(): number {
+    return performance.now() - (this.#current?.renewedAtMs ?? 0);
+  }
+}
