@@ -14,7 +14,10 @@ export interface ScheduleOptions extends RunOptions, Pick<AcquireOptions, "ttlMs
    * expressions that would mean something else here are rejected. Requires the croner package.
    */
   readonly cron: string;
-  /** An IANA time zone such as "Europe/Berlin". Default: "UTC", regardless of the host's time zone. */
+  /**
+   * An IANA time zone such as "Europe/Berlin". Default: "UTC", regardless of the host's time zone. To get the day or
+   * month of a run, format its `scheduledAt` in this zone. In UTC, it may fall on another day.
+   */
   readonly timeZone?: string | undefined;
   /**
    * How long after its scheduled time a run may still start, in milliseconds, provided that the next run is not yet

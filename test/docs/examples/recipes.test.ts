@@ -32,6 +32,7 @@ beforeAll(async () => {
     "queue.mts": recipe("Queue workers", "docs/shutting-down.md"),
     "order.mts": recipe("Release a lock in another process", "docs/working-with-locks.md"),
     "next.mts": recipe("Next.js"),
+    "day.mts": recipe("The day or month of a run", "docs/scheduled-jobs.md"),
     "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
   };
   for (const [file, code] of Object.entries(files)) await project.write(file, code);
@@ -163,6 +164,17 @@ test("Next.js keeps its locker across reloads, but not a failure to open it", as
     console.log(code, String((await first.getLocker()) === (await reloaded.getLocker())));
   `);
   expect(printed).toBe("INVALID_CONFIG true\n");
+});
+
+test("a daily job names each day once, also when daylight saving time begins", async () => {
+  const printed = await runModule(`
+    import { scheduleReport } from "./day.mjs";
+
+    let run;
+    scheduleReport({ schedule: (name, options, job) => (run = job) }, console.log);
+    for (const midnight of ["2027-03-28T00:00Z", "2027-03-28T23:00Z"]) run({ scheduledAt: new Date(midnight) });
+  `);
+  expect(printed).toBe("2027-03-28\n2027-03-29\n");
 });
 
 test("an incremental job exports a row that is timestamped before a run, but committed after it", async () => {
