@@ -19,7 +19,7 @@ const DEADLINE_MS = 30_000;
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql"]);
+  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql", "croner"]);
   const deposit = recipe("Lock around a transaction");
   const files = {
     "deposit.mts": deposit,
@@ -164,6 +164,27 @@ test("Next.js keeps its locker across reloads, but not a failure to open it", as
     console.log(code, String((await first.getLocker()) === (await reloaded.getLocker())));
   `);
   expect(printed).toBe("INVALID_CONFIG true\n");
+});
+
+test("a reload replaces a scheduled job, even after a typo, or while another reload is under way", async () => {
+  const printed = await runModule(`
+    process.env.QUORUM_LOCK_BACKENDS = "memory:";
+    const modules = await Promise.all([0, 1, 2, 3].map((version) => import("./next.mjs?" + version)));
+    const ran = [];
+    const load = (version, cron = "* * * * * *") =>
+      modules[version].schedule("digest", { cron }, () => {
+        ran.push(version);
+        if (ran.length < 2) return;
+        console.log(ran.join());
+        process.exit();
+      });
+
+    const first = await load(0, "0 3 * * *");
+    const { code } = await load(1, "typo").catch((error) => error);
+    const [second] = await Promise.all([load(2, "0 3 * * *"), load(3)]);
+    console.log(code, String(first.nextRunAt), String(second.nextRunAt));
+  `);
+  expect(printed).toBe("INVALID_OPTION undefined undefined\n3,3\n");
 });
 
 test("a daily job names each day once, also when daylight saving time begins", async () => {
