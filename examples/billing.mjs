@@ -13,51 +13,81 @@ const pool = new pg.Pool({
   connectionString: process.env.DATABASE_URL,
   connectionTimeoutMillis: 10_000,
   query_timeout: 30_000,
-  // Without this, a host that freezes inside a transaction would block the host that takes over.
-  idle_in_transaction_session_timeout: 10_000,
 });
 // Without these two lines, a broken connection crashes the process.
 pool.on("error", console.error);
 pool.on("connect", (client) => client.on("error", console.error));
 
+const schedule = {
+  cron: "0 3 1 * *", // on the first of each month, at 03:00; to bill more often, change periodOf too
+  timeZone: "UTC", // also decides which month a run bills
+  catchUpMs: 7 * 86_400_000, // if no host is up then, start up to a week late
+  retries: 72,
+  retryDelayMs: 600_000, // outlast an outage of 12 hours
+};
 const locker = await openLocker();
-await locker.schedule(
-  "billing",
-  {
-    cron: "0 3 1 * *", // on the first of each month, at 03:00 UTC
-    catchUpMs: 7 * 86_400_000, // if no host is up then, start up to a week late
-    retries: 72,
-    retryDelayMs: 600_000, // outlast an outage of 12 hours
-  },
-  billEveryone,
-);
+await locker.schedule("billing", schedule, billEveryone);
 
 for (const signal of ["SIGINT", "SIGTERM"]) {
   process.once(signal, () => locker.close({ drainMs: 20_000 }).finally(() => process.exit()));
 }
 
-async function billEveryone({ scheduledAt, lease, signal }) {
-  // Such as "2027-01". Unlike the current time, scheduledAt is the same in every attempt and on every host.
-  const period = scheduledAt.toISOString().slice(0, 7);
+/** @param {import("quorum-lock").ScheduledRun} run */
+async function billEveryone({ scheduledAt, attempt, lease, signal }) {
+  // Unlike the current time, scheduledAt is the same in every attempt and on every host.
+  const period = periodOf(scheduledAt);
+  const unbilled = await findUnbilled(period);
 
-  // The invoices record the progress, so a retry resumes where the last attempt stopped.
-  const { rows: unbilled } = await pool.query(
-    `SELECT id, cents FROM customers
-     WHERE NOT EXISTS (SELECT FROM invoices WHERE customer = id AND period = $1) ORDER BY id`,
-    [period],
-  );
+  // A failed request may still have charged its customer. So when several new customers fail in a row, assume an
+  // outage, and leave the rest untouched. The limit grows slowly, from 4 to 10, in case only those customers fail.
+  const maxFailuresInARow = 4 + Math.floor(Math.log2(attempt));
+  let failuresInARow = unbilled.filter((customer) => customer.failed_since_last_success).length;
 
   const errors = [];
   for (const customer of unbilled) {
-    // The lock is lost. The attempt is recorded as interrupted, and is retried.
-    if (signal.aborted) return;
+    // The host is shutting down, or has lost the lock. Throw, because a return would claim that the work is done.
+    signal.throwIfAborted();
+    if (customer.is_new && failuresInARow >= maxFailuresInARow)
+      throw new AggregateError(errors, `stopped early, after ${errors.length} of ${unbilled.length} failed`);
+
     try {
       await bill(lease, customer, period);
+      failuresInARow = 0;
     } catch (error) {
       errors.push(new Error(`customer ${customer.id}`, { cause: error }));
+      if (customer.is_new) failuresInARow++;
     }
   }
   if (errors.length > 0) throw new AggregateError(errors, `${errors.length} of ${unbilled.length} failed`);
+}
+
+/** Such as "2027-01", in the schedule's time zone. In UTC, midnight on 1 April in London is still in March. */
+function periodOf(time) {
+  const part = (options) => time.toLocaleString("en-US", { timeZone: schedule.timeZone, ...options });
+  return `${part({ year: "numeric" })}-${part({ month: "2-digit" })}`;
+}
+
+/**
+ * The invoices record the progress, so a retry resumes where the last attempt stopped. Customers who were tried
+ * before come first. The others are shuffled, so that a batch of bad records doesn't look like an outage.
+ */
+async function findUnbilled(period) {
+  // Qualify every column. In a subquery, a bare `id` would mean the invoice's id as soon as invoices have one.
+  const { rows } = await pool.query(
+    `WITH last_success AS (
+       SELECT max(a.at) AS at FROM charge_attempts a
+       JOIN invoices i ON i.customer = a.customer AND i.period = a.period
+       WHERE a.period = $1
+     )
+     SELECT c.id, c.cents, a.at IS NULL AS is_new,
+       a.at > greatest(last_success.at, now() - interval '23 hours') AS failed_since_last_success
+     FROM last_success, customers c
+     LEFT JOIN charge_attempts a ON a.customer = c.id AND a.period = $1
+     WHERE NOT EXISTS (SELECT FROM invoices i WHERE i.customer = c.id AND i.period = $1)
+     ORDER BY a.at NULLS LAST, md5(c.id::text)`,
+    [period],
+  );
+  return rows;
 }
 
 async function bill(lease, { id, cents }, period) {
@@ -66,12 +96,13 @@ async function bill(lease, { id, cents }, period) {
     lease,
     `INSERT INTO charge_attempts AS a (customer, period, cents) VALUES ($1, $2, $3)
      ON CONFLICT (customer, period) DO UPDATE SET cents = a.cents
-     RETURNING cents, at < now() - interval '23 hours' AS is_too_old`,
+     RETURNING a.cents, a.at < now() - interval '23 hours' AS is_too_old`,
     [id, period, cents],
   );
   if (first.is_too_old)
     throw new Error("its idempotency key may have expired, so look up the charge by hand");
 
+  lease.assertHeld(); // the guard protects the database, but can't stop a request to the provider
   const chargeId = await charge(id, first.cents, period);
   await guarded(
     lease,
@@ -87,6 +118,7 @@ async function charge(id, cents, period) {
     // If a host dies after the charge, the retry sends the same key, and gets the same charge back.
     headers: { "idempotency-key": `billing:${period}:${id}`, "content-type": "application/json" },
     body: JSON.stringify({ customer: id, cents }),
+    // Not the run's signal: a shutdown should wait for this charge and its invoice.
     signal: AbortSignal.timeout(30_000),
   });
   const body = await response.text();
@@ -100,7 +132,8 @@ async function charge(id, cents, period) {
 async function guarded(lease, sql, values) {
   const tx = await pool.connect();
   try {
-    await tx.query("BEGIN");
+    // Without the timeout, a host that freezes inside the transaction would block the host that takes over.
+    await tx.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10s'");
     await guardPostgres(tx, lease);
     const { rows } = await tx.query(sql, values);
     await tx.query("COMMIT");

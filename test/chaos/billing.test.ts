@@ -207,7 +207,7 @@ await describeWithServer("postgres", "the billing example", () => {
     const run = await operator.admin.requestRun("billing");
 
     expect(run.reason).toMatch(
-      /^2 of 200 failed: customer c002: .*; customer c007: its idempotency key may have expired/,
+      /^2 of 200 failed: customer c007: its idempotency key may have expired.*; customer c002: /,
     );
     expect(await query("SELECT customer FROM invoices")).toHaveLength(CUSTOMERS - 2);
     expect([...provider.charges.values()].map(({ customer }) => customer)).not.toContain("c007");

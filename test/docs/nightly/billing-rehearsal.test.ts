@@ -1,0 +1,54 @@
+/** The rehearsal in `docs/a-job-that-must-happen.md`, as it stands. A host takes up to 15 seconds to notice the request. */
+import { once } from "node:events";
+import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import pg from "pg";
+import { expect, onTestFinished, test } from "vitest";
+import { describeWithAllServers } from "../../tools/servers/needs.ts";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
+import { startPostgres } from "../../tools/servers/start-sql.ts";
+import { install, root } from "../package/installed.ts";
+
+const PAGE = readFileSync(join(root, "docs/a-job-that-must-happen.md"), "utf8");
+
+function block(language: string): string {
+  const [, code] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(PAGE) ?? [];
+  return code ?? expect.fail(`the page has no block of ${language}`);
+}
+
+await describeWithAllServers(["postgres", "pgbouncer"], "a rehearsal of the billing example", () => {
+  test("bills the test customers, with the locks and the tables behind PgBouncer", async () => {
+    const server = await startPostgres();
+    onTestFinished(() => server.stop());
+    const pooler = await startPgbouncer(server.port, { poolSize: 20 });
+    onTestFinished(() => pooler.stop());
+    const database = new pg.Pool({ connectionString: server.url });
+    onTestFinished(() => database.end());
+    await database.query(`${block("sql")} INSERT INTO customers VALUES ('alice', 900), ('bob', 900)`);
+
+    const sandbox = createServer((_, response) => response.end('{"id":"charge"}'));
+    await once(sandbox.listen(0, "127.0.0.1"), "listening");
+    onTestFinished(() => sandbox.close().closeAllConnections());
+
+    const project = await install(["pg", "croner"]);
+    onTestFinished(() => project.remove());
+    await project.write("billing.mjs", block("js"));
+    mkdirSync(join(project.dir, "node_modules/.bin"), { recursive: true });
+    symlinkSync(join(root, "dist/bin/main.js"), join(project.dir, "node_modules/.bin/quorum-lock"));
+
+    const script = block("sh")
+      .replace("postgres://localhost/rehearsal", pooler.url)
+      .replace(
+        "https://sandbox.payments.example",
+        `http://127.0.0.1:${(sandbox.address() as AddressInfo).port}`,
+      );
+    await project.run("sh", ["-ec", `trap 'kill $! 2>/dev/null || true' EXIT\n${script}`]);
+
+    expect((await database.query("SELECT customer, charge FROM invoices ORDER BY customer")).rows).toEqual([
+      { customer: "alice", charge: "charge" },
+      { customer: "bob", charge: "charge" },
+    ]);
+  }, 120_000);
+});
