@@ -11,12 +11,7 @@ import pg from "pg";
 import { openLocker } from "quorum-lock/config";
 import { guardPostgres, postgresMarksSchema } from "quorum-lock/guard/postgres";
 
-const database = new pg.Pool({
-  connectionString: process.env.DATABASE_URL,
-  // If this host freezes mid-transaction, the server aborts the transaction. Otherwise it would block the next
-  // holder.
-  idle_in_transaction_session_timeout: 10_000,
-});
+const database = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 // Without these listeners, a broken connection would crash the process.
 database.on("error", console.error);
 database.on("connect", (client) => client.on("error", console.error));
@@ -33,7 +28,8 @@ async function pay(invoice, cents) {
   return await locker.withLock(`invoice:${invoice}`, async (lease) => {
     const connection = await database.connect();
     try {
-      await connection.query("BEGIN");
+      // Without the timeout, a host that freezes inside the transaction would block the next holder.
+      await connection.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10s'");
       await guardPostgres(connection, lease); // before any read or write
       const { rowCount } = await connection.query("SELECT FROM payments WHERE invoice = $1", [invoice]);
       if (rowCount === 0) await connection.query("INSERT INTO payments VALUES ($1, $2)", [invoice, cents]);

@@ -13,11 +13,7 @@ import { guardPostgres } from "quorum-lock/guard/postgres";
 const account = process.argv[2];
 const amount = Number(process.argv[3]);
 
-// Without the timeout, a worker that freezes inside a transaction would block the next holder.
-const database = new pg.Client({
-  connectionString: process.env.DATABASE_URL,
-  idle_in_transaction_session_timeout: 10_000,
-});
+const database = new pg.Client({ connectionString: process.env.DATABASE_URL });
 await database.connect();
 const locker = await openLocker();
 
@@ -46,7 +42,8 @@ async function pay(lease) {
 
 /** Throws STALE_TOKEN, and changes nothing, if a newer holder has used the database. */
 async function guardedQuery(lease, sql, values) {
-  await database.query("BEGIN");
+  // Without the timeout, a worker that freezes inside the transaction would block the next holder.
+  await database.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10s'");
   try {
     await guardPostgres(database, lease);
     const result = await database.query(sql, values);

@@ -1,0 +1,131 @@
+/**
+ * The examples that use pg, behind a PgBouncer with its default settings, which rejects unknown startup parameters.
+ * `billing.test.ts` does the same for the billing example.
+ */
+import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import pg from "pg";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+import { postgresMarksSchema } from "../../../src/guard/postgres.ts";
+import { describeWithAllServers } from "../../tools/servers/needs.ts";
+import type { RunningServer } from "../../tools/servers/running-server.ts";
+import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.ts";
+import { startPostgres } from "../../tools/servers/start-sql.ts";
+import { docsPages, install, root, type Installed } from "../package/installed.ts";
+
+const read = (file: string): string => readFileSync(join(root, file), "utf8");
+
+/** Records the timeout under which each transaction passes the guard. */
+const TABLES = `
+  DROP SCHEMA public CASCADE; CREATE SCHEMA public; ${postgresMarksSchema()}
+  CREATE TABLE accounts AS SELECT '7' AS id, '7' AS key, 100 AS balance;
+  CREATE TABLE orders AS SELECT 42 AS id, 'new' AS state;
+  CREATE TABLE timeouts (timeout text);
+  CREATE FUNCTION record_timeout() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    INSERT INTO timeouts VALUES (current_setting('idle_in_transaction_session_timeout'));
+    RETURN NULL;
+  END $$;
+  CREATE TRIGGER record AFTER INSERT OR UPDATE ON quorum_lock_marks EXECUTE FUNCTION record_timeout()`;
+
+/** For the examples that only export a function. */
+const calling = (call: string): string => `
+  import * as driver from "pg";
+  import * as config from "quorum-lock/config";
+  const ownPool = new driver.default.Pool({ connectionString: process.env.DATABASE_URL });
+  const ownLocker = await config.openLocker();
+  const lease = { key: "7", token: 1 };
+  ${call};
+  process.exit();`;
+
+const GUARDED = {
+  "examples/payment-service.mjs": read("examples/payment-service.mjs"),
+  "examples/payment-worker.mjs": read("examples/payment-worker.mjs"),
+  "the steps in docs/fencing-recipes.md": blockWith("function deposit(id", read("docs/fencing-recipes.md")),
+  "the recipe for pg in docs/fencing-recipes.md":
+    blockWith('import type { Pool } from "pg"', read("docs/fencing-recipes.md")) +
+    calling("await setBalance(ownPool, lease, 1)"),
+  "the detached lock in docs/working-with-locks.md":
+    blockWith("function ship(", read("docs/working-with-locks.md")) +
+    calling("await submit(ownLocker, async (message) => ship(ownLocker, await ownPool.connect(), message))"),
+  "the docstring of guardPostgres":
+    blockWith("function setBalance(", read("src/guard/postgres.ts").replaceAll(/^ \* ?/gm, "")) +
+    calling("await setBalance(await ownPool.connect(), lease, 1)"),
+};
+
+const UNGUARDED = {
+  "the webhook in docs/recipes.md": {
+    tables: blockWith("CREATE TABLE done", read("docs/recipes.md")),
+    code:
+      blockWith("function once<T>", read("docs/recipes.md")) +
+      calling(
+        `console.log((await pay({ id: "1", cents: 1 })).receipt.length === 36 ? "done" : "no receipt")`,
+      ),
+  },
+  "examples/lease-table.mjs": {
+    tables: /CREATE TABLE .*/.exec(read("examples/lease-table.mjs"))?.[0] ?? "the example has no table",
+    code:
+      read("examples/lease-table.mjs") +
+      calling(`await tryWithLease(ownPool, "7", 30_000, () => console.log("done"))`),
+  },
+};
+
+test("no example gives pg a setting that it would send as a startup parameter", () => {
+  const examples = readdirSync(join(root, "examples")).map((file) => `examples/${file}`);
+  const startupParameter = /\b(idle_in_transaction_session|statement|lock)_timeout:|\boptions(: *["'`]|=)-c/;
+  const files = ["README.md", "SKILL.md", ...docsPages(), ...examples];
+  expect(files.filter((file) => startupParameter.test(read(file)))).toEqual([]);
+});
+
+await describeWithAllServers(["postgres", "pgbouncer"], "behind PgBouncer", () => {
+  let server: RunningServer;
+  let pooler: RunningPooler;
+  let database: pg.Pool;
+  let project: Installed;
+  beforeAll(async () => {
+    server = await startPostgres();
+    pooler = await startPgbouncer(server.port, { poolSize: 20 });
+    database = new pg.Pool({ connectionString: server.url });
+    project = await install(["pg"]);
+
+    const unguarded = Object.values(UNGUARDED).map(({ code }) => code);
+    const sources = [...Object.values(GUARDED), ...unguarded];
+    await Promise.all(sources.map((code, i) => project.write(`${i}.mts`, code)));
+    const files = sources.map((_, i) => `${i}.mts`);
+    await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", ...files]);
+  });
+  beforeEach(async () => void (await database.query(TABLES)));
+  afterAll(async () => {
+    await database?.end();
+    await pooler?.stop();
+    await server?.stop();
+    await project?.remove();
+  });
+
+  function run(name: string, env: NodeJS.ProcessEnv = {}): Promise<string> {
+    const file = `${[...Object.keys(GUARDED), ...Object.keys(UNGUARDED)].indexOf(name)}.mjs`;
+    const urls = { DATABASE_URL: pooler.url, QUORUM_LOCK_BACKENDS: pooler.url };
+    return project.run(process.execPath, [file, "7", "10"], { ...urls, ...env });
+  }
+
+  test.each(Object.keys(GUARDED))("%s commits, and limits how long it can block others", async (name) => {
+    const approval = createServer((_, response) => response.end());
+    await once(approval.listen(0, "127.0.0.1"), "listening");
+    onTestFinished(() => approval.close().closeAllConnections());
+
+    await run(name, { APPROVAL_URL: `http://127.0.0.1:${(approval.address() as AddressInfo).port}` });
+    expect((await database.query("SELECT DISTINCT * FROM timeouts")).rows).toEqual([{ timeout: "10s" }]);
+  });
+
+  test.each(Object.entries(UNGUARDED))("%s runs", async (name, { tables }) => {
+    await database.query(tables);
+    expect(await run(name)).toBe("done\n");
+  });
+});
+
+function blockWith(text: string, page: string): string {
+  const blocks = [...page.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code = ""]) => code);
+  return blocks.find((code) => code.includes(text)) ?? expect.fail(`no block contains ${text}`);
+}
