@@ -19,7 +19,7 @@ const DEADLINE_MS = 30_000;
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql"]);
+  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql", "croner"]);
   const deposit = recipe("Lock around a transaction");
   const files = {
     "deposit.mts": deposit,
@@ -32,6 +32,7 @@ beforeAll(async () => {
     "queue.mts": recipe("Queue workers", "docs/shutting-down.md"),
     "order.mts": recipe("Release a lock in another process", "docs/working-with-locks.md"),
     "next.mts": recipe("Next.js"),
+    "day.mts": recipe("The day or month of a run", "docs/scheduled-jobs.md"),
     "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
   };
   for (const [file, code] of Object.entries(files)) await project.write(file, code);
@@ -163,6 +164,38 @@ test("Next.js keeps its locker across reloads, but not a failure to open it", as
     console.log(code, String((await first.getLocker()) === (await reloaded.getLocker())));
   `);
   expect(printed).toBe("INVALID_CONFIG true\n");
+});
+
+test("a reload replaces a scheduled job, even after a typo, or while another reload is under way", async () => {
+  const printed = await runModule(`
+    process.env.QUORUM_LOCK_BACKENDS = "memory:";
+    const modules = await Promise.all([0, 1, 2, 3].map((version) => import("./next.mjs?" + version)));
+    const ran = [];
+    const load = (version, cron = "* * * * * *") =>
+      modules[version].schedule("digest", { cron }, () => {
+        ran.push(version);
+        if (ran.length < 2) return;
+        console.log(ran.join());
+        process.exit();
+      });
+
+    const first = await load(0, "0 3 * * *");
+    const { code } = await load(1, "typo").catch((error) => error);
+    const [second] = await Promise.all([load(2, "0 3 * * *"), load(3)]);
+    console.log(code, String(first.nextRunAt), String(second.nextRunAt));
+  `);
+  expect(printed).toBe("INVALID_OPTION undefined undefined\n3,3\n");
+});
+
+test("a daily job names each day once, also when daylight saving time begins", async () => {
+  const printed = await runModule(`
+    import { scheduleReport } from "./day.mjs";
+
+    let run;
+    scheduleReport({ schedule: (name, options, job) => (run = job) }, console.log);
+    for (const midnight of ["2027-03-28T00:00Z", "2027-03-28T23:00Z"]) run({ scheduledAt: new Date(midnight) });
+  `);
+  expect(printed).toBe("2027-03-28\n2027-03-29\n");
 });
 
 test("an incremental job exports a row that is timestamped before a run, but committed after it", async () => {
