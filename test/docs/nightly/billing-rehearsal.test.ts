@@ -39,7 +39,7 @@ await describeWithAllServers(["postgres", "pgbouncer"], "a rehearsal of the bill
     symlinkSync(join(root, "dist/bin/main.js"), join(project.dir, "node_modules/.bin/quorum-lock"));
 
     const script = block("sh")
-      .replace("postgres://localhost/rehearsal", pooler.url)
+      .replaceAll("postgres://localhost/rehearsal", pooler.url)
       .replace(
         "https://sandbox.payments.example",
         `http://127.0.0.1:${(sandbox.address() as AddressInfo).port}`,
