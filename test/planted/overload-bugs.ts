@@ -399,13 +399,13 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     file: "src/backends/connection/dialer",
     find: "&& isAlone &&",
     put: "&&",
-    needs: [WEATHER, "while commits stall"],
+    needs: ["test/unit/backends/connection/pool.test.ts", "has stalled too"],
   },
   "an abandoned connection counts as the spare one": {
     file: POOL,
     find: "hasLeftOneBehind ? 0 : 1",
     put: "hasLeftOneBehind ? 1 : 1",
-    needs: [WEATHER, "while commits stall"],
+    needs: ["test/unit/backends/connection/pool.test.ts", "counts as the spare one"],
   },
   "patience follows slow replies": {
     file: LATENCY,

@@ -21,7 +21,6 @@ export interface OverloadPlan {
   readonly waitMs: number | undefined;
   /** The TTL of the leases that are held throughout. Undefined for the default. */
   readonly holderTtlMs: number | undefined;
-  readonly maxValidityMs?: number;
   /** How long the hosts get to adapt to the slow servers. */
   readonly adaptMs: number;
   /** How long the servers stay slow after that. */
@@ -77,7 +76,6 @@ export async function runOverloadWorld(plan: OverloadPlan): Promise<OverloadOutc
     const system = time.process();
     const host = createLocker({
       backends: servers.map((each) => backendOn(each, plan.store, system)),
-      maxValidityMs: plan.maxValidityMs,
       system,
     });
     host.on("warning", () => undefined);

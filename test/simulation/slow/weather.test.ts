@@ -100,16 +100,9 @@ describe.each(DURABLE)("on %s", (store) => {
     expect(longestWaitMs).toBeLessThan(15_000);
   });
 
-  test.runIf(store !== "mongodb").each([
-    ["soon", 10_000],
-    ["late", 45_000],
-  ])(
-    "while commits stall, a host whose renewal is due %s keeps two connections",
-    async (_when, holderTtlMs) => {
-      const changes = { holderTtlMs, maxValidityMs: 60_000, slowMs: 60_000 };
-      expect((await run(store, { commitMs: Infinity }, changes)).mostCommitting).toBe(2);
-    },
-  );
+  test.runIf(store !== "mongodb")("while commits stall, a host occupies two connections", async () => {
+    expect((await run(store, { commitMs: Infinity }, { slowMs: 60_000 })).mostCommitting).toBe(2);
+  });
 
   test("a connection that is dropped while commits are slow is replaced before it costs a lease", async () => {
     const outcome = await run(store, { commitMs: 1_500 }, { dropsConnections: true, holderTtlMs: undefined });
