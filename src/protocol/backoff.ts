@@ -31,7 +31,7 @@ export interface WaitState {
  */
 export const MAX_WAKEABLE_MS = 1_250;
 /** The longest delay of a waiter that can't be woken, and so the longest that a released key goes unnoticed. */
-const SLOWEST_POLL_MS = 980;
+export const SLOWEST_POLL_MS = 980;
 const MIN_COURTESY_PAUSE_MS = 50;
 /** What the pauses cost a host that locks a key in a loop. */
 const COURTESY_FRACTION = 1 / 20;

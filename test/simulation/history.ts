@@ -193,7 +193,14 @@ export type QueueRecord = {
     }
   | { readonly kind: "left"; readonly key: string; readonly who: string }
   /** A client created a lock by swapping the record. An extension leaves its ticket in the queue. */
-  | { readonly kind: "created"; readonly key: string; readonly who: string; readonly stands: boolean }
+  | {
+      readonly kind: "created";
+      readonly key: string;
+      readonly who: string;
+      readonly stands: boolean;
+      /** By its holder's extension. */
+      readonly isRestored: boolean;
+    }
   | { readonly kind: "called"; readonly who: string; readonly inMs: number }
 );
 

@@ -66,6 +66,7 @@ export function createQueueLog(kernel: Kernel): QueueLog {
   /** By locker and ticket. */
   const waiters = new Map<string, Waiter>();
   /** The waiter of an attempt. */
+  const winners = new Set<string>();
   const byOwner = new Map<string, string>();
   const all: WaiterRecord[] = [];
   const readAtMs = new WeakMap<Condition<unknown>["seen"], number>();
@@ -139,7 +140,16 @@ export function createQueueLog(kernel: Kernel): QueueLog {
       else {
         const id = byOwner.get(owner)?.split(" ").at(-1);
         const stands = next.queue?.waiting.some((each) => isOwn(each) && idOf(each.id) === id) === true;
-        records.push({ atMs, event, incarnation, kind: "created", key, who: whoOf(id), stands });
+        records.push({
+          atMs,
+          event,
+          incarnation,
+          kind: "created",
+          key,
+          who: whoOf(id),
+          stands,
+          isRestored: winners.has(owner),
+        });
       }
     } else if (joined !== undefined) {
       const { id, since, until } = joined;
@@ -161,6 +171,7 @@ export function createQueueLog(kernel: Kernel): QueueLog {
     },
 
     won(owner: string): void {
+      winners.add(owner);
       const name = byOwner.get(owner);
       const waiter = name === undefined ? undefined : waiters.get(name);
       if (name !== undefined && waiter !== undefined) gone(name, waiter.process.atMs());

@@ -77,12 +77,15 @@ interface Waiter {
 }
 
 const SINCE_DIGITS = 20;
-/** Each ticket ahead prolongs a reservation, so that the first live waiter takes over. This limits how long dead ones can. */
-const MAX_RESERVATIONS = 15;
-/** A refusal doesn't wait longer for its ticket to be stored. On a slow disk, the call would report a timeout instead. */
-const MAX_JOIN_MS = 500;
-/** Bounds the size of `#freeSince`. */
-const MAX_FREE_KEYS = 1_024;
+/**
+ * How long the others wait for the first waiter. It needs its wake-up, a read and a write, so this is enough for round trips
+ * of 200 ms. With less, a distant host would lose every turn to a nearby one.
+ */
+const FIRST_TURN_MS = 500;
+/** Each further ticket ahead adds a reservation, so that the first live waiter takes over. This limits the delay. */
+const MAX_RESERVED_MS = 1_500;
+/** Bounds the size of `#freeSince`. It must cover the releases that a busy locker makes during a reservation. */
+const MAX_FREE_KEYS = 8_192;
 
 export class WaitQueues implements WakeUps {
   readonly keepsTickets = true;
@@ -96,6 +99,8 @@ export class WaitQueues implements WakeUps {
   readonly #listeners = new Set<(ticketId: string, inMs: number) => void>();
   /** By key: when this session first knew that it was free, and as of which revision. */
   readonly #freeSince = new Map<string, { readonly revision: number; readonly atMs: number }>();
+  /** By key: the waiter that is settling. */
+  readonly #joining = new Map<string, Waiter>();
   #hasWatched = false;
 
   constructor(connection: EtcdConnection, leases: Leases, { prefix, keysOf, onTurn }: WaitQueuesOptions) {
@@ -112,6 +117,12 @@ export class WaitQueues implements WakeUps {
   /** Call this before the read of an attempt, so that a `left` during that read is final. */
   expect(key: string, ticket: Ticket): void {
     this.#expireIn(this.#waiterFor(key, ticket), TICKET_LEASE_MS);
+  }
+
+  /** Defined while another call of this session is writing its ticket for the key. An acquire must not overtake that. */
+  earlierJoin(key: string, ticket: Ticket | undefined): Promise<void> | undefined {
+    const joining = this.#joining.get(key);
+    return joining?.id === ticket?.id ? undefined : joining?.settling;
   }
 
   /** The range to read along with the key: the last tickets up to `ticket`, or else the first one. */
@@ -134,12 +145,12 @@ export class WaitQueues implements WakeUps {
     });
   }
 
-  /** For an acquire. A client without a ticket only waits for the first one. */
+  /** For an acquire. A client without a ticket may be in a hurry, so it only waits briefly, and only passes the first ticket. */
   standingOf(key: string, ticket: Ticket | undefined, seen: Sighting): Standing {
     const isKnownFree = this.#freeForMs(key, seen) !== undefined;
     if (ticket === undefined) {
       const passed = seen.tickets.kvs.map((first) => remove(Buffer.from(first.key)));
-      const reservedMs = this.#reservedMs(key, seen, passed.length);
+      const reservedMs = this.#reservedMs(key, seen, passed.length * RESERVATION_MS);
       return { reservedMs, isNewlyFree: !isKnownFree, hasNewHolder: false, deletions: passed };
     }
 
@@ -155,21 +166,11 @@ export class WaitQueues implements WakeUps {
     // A ticket that is written after this read and belongs ahead is deleted too. Its waiter writes it again.
     const deletions = [remove(this.#folderOf(key), after(ticketKey))];
     return {
-      reservedMs: this.#reservedMs(key, seen, place.ahead),
+      reservedMs: this.#reservedMs(key, seen, patienceMs(place)),
       isNewlyFree: !isKnownFree,
       hasNewHolder,
       deletions,
     };
-  }
-
-  /**
-   * For an extension, which only respects a reservation that this session is already timing. Otherwise a holder could
-   * never restore its lock here for as long as anybody waits.
-   */
-  knownReservationMs(key: string, seen: Sighting): number {
-    return this.#freeForMs(key, seen) === undefined
-      ? 0
-      : this.#reservedMs(key, seen, seen.tickets.kvs.length);
   }
 
   /** The transaction with {@link Standing.deletions} has succeeded. */
@@ -204,7 +205,7 @@ export class WaitQueues implements WakeUps {
       twoAhead: undefined,
     };
     stopWatching(waiter);
-    void this.joined(ticket);
+    this.joined(ticket);
   }
 
   /** Call this when a write has failed because one of its leases is gone. */
@@ -223,21 +224,16 @@ export class WaitQueues implements WakeUps {
     return () => this.#listeners.delete(listener);
   }
 
-  joined({ id, waitsMs }: Ticket): Promise<void> | undefined {
+  /** The refusal doesn't wait for the ticket's write. That would use up a short wait, and on a slow disk look like a timeout. */
+  joined({ id, waitsMs }: Ticket): void {
     const waiter = this.#waiters.get(id);
-    if (waiter?.place === undefined) return undefined;
+    if (waiter?.place === undefined) return;
     this.#expireIn(waiter, 2 * waitsMs);
     this.#lease.keepAlive();
 
-    const reservedMs = this.#reservedMs(waiter.key, waiter.place, waiter.place.ahead);
+    const reservedMs = this.#reservedMs(waiter.key, waiter.place, patienceMs(waiter.place));
     if (reservedMs > 0) this.#wake(waiter, reservedMs);
-    if (waiter.settling !== undefined || this.#isSettled(waiter)) return undefined;
-
-    const settling = this.#settle(waiter);
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, MAX_JOIN_MS);
-      void settling.then(() => resolve(clearTimeout(timer)));
-    });
+    if (!this.#isSettled(waiter)) this.#settle(waiter);
   }
 
   async left(ticketId: string): Promise<void> {
@@ -303,8 +299,9 @@ export class WaitQueues implements WakeUps {
     return place?.twoAhead ?? this.#keysOf(key).lock;
   }
 
-  /** Stores the ticket, and watches the right key. Never rejects: after a failure, the waiter's next attempt starts over. */
-  #settle(waiter: Waiter): Promise<void> {
+  /** Stores the ticket, and watches the right key. After a failure, the waiter's next attempt starts over. */
+  #settle(waiter: Waiter): void {
+    if (waiter.settling !== undefined) return;
     const settle = async (): Promise<void> => {
       do {
         if (!this.#isWatchingRightKey(waiter)) await this.#moveWatch(waiter);
@@ -312,9 +309,13 @@ export class WaitQueues implements WakeUps {
         // Without a watch, the ticket still holds the waiter's place.
       } while (this.#isWaiting(waiter) && !this.#isSettled(waiter) && waiter.watch?.isActive() !== false);
     };
-    return (waiter.settling ??= settle()
+    waiter.settling = settle()
       .catch((error: unknown) => void (isLeaseGone(error) && this.#lease.discard()))
-      .finally(() => (waiter.settling = undefined)));
+      .finally(() => {
+        waiter.settling = undefined;
+        if (this.#joining.get(waiter.key) === waiter) this.#joining.delete(waiter.key);
+      });
+    this.#joining.set(waiter.key, waiter);
   }
 
   async #moveWatch(waiter: Waiter): Promise<void> {
@@ -347,14 +348,14 @@ export class WaitQueues implements WakeUps {
 
     const place = placeOf(ticketKey, seen);
     waiter.place = place;
-    if (place.holder === undefined) this.#offer(waiter, this.#reservedMs(key, place, place.ahead));
+    if (place.holder === undefined) this.#offer(waiter, this.#reservedMs(key, place, patienceMs(place)));
   }
 
   /** The waiter is probably second now. If that ticket has only left, the look finds the next one to watch. */
   #onTicketGone(waiter: Waiter): void {
     stopWatching(waiter);
     waiter.place &&= { ...waiter.place, twoAhead: undefined };
-    void this.#settle(waiter);
+    this.#settle(waiter);
   }
 
   #onRelease(waiter: Waiter, revision: number): void {
@@ -365,7 +366,7 @@ export class WaitQueues implements WakeUps {
 
     const hasFirstHadItsTurn = place.holder === undefined || releasedAt > place.revision;
     // The second waiter tries when the reservation has ended, in case the first is dead.
-    this.#offer(waiter, place.ahead === 0 || hasFirstHadItsTurn ? 0 : RESERVATION_MS);
+    this.#offer(waiter, place.ahead === 0 || hasFirstHadItsTurn ? 0 : FIRST_TURN_MS);
   }
 
   /** The key is free, and the waiter may take it in `inMs`. */
@@ -381,11 +382,11 @@ export class WaitQueues implements WakeUps {
   // Reservations
 
   /** Starts to time the reservation, unless this session already does. */
-  #reservedMs(key: string, seen: Omit<Sighting, "tickets">, ahead: number): number {
-    if (seen.holder !== undefined || ahead === 0) return 0;
+  #reservedMs(key: string, seen: Omit<Sighting, "tickets">, wholeMs: number): number {
+    if (seen.holder !== undefined || wholeMs === 0) return 0;
     const freeForMs = this.#freeForMs(key, seen);
     if (freeForMs === undefined) this.#noteFree(key, seen.revision);
-    return Math.max(0, Math.min(ahead, MAX_RESERVATIONS) * RESERVATION_MS - (freeForMs ?? 0));
+    return Math.max(0, wholeMs - (freeForMs ?? 0));
   }
 
   /** Undefined unless this session has seen the key free since it was last written. */
@@ -395,8 +396,10 @@ export class WaitQueues implements WakeUps {
   }
 
   #noteFree(key: string, revision: number): void {
-    if (this.#freeSince.size >= MAX_FREE_KEYS) this.#freeSince.clear();
+    this.#freeSince.delete(key);
     this.#freeSince.set(key, { revision, atMs: performance.now() });
+    const [oldest = ""] = this.#freeSince.keys();
+    if (this.#freeSince.size > MAX_FREE_KEYS) this.#freeSince.delete(oldest);
   }
 
   // Keys
@@ -453,6 +456,11 @@ function placeOf(ticketKey: Buffer, { tickets: { kvs, count }, ...seen }: Sighti
     ahead: Number(count) - own,
     twoAhead: twoAhead && Buffer.from(twoAhead.key),
   };
+}
+
+/** How long a waiter leaves a free key to those ahead of it. */
+function patienceMs({ ahead }: Place): number {
+  return ahead === 0 ? 0 : Math.min(FIRST_TURN_MS + (ahead - 1) * RESERVATION_MS, MAX_RESERVED_MS);
 }
 
 function stopWatching(waiter: Waiter): void {

@@ -6,11 +6,13 @@
  * anyway loses nothing. Mutual exclusion doesn't depend on any of this.
  */
 import { after, elapsedMs, type Instant, type System } from "../../protocol/time.js";
-import { courtesyPauseMs } from "../../protocol/backoff.js";
+import { courtesyPauseMs, SLOWEST_POLL_MS } from "../../protocol/backoff.js";
 
 /** The slice is short while other hosts are known to want the key, and doubles with each pause. */
 const MIN_SLICE_MS = 60;
 const MAX_SLICE_MS = 1_000;
+/** A poll also takes a round trip. */
+const POLL_MARGIN = 1.25;
 const KEYS_PER_GENERATION = 4_096;
 
 interface Use {
@@ -56,6 +58,11 @@ export class Courtesy {
   onReleased(key: string): void {
     const use = this.#find(key);
     if (use !== undefined && use.pauseMs > 0) use.pausedUntil = after(this.#system.now(), use.pauseMs);
+  }
+
+  /** Leader candidates have no tickets on any backend. A leader that resigns and campaigns again must let one of them poll. */
+  onResigned(key: string): void {
+    this.#touch(key).pausedUntil = after(this.#system.now(), POLL_MARGIN * SLOWEST_POLL_MS);
   }
 
   /** How long a call should leave the key alone. It is 0 if that would take half of `waitLeftMs` or more. */

@@ -1,6 +1,6 @@
 /** Queues the calls of one locker that wait for the same key. Only the first of them sends requests. */
 import type { System } from "../../protocol/time.js";
-import { createInterruption, type Interruption } from "../time/interruption.js";
+import { createInterruption, Deadline, type Interruption } from "../time/interruption.js";
 
 /** One queue per key. `Shown` is the first waiter's latest result, which the others use for their errors. */
 export class LocalQueue<Shown> {
@@ -49,11 +49,13 @@ export class LocalWaiter<Shown> {
     const { system } = this.#queue;
     return new Promise((resolve) => {
       const settle = (isFirst: boolean): void => {
-        system.cancelTimer(timer);
+        deadline.cancel();
         stop();
         resolve(isFirst);
       };
-      const timer = system.startTimer("work", withinMs, () => settle(false));
+      const deadline = new Deadline(system, { since: system.now(), deadlineMs: withinMs }, () =>
+        settle(false),
+      );
       const stop = interruption.listen(() => settle(false));
       this.#becomeFirst = () => settle(true);
     });

@@ -43,20 +43,23 @@ export const waitQueueCases: readonly ConformanceCase[] = [
       await on.stage.outlive(inMs);
       checkSame("the second waiter", await on.waits(CAROL, SECOND), "granted");
     },
-    async "inspect, release, forced release and a healing extend do not treat a reservation as a lock"(on) {
+    async "inspect, release and forced release do not treat a reservation as a lock"(on) {
       const { stage } = on;
       const { counter } = await stage.inspect();
       await on.waits(BOB, FIRST);
-      const whileReserved = stage.within(RESERVATION_MS);
       await on.release(ALICE);
       await stage.shows({ owner: undefined, counter });
       checkSame("a release", await stage.release(ALICE), "not-owner");
       checkSame("a forced release", await stage.session.forceRelease(stage.key), false);
-      await whileReserved(async () => {
-        const healed = await stage.extend(ALICE, { token: counter, mayHeal: true });
-        checkSame("an extend that may heal", healed, "not-owner");
-      });
       checkSame("the waiter", await on.waits(BOB, FIRST), "granted");
+    },
+    async "a healing extend overrides a reservation"(on) {
+      const { stage } = on;
+      const { counter } = await stage.inspect();
+      await on.waits(BOB, FIRST);
+      await on.release(ALICE);
+      checkSame("the extend", await stage.extend(DAVE, { token: counter, mayHeal: true }), "recreated");
+      checkSame("the waiter", await on.waits(BOB, FIRST), "held");
     },
     async "a holder and a waiter that left are no longer in the wait queue"(on) {
       await on.waits(BOB, FIRST);

@@ -183,7 +183,8 @@ export function checkQueue(history: History): readonly Violation[] {
         asked(record, queue);
         break;
       case "created":
-        if (queue.reservation?.who === record.who) queue.reservation = undefined;
+        // A holder may restore its lock on a reserved key.
+        if (queue.reservation?.who === record.who || record.isRestored) queue.reservation = undefined;
         else if (
           queue.reservation !== undefined &&
           isSurelyWithin(RESERVATION_MS, record.atMs - queue.reservation.fromMs)

@@ -74,6 +74,19 @@ await describeWithServer("etcd-3.5", "waiters on etcd", () => {
     expect(await busy.withLock("k", ({ token }) => token)).toBeGreaterThan(await done);
   });
 
+  test("leave the key to the first one, even if it is far away", async ({ world, after }) => {
+    const proxy = await startTcpProxy({ targetPort: server.port });
+    after(() => proxy.close());
+    const [holder, far, near] = [await world.host(), await world.host(proxy), await world.host()];
+    const lease = await holder.acquire("k");
+    const first = await world.lineUp(() => far.withLock("k", ({ token }) => token));
+    const second = await world.lineUp(() => near.withLock("k", ({ token }) => token));
+
+    proxy.delayMs = 40;
+    await lease.release();
+    expect(await first.done).toBeLessThan(await second.done);
+  });
+
   test("for one key aren't counted for a key that is its prefix", async ({ world }) => {
     const [holder, waiter] = [await world.host(), await world.host()];
     const leases = await Promise.all(["a", "a/b", "a%2Fb"].map((key) => holder.acquire(key)));

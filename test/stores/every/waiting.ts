@@ -68,7 +68,7 @@ export function itHandsOver(store: StoreOfKind): void {
       const before = seen.stood();
       const waiting = waiter.acquire("k", { waitMs: WAIT_MS, signal: AbortSignal.timeout(WAIT_MS) });
       await eventually("it is in the wait queue", async () => seen.stood() > before);
-      expect((await holder.admin.inspect("k")).waiters).toBe(1);
+      await eventually("an operator sees it", async () => (await holder.admin.inspect("k")).waiters === 1);
       const from = performance.now();
       await lease.release();
       const next = await waiting;
@@ -181,8 +181,8 @@ function observed(backend: Backend): Observed {
           }),
           ...(wakeUps && {
             wakeUps: changed(wakeUps, {
-              async joined(ticket) {
-                await wakeUps.joined?.(ticket);
+              joined(ticket) {
+                wakeUps.joined?.(ticket);
                 if (wakeUps.keepsTickets === true) tickets.add(ticket.id);
               },
               watch: (listener) =>

@@ -221,7 +221,10 @@ describe("a key with a wait queue", () => {
     const reserved = kept({ queue: reservedFor("a") });
     expect(extendKey(reserved, { ...RAISE, owner: "a" }, NOW).answer).toBe("not-owner");
     const extend = { owner: "p", ttlMs: 100, token: 9n, mayHeal: true, quarantined: false };
-    expect(extendKey(reserved, extend, NOW)).toEqual({ answer: "not-owner", next: undefined });
+    expect(extendKey(reserved, extend, NOW)).toMatchObject({
+      answer: "recreated",
+      next: { queue: undefined },
+    });
     expect(releaseKey(reserved, { owner: "a" }, NOW).answer).toBe("not-owner");
     expect(forceReleaseKey(reserved, NOW)).toEqual({ answer: false, next: undefined });
   });

@@ -80,6 +80,23 @@ describe("a leader", () => {
     expect((await stage.session(0).inspect("scheduler")).waiting).toBeUndefined();
   });
 
+  it("that resigns and campaigns again at once lets another candidate lead", async () => {
+    const stage = createStage();
+    const terms: number[] = [];
+    const hosts = [await startedClient(stage), await startedClient(stage)];
+    const campaigns = hosts.map(async ({ locker }, host) => {
+      while (terms.length < 5) {
+        await locker.runAsLeader("scheduler", {}, async (lease) => {
+          terms.push(host);
+          await stage.time.sleep(5_000);
+          await lease.release();
+        });
+      }
+    });
+    await stage.wait(Promise.all(campaigns));
+    expect(terms.filter((host, i) => host === terms[i - 1])).toEqual([]);
+  });
+
   it("campaigns through an outage of all backends", async () => {
     const stage = createStage();
     const a = await candidate(stage);

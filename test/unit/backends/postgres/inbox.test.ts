@@ -42,7 +42,7 @@ test("a connection that ends during LISTEN is opened again", async () => {
   };
   const inbox = createInbox(server);
   inbox.watch(() => undefined);
-  void inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
+  inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
   await vi.advanceTimersByTimeAsync(5_000);
   expect(asked.filter((text) => text.startsWith("LISTEN")).length).toBeGreaterThan(2);
   inbox.close();
@@ -64,7 +64,7 @@ test.each([
     database: "d",
   });
   inbox.watch(() => undefined);
-  void inbox.joined?.({ id: "1", since: 1n, waitsMs });
+  inbox.joined?.({ id: "1", since: 1n, waitsMs });
   await vi.advanceTimersByTimeAsync(11_000);
   if (leaves) void inbox.left?.("1");
 

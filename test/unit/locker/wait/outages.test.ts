@@ -93,3 +93,14 @@ it("overlapping calls stop passing on a refusal from before an outage", async ()
   const during = await stage.wait(Promise.all(await callFor(1_000)));
   expect([await before, ...new Set(during)]).toEqual(["LOCK_HELD", "NO_QUORUM"]);
 });
+
+it("a reader reports a writer if the reader before it only waits behind other writers of its process", async () => {
+  const { stage, hosts } = await twoHosts();
+  const lock = hosts[0].locker.readWriteLock("k");
+  for (let i = 0; i < 3; i++, await stage.time.advance(100))
+    void codeOf(lock.withWrite({ waitMs: 10_000 }, () => stage.time.sleep(20_000)));
+  // With other callers waiting, this one goes straight to the gate.
+  for (let i = 0; i < 2; i++) void codeOf(lock.withRead({ waitMs: 10_000 }, job));
+  await stage.time.advance(100);
+  expect(await stage.wait(codeOf(lock.withRead({ waitMs: 500 }, job)))).toBe("LOCK_HELD");
+});

@@ -124,3 +124,27 @@ it("a waiter in a mixed quorum still relies on wake-ups while one of the two bac
   await wait();
   expect((waiter.links[2]?.calls.acquire ?? 0) - before).toBeLessThanOrEqual(4);
 });
+
+it.each([1, 2, 3, 4, 5])(
+  "waiters don't keep a holder from the server that it needs after a crash (seed %i)",
+  async (seed) => {
+    const stage = createStage({ seed });
+    const holder = await startedClient(stage);
+    holder.links[2]?.kill();
+    const lease = await stage.wait(holder.locker.acquire("k", { ttlMs: 4_000, keepAlive: true }));
+    const clients = [holder];
+    while (clients.length <= 12) clients.push(await startedClient(stage));
+    for (const { links } of clients) {
+      for (const link of links) link.setDelay({ toMs: [1, 3], backMs: [1, 3] });
+      links[0]?.kill();
+    }
+    for (const { locker } of clients.slice(1)) locker.acquire("k", { waitMs: 8_000 }).catch(() => undefined);
+
+    await stage.time.advance(500);
+    holder.links[2]?.revive();
+    await stage.time.advance(10_000);
+    expect(lease.signal.aborted).toBe(false);
+    // The first renewal that can reach the server succeeds, or nearly so.
+    expect(holder.events("atRisk").length).toBeLessThanOrEqual(1);
+  },
+);
