@@ -7,7 +7,8 @@
    for any of these claims, each of which only grows: a scheduled time with the number of its attempt, or the revision
    of a request.  Withdrawals, periods, pauses and membership changes are left to the simulation.
 
-   A read may be stale.  A write is a compare-and-swap, so it sees what the server really has.                     *)
+   A read may be stale.  A write is a compare-and-swap, so it sees what the server really has.  An answer
+   only counts once such a write has confirmed it.                                                                  *)
 EXTENDS Protocol, TLC
 CONSTANTS Server, Host,
           Scheduled,    \* scheduled times, all above 1, which is the run before them
@@ -40,12 +41,18 @@ LockEnds == holder # Nobody /\ holder' = Nobody /\ UNCHANGED <<claim, intact, at
 LastRunAnswer(s, shown, time) == IF shown >= time THEN "done"
                                  ELSE IF s \in intact \/ ~Rule("a data loss is dated") THEN "due" ELSE "unknown"
 
-(* A stale read shows the claim of the run before. *)
+(* The compare-and-swap succeeds only if the server has what the read has shown.  Otherwise the host reads again. *)
+\* src/jobs/records/replica.ts confirm
+Confirm(s, shown) == Rule("a read is confirmed") => shown = claim[s]
+
+(* A stale read shows the claim of the run before.  The unconfirmed read that comes first in the code only adds a way to
+   give up. *)
 \* src/jobs/records/job-store.ts readJob
 ReadJob(h, s) ==
   /\ step[h] = "reads" /\ answers[h][s] = "none"
   /\ \E shown \in {claim[s]} \cup (IF ReadsStale THEN {1} ELSE {}) :
-       answers' = [answers EXCEPT ![h][s] = LastRunAnswer(s, shown, at[h])]
+       /\ Confirm(s, shown)
+       /\ answers' = [answers EXCEPT ![h][s] = LastRunAnswer(s, shown, at[h])]
   /\ UNCHANGED <<claim, intact, holder, at, step, acks, merges, starts>>
 
 \* src/jobs/records/job-store.ts writeJob
@@ -64,15 +71,10 @@ ClaimRun(h) ==
           ELSE step' = [step EXCEPT ![h] = "claims"] /\ WriteJob(h)
   /\ UNCHANGED <<claim, intact, holder, at, acks, starts>>
 
-(* The host's read showed no claim for its time.  The code also refuses a claim for lesser reasons, which only adds a
-   way to start over. *)
-\* src/jobs/rules/start-rules.ts refutesClaim
-RefutesClaim(s, time) == Rule("a server refuses a claim that missed another") /\ claim[s] >= time
-
 (* The host that waits for the write may or may not get the reply. *)
 \* src/jobs/rules/job-record.ts mergeJobs
 MergeJobs(time, h, s) ==
-  /\ <<time, h, s>> \in merges /\ ~RefutesClaim(s, time) /\ claim' = [claim EXCEPT ![s] = Higher(@, time)]
+  /\ <<time, h, s>> \in merges /\ claim' = [claim EXCEPT ![s] = Higher(@, time)]
   /\ acks' = [acks EXCEPT ![h] = IF step[h] = "claims" /\ at[h] = time THEN @ \cup {s} ELSE @]
   /\ <<claim', acks'>> # <<claim, acks>> /\ UNCHANGED <<intact, holder, at, step, answers, merges, starts>>
 

@@ -55,11 +55,8 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a retry waits for its time": [
     { file: "src/jobs/rules/retry", find: "nowMs < retry.retryMs", put: "false" },
   ],
-  "a server refuses a claim that is based on a stale read": [
-    { file: TRACKER, find: "refutesClaim(stored, basis)", put: "false" },
-  ],
-  "a refuted claim gives way to the attempt that it had missed": [
-    { file: CLAIM, find: "missed.revision < revision", put: "false" },
+  "the read under the lock is confirmed": [
+    { file: START, find: "mustConfirm: true", put: "mustConfirm: false" },
   ],
   "a rollout starts no job": [
     { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },

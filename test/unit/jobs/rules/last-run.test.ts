@@ -3,7 +3,6 @@ import type { JobCopy } from "../../../../src/jobs/rules/job-copy.js";
 import { NO_JOB, withRun, type JobRecord, type Outcome } from "../../../../src/jobs/rules/job-record.js";
 import {
   agreedClaimAgeMs,
-  judgeRun,
   lastRunAnswer,
   mayStartAgain,
   tallyLastRun,
@@ -84,16 +83,6 @@ describe("one server's answer", () => {
   it("for a period is unknown if the server lost data within the period", () => {
     expect(answerOf(period, copyOf(NO_JOB, HOUR - 1))).toBe("unknown");
   });
-});
-
-it("two copies that lack a period's claim don't outvote the one that has it, since one of them may be stale", () => {
-  const merged = claimed(100 * HOUR);
-  const verdictAfter = (ageMs: number): RunVerdict => {
-    const replies = [copyOf(merged, 9 * HOUR, ageMs), copyOf(NO_JOB, 9 * HOUR), copyOf(NO_JOB, 9 * HOUR)];
-    const query = { identity: { kind: "period", apartMs: HOUR }, maxAttempts: ONCE } as const;
-    return judgeRun(query, { replies, merged }, { quorum: 2, clocks });
-  };
-  expect([verdictAfter(HOUR - 1), verdictAfter(HOUR)]).toEqual(["done", "due"]);
 });
 
 describe("a run that was claimed", () => {

@@ -129,8 +129,8 @@ describe("a scheduled time", () => {
     const stage = createStage();
     const [one, two] = [await startedClient(stage), await startedClient(stage)];
     for (const link of one.links) link.setDelay({ toMs: [1, 1], backMs: [0, 0] });
-    // The read takes one millisecond, so the claim is in flight by then.
-    one.locker.on("acquired", () => void stage.time.sleep(1.5).then(() => one.process.suspend(5_000)));
+    // The read and its confirmation take one millisecond each, so the claim is in flight by then.
+    one.locker.on("acquired", () => void stage.time.sleep(2.5).then(() => one.process.suspend(5_000)));
     const options = { scheduledAt: now(stage), waitMs: 0, ran: [] };
 
     expect(await stage.wait(start(stage, one, options))).toMatchObject({ reason: "lock-lost" });

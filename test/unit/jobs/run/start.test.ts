@@ -198,8 +198,9 @@ describe.each([
     it.each<[string, Job]>([
       ["succeeded", () => undefined],
       ["failed", fail],
+      ["lost its host", () => new Promise(() => undefined)],
     ])(
-      "doesn't repeat a run that has %s by withdrawing a claim that no server has judged",
+      "doesn't repeat a run that has %s, even if an outage would make it withdraw a claim",
       async (_outcome, job) => {
         const { attempts } = await readStaleAfter(way, job, { losesClaim: true });
         expect(attempts).toEqual(["first 1"]);
@@ -219,6 +220,19 @@ describe.each([
       const { attempts } = await readStaleAfter(way, fail, { retries: 2, isStartSeen: true });
       expect(attempts).toEqual(["first 1", "first 2", "first 3"]);
     });
+  });
+});
+
+describe.each(Object.entries(WAYS))("confirming the read of %s", (_, way) => {
+  it("costs the host that starts the run one write, and a host that skips it none", async () => {
+    const world = await createWorld(1);
+    const [first, second] = [world.host(), world.host()];
+    for (const { locker } of [first, second]) {
+      await way(world, locker, {}, () => undefined);
+      await world.time.advance(2 * MINUTE);
+    }
+    // The confirmation, the claim and the result.
+    expect([first.writesUnderLock(), second.writesUnderLock()]).toEqual([3, 0]);
   });
 });
 

@@ -46,6 +46,7 @@ export async function createWorld(members = 3) {
     const hasWritten = new Set<Backend>();
     const system = time.process({ wallOffsetMs: aheadMs });
     let onRequest: ((moment: Moment, text: string) => unknown) | undefined;
+    let writesUnderLock = 0;
     const watched = (backend: Backend): Backend => {
       const open: Backend["open"] = (deployment) => {
         const store = backend.open(deployment);
@@ -61,6 +62,7 @@ export async function createWorld(members = 3) {
           swapJob: async (name, text, ...rest) => (
             await onRequest?.("claim", text),
             hasWritten.add(backend),
+            (writesUnderLock += locker.status().leases),
             store.swapJob(name, text, ...rest)
           ),
         });
@@ -84,6 +86,7 @@ export async function createWorld(members = 3) {
       links,
       warnings,
       messages,
+      writesUnderLock: () => writesUnderLock,
       /** From now on, these servers show the record as it was at `stopReplication`, except in the read after a write. */
       readStale(servers: readonly number[]): void {
         for (const backend of stage.memoryBackends.filter((_, i) => servers.includes(i)))
