@@ -45,7 +45,8 @@ groups:
       # Every host reports the same job, so the rules below drop the labels that identify a host: `instance` and `pod`. Add
       # any others that your setup has. The remaining labels, such as `job` and `namespace`, keep staging and production apart.
 
-      # The last run that finished has failed or timed out, or its host died. Fires until a run succeeds.
+      # The last run that finished has failed or timed out, or lost its host, or no host has taken its handover.
+      # Fires until a run succeeds.
       - alert: ScheduledJobFailed
         expr: >
           max without (instance, pod) (dlock_job_last_failure_timestamp_seconds)

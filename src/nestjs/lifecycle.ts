@@ -7,6 +7,7 @@ import type {
 } from "@nestjs/common";
 import type { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../api/locker.js";
+import { QuorumLocker } from "../api/quorum-locker.js";
 import { formatValue } from "../errors/errors.js";
 import { findJobs, type FoundJob } from "./find-jobs.js";
 import type { ResolvedModuleOptions } from "./module-options.js";
@@ -47,8 +48,9 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
 
   /** The first shutdown hook. The locker stays open, because the HTTP server is still handling requests. */
   async onModuleDestroy(): Promise<void> {
-    const { jobs, options, logger } = this.#context;
+    const { locker, jobs, options, logger } = this.#context;
     const startedMs = performance.now();
+    void QuorumLocker.jobContextOf(locker).locks.handover.startDrain(this.#drainLeftMs);
     const unfinished = await jobs.drain(this.#drainLeftMs);
     this.#drainLeftMs = Math.max(0, Math.floor(this.#drainLeftMs - (performance.now() - startedMs)));
 

@@ -11,7 +11,10 @@ export interface LockModuleOptions extends Omit<OpenLockerOptions, "allowLocalFa
   readonly timeZone?: string | undefined;
   /** If false, this instance schedules no `@Cron` jobs, which is useful for tests and scripts. Default: true. */
   readonly cronJobs?: boolean | undefined;
-  /** The total time that a shutdown waits for running jobs and held locks, in milliseconds. Default: 20,000. */
+  /**
+   * The total time that a shutdown waits for running jobs and held locks, in milliseconds. After half of it, jobs with retries
+   * are asked to hand their runs over. Default: 20,000.
+   */
   readonly drainMs?: number | undefined;
 }
 

@@ -15,7 +15,7 @@ export interface JobSummary extends JobRow {
 /** What a list shows of a job. It takes a fraction of the memory of a report. */
 export interface JobRow {
   readonly name: string;
-  /** A word or two, such as "ok" or "failed, running". */
+  /** A few words, such as "ok" or "failed, retrying". */
   readonly status: Status;
   /** One sentence for each problem, the most serious first. Empty for a healthy job. */
   readonly problems: readonly string[];
@@ -57,6 +57,7 @@ export const OUTCOMES: Readonly<Record<RunReport["outcome"], Outcome>> = {
   failed: { mark: "F", text: "failed", tone: "bad" },
   "timed-out": { mark: "T", text: "timed out", tone: "bad" },
   interrupted: { mark: "I", text: "interrupted", tone: "bad" },
+  "handed-over": { mark: "H", text: "handed over", tone: "active" },
   skipped: { mark: "S", text: "skipped", tone: "doubtful" },
   running: { mark: "R", text: "running", tone: "active" },
 };
@@ -166,15 +167,20 @@ export function resultText(run: Pick<RunReport, "outcome" | "reason">): string {
 
 function reasonText({ outcome, reason }: Pick<RunReport, "outcome" | "reason">): string | undefined {
   if (reason !== undefined) return printable(reason);
-  return outcome === "interrupted" ? "its host died or lost the lock" : undefined;
+  return outcome === "interrupted"
+    ? "its host stopped or lost the lock before it recorded a result"
+    : undefined;
 }
 
 function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
   const activity = job.state === "running" || job.state === "retrying" ? STATES[job.state] : undefined;
   if (problem === "skipped" && job.state === "running")
     return { text: `running for ${runningFor(job)}`, tone: "bad" };
+  // "Interrupted, running" would read as one attempt that is both.
+  if (problem === "failed" && job.state === "running")
+    return { text: `running after ${failureWords(job).afterwards}`, tone: "bad" };
   if (problem !== undefined) {
-    const word = problem === "failed" ? OUTCOMES[job.lastFailure?.outcome ?? "failed"].text : problem;
+    const word = problem === "failed" ? failureWords(job).alone : problem;
     return { text: activity === undefined ? word : `${word}, ${activity.text}`, tone: "bad" };
   }
 
@@ -182,6 +188,26 @@ function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
     return { text: activity === undefined ? "paused" : `paused, ${activity.text}`, tone: "doubtful" };
   }
   return job.state === "scheduled" ? { text: "not run yet", tone: "neutral" } : STATES[job.state];
+}
+
+function failureWords({ lastFailure }: JobReport): { readonly alone: string; readonly afterwards: string } {
+  const outcome = lastFailure?.outcome;
+  if (outcome === "handed-over") return { alone: "not resumed", afterwards: "an unfinished run" };
+  if (outcome === "interrupted") return { alone: "interrupted", afterwards: "an interruption" };
+  if (outcome === "timed-out") return { alone: "timed out", afterwards: "a timeout" };
+  return { alone: "failed", afterwards: "a failure" };
+}
+
+function failureText({ lastFailure, lastRun, retryAt }: JobReport): string {
+  if (lastFailure?.outcome === "handed-over")
+    return `handed over by ${keyText(lastFailure.label)} at ${timeText(lastFailure.endedAt)}, but no host has resumed it`;
+
+  const result = resultText(lastFailure ?? { outcome: "failed", reason: lastRun?.reason });
+  if (retryAt !== undefined) return `${result}; next retry at ${timeText(retryAt)}`;
+  const isRetrying = lastRun?.outcome === "running" && lastRun.attempt > 1;
+  return isRetrying
+    ? `${result}; attempt ${lastRun.attempt} is running on ${keyText(lastRun.label)}`
+    : result;
 }
 
 function problemText(job: JobReport, problem: JobProblem): string {
@@ -192,10 +218,8 @@ function problemText(job: JobReport, problem: JobProblem): string {
       return `blocked until ${timeText(job.scheduledAt)} by an incorrect clock; fix the clock, then run jobs --forget NAME`;
     case "overdue":
       return `overdue: no host has started the run of ${timeText(job.nextRunAt)}`;
-    case "failed": {
-      const result = resultText(job.lastFailure ?? { outcome: "failed", reason: job.lastRun?.reason });
-      return job.retryAt === undefined ? result : `${result}; next retry at ${timeText(job.retryAt)}`;
-    }
+    case "failed":
+      return failureText(job);
     case "skipped": {
       if (blockedRuns(job) > 0 && job.state === "running") return overrunText(job);
       const reason = job.runs.find(({ outcome }) => outcome === "skipped")?.reason ?? "";

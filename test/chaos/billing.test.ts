@@ -188,6 +188,74 @@ await describeWithServer("postgres", "the billing example", () => {
     expect(output).toMatch(/\d+ failed: customer c\d+: the payment provider answered 503/);
   });
 
+  test(
+    "a rolling deployment of all three hosts cuts off no charge, and raises no alert",
+    { timeout: 300_000, retry: 0 },
+    async () => {
+      const { server, query } = await startDatabase();
+      const program = writeProgram(new Date(Date.now() + 15_000));
+      const hosts = new Map<string, ChildProcess>();
+      let output = "";
+      const startHost = (name: string): void => {
+        const env = {
+          QUORUM_LOCK_BACKENDS: server.url,
+          QUORUM_LOCK_LABEL: name,
+          DATABASE_URL: server.url,
+          PAYMENTS_URL: `${provider.url}/${name}`,
+        };
+        const child = spawn(process.execPath, [program], { env, stdio: ["ignore", "ignore", "pipe"] });
+        child.stderr.on("data", (chunk) => (output += chunk));
+        hosts.set(name, child);
+        onTestFinished(() => void child.kill("SIGKILL"));
+      };
+
+      // Charges are slow until the deployment is over, so that the run outlasts every drain.
+      let isDeployed = false;
+      let charging: string | undefined;
+      const cutOff: string[] = [];
+      const provider = await startProvider(async (_, name) => {
+        charging = name;
+        if (!isDeployed) await sleep(700);
+        if (hosts.get(name)?.exitCode !== null) cutOff.push(name);
+      });
+      // The failure of this customer would raise an alert of its own.
+      await query(`DELETE FROM customers WHERE id = '${UNLUCKY}'`);
+      const old = ["old-1", "old-2", "old-3"];
+      for (const name of old) startHost(name);
+
+      const observer = await openLocker({ env: { QUORUM_LOCK_BACKENDS: server.url } });
+      onTestFinished(async () => void (await observer.close()));
+      const alerts = new Set<unknown>();
+      const watchUntil = (what: string, isMet: (hasSucceeded: boolean) => boolean): Promise<unknown> =>
+        waitUntil({ what, timeoutMs: 90_000, intervalMs: 100, detail: () => output }, async () => {
+          const job = await observer.admin.job("billing");
+          // `jobs` and `check` go by the problems, and the alerts for Prometheus by the last failure.
+          for (const problem of job?.problems ?? []) alerts.add(problem);
+          if (job?.lastFailure !== undefined) alerts.add(job.lastFailure.outcome);
+          return isMet(job?.succeededAt !== undefined);
+        });
+
+      // The worst order: each host is stopped while it has the run. The new hosts come last, or one of them would keep it.
+      for (const _ of old) {
+        await watchUntil("a charge by a live host", () => hosts.get(charging ?? "")?.exitCode === null);
+        const holder = hosts.get(charging ?? "") as ChildProcess;
+        holder.kill("SIGTERM");
+        await watchUntil("the end of a drain", () => holder.exitCode !== null);
+      }
+      isDeployed = true;
+      for (const name of ["new-1", "new-2", "new-3"]) startHost(name);
+      await watchUntil("the run's success", (hasSucceeded) => hasSucceeded);
+
+      expect({ cutOff, alerts: [...alerts] }).toEqual({ cutOff: [], alerts: [] });
+      expect(output).not.toMatch(/JOB_|job "billing"/);
+      expect(await observer.admin.job("billing")).toMatchObject({
+        lastRun: { attempt: 4, interrupted: undefined },
+      });
+      expect(provider.charges.size).toBe(CUSTOMERS - 2);
+      expect(await query("SELECT customer FROM invoices")).toHaveLength(CUSTOMERS - 1);
+    },
+  );
+
   test("doesn't repeat a charge whose idempotency key may have expired, and bills everyone else", async () => {
     const { server, query } = await startDatabase();
     await query(

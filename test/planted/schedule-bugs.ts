@@ -45,11 +45,9 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: PRECHECK, find: 'if (isRetry) return "start";', put: "" },
     { file: SCHEDULE, find: "maxAttempts === 1 ||", put: "true ||" },
   ],
-  "retries are limited across hosts": [
-    { file: LAST_RUN, find: "attemptsStarted(run) < maxAttempts", put: "true" },
-  ],
+  "retries are limited across hosts": [{ file: LAST_RUN, find: "attemptsUsed(run) < limit", put: "true" }],
   "a run that returns without its lock has not succeeded": [
-    { file: "src/jobs/run/attempts", find: "resultIfHeld(lease, value)", put: "value" },
+    { file: "src/jobs/run/attempts", find: "resultIfHeld(lease, value, { isRetried });", put: "" },
   ],
   "the time of a retry is recorded": [{ file: TRACKER, find: "retryInMs !== undefined &&", put: "false &&" }],
   "a retry waits for its time": [
@@ -57,6 +55,18 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   "the read under the lock is confirmed": [
     { file: START, find: "mustConfirm: true", put: "mustConfirm: false" },
+  ],
+  "a run keeps the retries with which it began": [
+    { file: LAST_RUN, find: "retryTermsOf(record, scheduledMs)?.maxAttempts ?? 1", put: "Infinity" },
+  ],
+  "a drain asks a run with retries to stop": [
+    { file: "src/jobs/run/handover", find: "this.#due.interrupt();", put: "" },
+  ],
+  "a run that returns for a shutdown has not succeeded": [
+    { file: "src/jobs/run/attempts", find: "if (mayHaveStopped())", put: "if (false)" },
+  ],
+  "other hosts watch for a handover": [
+    { file: SCHEDULE, find: "this.#options.maxAttempts > 1", put: "false" },
   ],
   "a rollout starts no job": [
     { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },

@@ -82,7 +82,7 @@ export function reportRun(name: string, run: RunReport, isQuiet: boolean): numbe
     return EXIT.ok.code;
   }
   printError(
-    `${text}: ${reason === undefined ? "its host died, or lost the lock and may still be running it" : keyText(reason)}`,
+    `${text}: ${reason === undefined ? "its host stopped, or lost the lock and may still be running it" : keyText(reason)}`,
   );
   return EXIT.problem.code;
 }

@@ -81,7 +81,7 @@ export function reportOf(core: JobCore, name: string): Promise<JobReport | undef
 export interface PauseOptions {
   /** How long the pause lasts, in milliseconds: from 1,000 to 40 days. Default: until the job is resumed. */
   readonly forMs?: number | undefined;
-  /** Why the job is paused, for the next person on call. Truncated to about 200 characters. */
+  /** Why the job is paused, for the next person on call. Truncated to about 180 characters. */
   readonly reason?: string | undefined;
   /** Who is pausing it. Default: the locker's label. */
   readonly pausedBy?: string | undefined;

@@ -45,7 +45,12 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
       label: pause.label,
       revision: pause.revision,
     },
-    claim: claim && { scheduledAt: isoOf(claim.scheduledMs), revision: claim.revision },
+    claim: claim && {
+      scheduledAt: isoOf(claim.scheduledMs),
+      maxAttempts: claim.retries?.maxAttempts,
+      retryWindowMs: claim.retries?.windowMs,
+      revision: claim.revision,
+    },
     runs: runs.map(runJson),
     lastSuccess: lastSuccess && runJson(lastSuccess),
     lastFailure: lastFailure && runJson(lastFailure),
@@ -115,6 +120,7 @@ function fieldsOf(run: RunEntry): object {
     request: run.request && { label: run.request.label, revision: run.request.revision },
     outcome: run.outcome,
     attempt: run.attempt,
+    handovers: run.handovers,
     withdrawn: run.isWithdrawn,
     startedAt: isoOf(run.startedMs),
     endedAt: isoOf(run.endedMs),
@@ -143,6 +149,12 @@ function recordIn(fields: Fields): JobRecord {
     })),
     claim: fields.optional("claim", (claim) => ({
       scheduledMs: claim.time("scheduledAt"),
+      ...(claim.has("maxAttempts") && {
+        retries: {
+          maxAttempts: claim.number("maxAttempts"),
+          windowMs: claim.optionalNumber("retryWindowMs"),
+        },
+      }),
       revision: claim.number("revision"),
     })),
     runs: fields.list("runs").map(runIn),
@@ -203,6 +215,7 @@ function runIn(run: Fields): RunEntry {
     ...(run.has("previous") && { previousMs: run.time("previous") }),
     ...(run.has("request") && { request: requesterIn(run.object("request")) }),
     attempt: run.number("attempt"),
+    ...(run.has("handovers") && { handovers: run.number("handovers") }),
     ...(run.has("withdrawn") && run.boolean("withdrawn") && { isWithdrawn: true }),
     outcome: run.oneOf<Outcome>("outcome", OUTCOMES),
     startedMs: run.time("startedAt"),

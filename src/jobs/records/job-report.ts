@@ -24,8 +24,9 @@ export interface RunReport {
    * - "succeeded": the job returned before its signal had aborted.
    * - "failed": the job threw.
    * - "timed-out": it exceeded `timeoutMs`.
-   * - "interrupted": it may have stopped halfway. Its host died or lost the lock, its command exited after it had been
+   * - "interrupted": it may have stopped halfway. Its host stopped or lost the lock, its command exited after it had been
    *   sent a signal, or a client of `quorum-lock serve` disconnected without reporting an outcome.
+   * - "handed-over": its host was shutting down, so it stopped early and left the rest to another host.
    * - "skipped": it was not started.
    */
   readonly outcome: Outcome;
@@ -48,12 +49,13 @@ export interface RunReport {
 /** A job, as `quorum-lock jobs` shows it. */
 export interface JobReport {
   readonly name: string;
-  /** The outcome of the most recently started run; "retrying" while it waits for `retryAt`, and "scheduled" before the first run. */
+  /** The outcome of the most recently started run; "retrying" while a failed run waits for `retryAt`, and "scheduled" before the first run. */
   readonly state: Outcome | "retrying" | "scheduled";
   /**
    * What needs attention. Empty for a healthy job.
    *
    * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a retry is pending.
+   *   Or it was handed over, and no host has taken it within two minutes.
    * - "hung": the last run has timed out, but is ignoring its abort signal and still holds the lock.
    * - "skipped": a scheduled run has been skipped since the last run ended.
    * - "overdue": `nextRunAt` is more than two minutes in the past.
@@ -66,7 +68,7 @@ export interface JobReport {
   readonly timeZone: string | undefined;
   /** Undefined while the job is paused, and for a job started by an external scheduler. */
   readonly nextRunAt: Date | undefined;
-  /** When a failed run is due to be retried. Undefined while the job is paused, and if no host has started the retry two minutes later. */
+  /** When the next attempt of a run that failed or was handed over is due. Undefined while the job is paused, and if no host has started the retry two minutes later. */
   readonly retryAt: Date | undefined;
   /** When the job was paused. The four fields about the pause are undefined unless the job is currently paused. */
   readonly pausedAt: Date | undefined;
@@ -80,7 +82,7 @@ export interface JobReport {
   readonly lastRun: RunReport | undefined;
   /** When the last successful run ended. */
   readonly succeededAt: Date | undefined;
-  /** The last attempt that failed, timed out or was interrupted, however long ago. */
+  /** The last attempt that failed, timed out or was interrupted, however long ago. Also a handover that no host has taken. */
   readonly lastFailure: RunReport | undefined;
   /** The scheduled time of the skipped run, if `problems` includes "skipped". */
   readonly skippedAt: Date | undefined;
@@ -100,9 +102,13 @@ export interface JobObservation {
 /** @internal */
 export function jobReport(name: string, observed: JobObservation, nowMs: number): JobReport {
   const { isLocked, corruption } = observed;
-  const { record, lastStarted, skipped, retryMs, problems } = jobStatus(observed.record, { isLocked, nowMs });
+  const { record, lastStarted, lastFailure, skipped, retryMs, problems } = jobStatus(observed.record, {
+    isLocked,
+    nowMs,
+  });
   const last = lastStarted && runReport(lastStarted);
-  const isWaitingForRetry = retryMs !== undefined && last?.outcome !== "running";
+  const isWaitingForRetry =
+    retryMs !== undefined && last?.outcome !== "running" && last?.outcome !== "handed-over";
   const pause = isPaused(record) ? record.pause : undefined;
 
   return {
@@ -120,7 +126,7 @@ export function jobReport(name: string, observed: JobObservation, nowMs: number)
     scheduledAt: dateOf(record.claim?.scheduledMs),
     lastRun: last,
     succeededAt: dateOf(record.lastSuccess?.endedMs),
-    lastFailure: record.lastFailure && runReport(record.lastFailure),
+    lastFailure: lastFailure && runReport(lastFailure),
     skippedAt: dateOf(skipped?.scheduledMs),
     runs: record.runs.map(runReport),
     corruption,

@@ -7,7 +7,7 @@
 export const MAX_JOB_TEXT_LENGTH = 10_500;
 export const MAX_CRON_LENGTH = 300;
 export const MAX_LABEL_LENGTH = 80;
-const MAX_REASON_LENGTH = 200;
+const MAX_REASON_LENGTH = 180;
 
 const ELLIPSIS = "...";
 const NEEDS_ESCAPE = /[^ -~]|["\\]/;

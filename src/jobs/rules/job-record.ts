@@ -29,7 +29,20 @@ export interface JobRecord {
 export interface Claim {
   /** For a job with a period instead of scheduled times, approximately when the run started. */
   readonly scheduledMs: number;
+  /** Undefined for a run that began without retries. */
+  readonly retries?: RetryTerms | undefined;
   readonly revision: number;
+}
+
+/**
+ * Whether and until when a run may be retried. Its first attempt records this, and no later options extend it. Suppose a
+ * payout without retries loses its host, and is finished by hand. Three weeks later, a version with retries is deployed. Going
+ * by its own options, that version would start the old run again.
+ */
+export interface RetryTerms {
+  readonly maxAttempts: number;
+  /** The time from this run's scheduled time to the next. Undefined if no next run was known. */
+  readonly windowMs: number | undefined;
 }
 
 export interface StoredSchedule {
@@ -87,10 +100,19 @@ export interface RunInputs {
  * - "running": no result has been recorded.
  * - "interrupted": its host died, or the job was aborted. It may have done none, some or all of its work.
  * - "skipped": it never started.
+ * - "handed-over": it stopped early because its host was shutting down, and left the rest to another attempt.
  *
  * The order matters: if two copies disagree about the same attempt, the outcome that is listed later wins the merge.
  */
-export const OUTCOMES = ["running", "interrupted", "skipped", "timed-out", "failed", "succeeded"] as const;
+export const OUTCOMES = [
+  "running",
+  "interrupted",
+  "skipped",
+  "handed-over",
+  "timed-out",
+  "failed",
+  "succeeded",
+] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
 /** The latest attempt of one run. */
@@ -108,6 +130,8 @@ export interface RunEntry {
   readonly request?: Pick<RunRequest, "label" | "revision"> | undefined;
   /** Counts from 1. It is 0 for a scheduled time that was skipped without being claimed. */
   readonly attempt: number;
+  /** How many attempts of this run were handed over, including this one. */
+  readonly handovers?: number | undefined;
   /** This retry was recorded, but never started. The outcome, times, host and reason are those of the attempt before it. */
   readonly isWithdrawn?: true | undefined;
   readonly outcome: Outcome;
@@ -265,10 +289,20 @@ export function runFor({ runs }: JobRecord, scheduledMs: number): RunEntry | und
   return runs.find((run) => run.scheduledMs === scheduledMs);
 }
 
+/** Undefined if the run began without retries, or a later run has been claimed. */
+export function retryTermsOf({ claim }: JobRecord, scheduledMs: number): RetryTerms | undefined {
+  return claim?.scheduledMs === scheduledMs ? claim.retries : undefined;
+}
+
 /** The most times that the job's code can have been called for this run. */
 export function attemptsStarted(run: RunEntry | undefined): number {
   if (run === undefined || run.outcome === "skipped") return 0;
   return run.isWithdrawn === true ? run.attempt - 1 : run.attempt;
+}
+
+/** The attempts that count towards the run's limit. */
+export function attemptsUsed(run: RunEntry): number {
+  return attemptsStarted(run) - (run.handovers ?? 0);
 }
 
 /** The history, and the last success and failure, which may be older. A run can occur more than once. */
@@ -377,12 +411,19 @@ function compareAttempts(a: RunEntry, b: RunEntry): number {
     compareOptional(a.previousMs, b.previousMs) ||
     compareOptional(a.request?.revision, b.request?.revision) ||
     compareOptional(a.retryMs, b.retryMs) ||
+    compareOptional(a.handovers, b.handovers) ||
     compareOptional(a.interrupted?.token, b.interrupted?.token)
   );
 }
 
 function compareClaims(a: Claim, b: Claim): number {
-  return a.scheduledMs - b.scheduledMs || a.revision - b.revision;
+  return (
+    a.scheduledMs - b.scheduledMs ||
+    a.revision - b.revision ||
+    // In a tie, the claim with fewer retries wins.
+    compareOptional(b.retries?.maxAttempts, a.retries?.maxAttempts) ||
+    compareOptional(a.retries?.windowMs, b.retries?.windowMs)
+  );
 }
 
 function compareSchedules(a: StoredSchedule, b: StoredSchedule): number {

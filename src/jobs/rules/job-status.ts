@@ -11,6 +11,7 @@ import {
   latestStarted,
   positionMs,
   repeatedMs,
+  runFor,
   withAbandonedRuns,
   type JobRecord,
   type RunEntry,
@@ -19,6 +20,7 @@ import { pendingRetry } from "./retry.js";
 
 /**
  * - "failed": the last attempt (not counting one in progress) failed, timed out or was interrupted, even if a retry is pending.
+ *   Or it was handed over, and no host has taken it.
  * - "hung": the last run has timed out, and still holds the lock.
  * - "skipped": a scheduled run has been skipped since the last run ended.
  * - "overdue": a scheduled time has passed, and no host has started or skipped the run.
@@ -35,7 +37,9 @@ export interface JobStatus {
   readonly lastFinished: RunEntry | undefined;
   /** The latest skip, unless a later run has finished. */
   readonly skipped: RunEntry | undefined;
-  /** When the next attempt of a failed run is expected. Undefined while the job is paused, and once no host has turned up for it. */
+  /** The last attempt that failed, timed out or was interrupted, or that was handed over in vain. */
+  readonly lastFailure: RunEntry | undefined;
+  /** When the next attempt of a run is expected. Undefined while the job is paused, and once no host has turned up for it. */
   readonly retryMs: number | undefined;
   readonly problems: readonly JobProblem[];
 }
@@ -61,16 +65,33 @@ export function jobStatus(
 
   const retryMs = expectedRetryMs(record, nowMs);
 
+  // A handover is neither a failure nor a success, so the result before it stands while it waits for a host.
+  const handover = openHandover(record, nowMs);
+  const lastResult = lastFinishedOf(finished.filter((run) => run !== handover));
+  const isStranded = lastResult?.outcome === "handed-over";
+  const lastFailure = isStranded ? lastResult : record.lastFailure;
+
   const problems: JobProblem[] = [];
   // A manual run that succeeds in the meantime doesn't make up for a run that is still waiting for its retry.
-  if (retryMs !== undefined || (lastFinished !== undefined && isFailure(lastFinished)))
+  const awaitsRetry = retryMs !== undefined && handover === undefined;
+  if (awaitsRetry || isStranded || (lastResult !== undefined && isFailure(lastResult)))
     problems.push("failed");
   if (holder !== undefined && isHung(holder)) problems.push("hung");
   if (skipped !== undefined) problems.push("skipped");
   if (nowMs - nextRunMs(record) > OVERDUE_MS) problems.push("overdue");
   if ((record.claim?.scheduledMs ?? 0) - nowMs > OVERDUE_MS) problems.push("blocked");
 
-  return { record, lastStarted: latestStarted(runs), lastFinished, skipped, retryMs, problems };
+  return { record, lastStarted: latestStarted(runs), lastFinished, lastFailure, skipped, retryMs, problems };
+}
+
+/** The attempt that has been handed over, for as long as another host can be expected to take it. A pause extends that time. */
+export function openHandover(record: JobRecord, nowMs: number): RunEntry | undefined {
+  const retry = pendingRetry(record);
+  const run = retry && runFor(record, retry.scheduledMs);
+  if (retry === undefined || run?.outcome !== "handed-over") return undefined;
+
+  const sinceMs = isPaused(record) ? nowMs : Math.max(retry.retryMs, record.pause?.resumedMs ?? 0);
+  return nowMs - sinceMs > OVERDUE_MS ? undefined : run;
 }
 
 function expectedRetryMs(record: JobRecord, nowMs: number): number | undefined {

@@ -3,9 +3,11 @@
  * lock. From then on the retry belongs to no host, and starts like any other run. So it survives a deployment, and its
  * fencing token is higher than that of whatever the failed attempt has left running.
  *
+ * A host that shuts down hands its attempt over in the same way, except that the next attempt is due at once.
+ *
  * These rules only space the attempts out. `last-run.ts` decides whether another attempt may start at all.
  */
-import { runFor, type JobRecord } from "./job-record.js";
+import { retryTermsOf, runFor, type JobRecord } from "./job-record.js";
 import { mayStartAgain } from "./last-run.js";
 
 export interface RetryPolicy {
@@ -46,6 +48,11 @@ export function pendingRetry(record: JobRecord): PendingRetry | undefined {
   const { endedMs: failedMs, retryMs } = runFor(record, scheduledMs) ?? {};
   if (failedMs === undefined || retryMs === undefined) return undefined;
   return mayStartAgain(record, scheduledMs, Infinity) ? { scheduledMs, failedMs, retryMs } : undefined;
+}
+
+/** When the window for retries that the run's first attempt has recorded closes. Infinity if it has recorded none. */
+export function retriesEndMs(record: JobRecord, scheduledMs: number): number {
+  return scheduledMs + (retryTermsOf(record, scheduledMs)?.windowMs ?? Infinity);
 }
 
 /** Never more than the whole delay. Otherwise a host whose clock is a day ahead would postpone the retry by a day. */

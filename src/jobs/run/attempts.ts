@@ -2,15 +2,16 @@
 import { elapsedMs } from "../../protocol/time.js";
 import { trustedTtlMs } from "../../protocol/validity.js";
 import { attemptsStarted, runFor } from "../rules/job-record.js";
-import { delayAfter, msUntilRetry, pendingRetry, type PendingRetry } from "../rules/retry.js";
+import { attemptLimit } from "../rules/last-run.js";
+import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
 import { hasSucceeded } from "../rules/run-request.js";
-import { LeaseLostError, type TimeoutError } from "../../errors/errors.js";
+import { LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
-import { sleep, type Interruption } from "../../locker/time/interruption.js";
+import { NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { calendarOf } from "../../locker/time/system.js";
-import type { RunTracker } from "./run-tracker.js";
-import { stoppingOf, type Run } from "./start.js";
+import { hasLostLock, JobInterruptedError, type RunTracker } from "./run-tracker.js";
+import type { Run } from "./start.js";
 import type { RunPolicy, ScheduledRun } from "./run-options.js";
 import { formatTime, warnAboutJob } from "./warn.js";
 
@@ -19,8 +20,9 @@ export interface Attempts<T> extends Pick<RunPolicy, "timeoutMs"> {
 }
 
 export type AttemptResult<T> =
-  | { readonly hasFailed: false; readonly value: T }
-  | { readonly hasFailed: true; readonly error: unknown; readonly willRetry: boolean };
+  | { readonly kind: "succeeded"; readonly value: T }
+  | { readonly kind: "failed"; readonly error: unknown; readonly willRetry: boolean }
+  | { readonly kind: "handed-over"; readonly error: ShutdownError };
 
 export interface AttemptOptions {
   /** Somebody receives the last error, which then needs no warning. */
@@ -29,15 +31,29 @@ export interface AttemptOptions {
   readonly supersededMs?: (() => number) | undefined;
 }
 
-/** What happens if the attempt fails. */
-interface OnFailure {
+/** What happens if the attempt doesn't succeed. */
+interface Aftermath {
+  readonly hasRetriesLeft: boolean;
   /** The delay before the next attempt, counted from now. Undefined if there is none. */
   readonly retryInMs: () => number | undefined;
   readonly warn: (error: unknown, willRetry: boolean) => void;
+  /** Interrupts when a shutdown wants the run to be handed over. */
+  readonly shutdown: Interruption;
+  /** True if another host would still be allowed to resume the run when this one has stopped. */
+  readonly isResumable: () => boolean;
+  /** How long to keep trying to record a handover. */
+  readonly recordForMs: number;
 }
 
 const NEXT_RUN_FIRST = "the next run is due before a retry would be";
-const NO_RETRY: OnFailure = { retryInMs: () => undefined, warn: () => undefined };
+const ONLY_ATTEMPT: Aftermath = {
+  hasRetriesLeft: false,
+  retryInMs: () => undefined,
+  warn: () => undefined,
+  shutdown: NEVER,
+  isResumable: () => false,
+  recordForMs: 0,
+};
 
 /** Makes the attempt that `tracker` has claimed, and releases the lock. Never rejects. */
 export function attemptRun<T>(
@@ -45,53 +61,68 @@ export function attemptRun<T>(
   tracker: RunTracker,
   { hasCaller, supersededMs }: AttemptOptions,
 ): Promise<AttemptResult<T>> {
-  const { core, maxAttempts } = run;
-  const { attempt, inputs, lease } = tracker;
-  const delayMs = delayAfter(attempt, run);
+  const { core } = run;
+  const { handover } = run.locks;
+  const { attempt, handovers, inputs, lease, record } = tracker;
+  const maxAttempts = attemptLimit(record, inputs.scheduledMs, run.maxAttempts);
+  const delayMs = delayAfter(attempt - handovers, { ...run, maxAttempts });
+  const recordForMs = maxAttempts > 1 ? trustedTtlMs(run.lock.ttlMs, core.clockBounds) : 0;
 
+  // Ending the retries can't be undone, so it must not depend on a wall clock that has jumped since the claim.
   const [startedAt, startedMs] = [core.system.now(), core.clockWatch.timeOfDayMs()];
+  const nowMs = (): number => startedMs + elapsedMs(startedAt, core.system.now());
   let hasAnnouncedRetry = false;
 
-  const retryInMs = (): number | undefined => {
-    if (delayMs === undefined) return undefined;
-    // Ending the retries can't be undone, so it must not depend on a wall clock that has jumped since the claim.
-    const retryMs = startedMs + elapsedMs(startedAt, core.system.now()) + delayMs;
-    return retryMs < (supersededMs?.() ?? Infinity) ? delayMs : undefined;
+  const retryInMs = (): number | undefined =>
+    delayMs !== undefined && nowMs() + delayMs < (supersededMs?.() ?? Infinity) ? delayMs : undefined;
+  // A run that takes longer than its period has no successor. Stopping it early would only lose the rest of its work.
+  const isResumable = (): boolean => {
+    const endMs = supersededMs?.() ?? retriesEndMs(record, inputs.scheduledMs);
+    return maxAttempts > 1 && nowMs() + handover.drainLeftMs < endMs;
   };
   const warn = (error: unknown, willRetry: boolean): void => {
     hasAnnouncedRetry = willRetry;
     if (hasCaller && !willRetry) return;
     const last = delayMs !== undefined && !willRetry ? `; ${NEXT_RUN_FIRST}` : "";
-    const which = maxAttempts > 1 ? ` (attempt ${attempt} of ${maxAttempts}${last})` : "";
+    const which = maxAttempts > 1 ? ` (attempt ${attempt} of ${maxAttempts + handovers}${last})` : "";
     warnOfFailure(run, `its run scheduled for ${formatTime(inputs.scheduledMs)}${which}`, error);
   };
 
+  const aftermath = {
+    hasRetriesLeft: delayMs !== undefined,
+    retryInMs,
+    warn,
+    shutdown: handover.due,
+    isResumable,
+    recordForMs,
+  };
+
   return run.locks.releaseAfter(lease, async () => {
-    const result = await attemptOnce(run, tracker, { retryInMs, warn });
-    if (!result.hasFailed)
-      await tracker.succeed(maxAttempts > 1 ? trustedTtlMs(run.lock.ttlMs, core.clockBounds) : 0);
+    const result = await attemptOnce(run, tracker, aftermath);
+    if (result.kind === "succeeded") await tracker.succeed(recordForMs);
     // A timeout is reported at once, but the delay only begins when the job returns.
-    else if (hasAnnouncedRetry && !result.willRetry) warnIfNotRetried(run, tracker, NEXT_RUN_FIRST);
+    else if (hasAnnouncedRetry && result.kind === "failed" && !result.willRetry)
+      warnIfNotRetried(run, tracker, NEXT_RUN_FIRST);
     return result;
   });
 }
 
 /** A manual run has one attempt, because somebody is waiting for its result. Settles as `withLock` does. */
 export async function attemptManually<T>(attempts: Attempts<T>, tracker: RunTracker): Promise<T> {
-  const result = await attemptOnce(attempts, tracker, NO_RETRY);
-  if (result.hasFailed) throw result.error;
+  const result = await attemptOnce(attempts, tracker, ONLY_ATTEMPT);
+  if (result.kind !== "succeeded") throw result.error;
   await tracker.succeed(0);
   return result.value;
 }
 
 /**
- * Calls the job once, records a failure, and resolves when the job returns. The attempt only succeeds if the job returns
+ * Calls the job once, records a failure or a handover, and resolves when the job returns. The attempt only succeeds if the job returns
  * before its signal has aborted. A billing job that leaves its loop after 7 of 40 customers also returns normally.
  */
 async function attemptOnce<T>(
   { job, timeoutMs }: Attempts<T>,
   tracker: RunTracker,
-  { retryInMs, warn }: OnFailure,
+  { hasRetriesLeft: isRetried, retryInMs, warn, shutdown, isResumable, recordForMs }: Aftermath,
 ): Promise<AttemptResult<T>> {
   const { lease, attempt } = tracker;
   const { scheduledMs, previousMs } = tracker.inputs;
@@ -110,16 +141,52 @@ async function attemptOnce<T>(
     void tracker.recordTimeout();
   };
 
+  const scope = new JobScope(lease, { key: lease.key, timeoutMs, isRetried, onTimeout });
+  let stop: ShutdownError | undefined;
+  const askToStop = (): void => {
+    if (!isResumable()) return;
+    stop = new ShutdownError(lease.key);
+    scope.abort(stop);
+  };
+  // A job that never looks at its signal can't have stopped for it. If it finishes within the drain, it needn't be repeated.
+  const mayHaveStopped = (): boolean => stop !== undefined && scope.isSignalRead;
+  if (shutdown.interrupted()) askToStop();
+  const stopListening = shutdown.listen(askToStop);
+
   try {
-    const value = await new JobScope(lease, { key: lease.key, timeoutMs, onTimeout }).run((own) =>
-      job({ scheduledAt: new Date(scheduledMs), previousRunAt, attempt, lease: own, signal: own.signal }),
+    const value = await scope.run((own) =>
+      job({
+        scheduledAt: new Date(scheduledMs),
+        previousRunAt,
+        attempt,
+        lease: own,
+        get signal() {
+          return own.signal;
+        },
+      }),
     );
-    return { hasFailed: false, value: resultIfHeld(lease, value) };
+    resultIfHeld(lease, value, { isRetried });
+    if (mayHaveStopped()) throw stop;
+    return { kind: "succeeded", value };
   } catch (error) {
+    // Whatever a job throws after its signal has aborted, the abort may have been what stopped it.
+    const isShutdown =
+      mayHaveStopped() || (error instanceof JobInterruptedError && error.isShutdown && isResumable());
+    if (isShutdown && !hasTimedOut && !hasLostLock(lease)) {
+      // Node's own APIs wrap the reason of a signal in an AbortError.
+      const isOurs =
+        stop !== undefined && (error === stop || (error instanceof Error && error.cause === stop));
+      const ownError = isOurs ? undefined : error;
+      await tracker.handOver(ownError, recordForMs);
+      return { kind: "handed-over", error: new ShutdownError(lease.key, ownError) };
+    }
+
     const delayMs = retryInMs();
     if (!hasTimedOut) report(error, delayMs);
     await tracker.recordFailure(delayMs);
-    return { hasFailed: true, error, willRetry: delayMs !== undefined };
+    return { kind: "failed", error, willRetry: delayMs !== undefined };
+  } finally {
+    stopListening();
   }
 }
 
@@ -147,17 +214,15 @@ export async function awaitRetry(
 
 /** `jobFailed` has announced a retry, so a host that gives it up must say so, unless it knows that another has taken over. */
 export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): void {
-  const { core, name, hooks, maxAttempts } = run;
+  const { core, name, hooks } = run;
   const { scheduledMs } = failed.inputs;
+  const maxAttempts = attemptLimit(failed.record, scheduledMs, run.maxAttempts) + failed.handovers;
   const record = hooks.known();
   if (attemptsStarted(runFor(record, scheduledMs)) > failed.attempt || hasSucceeded(record, scheduledMs))
     return;
 
-  const why = stoppingOf(run).interrupted()
-    ? "it is being stopped here, and leaves the retry to other hosts"
-    : reason;
   const what =
     `was not retried on this host after attempt ${failed.attempt} of ${maxAttempts} of its run scheduled for ` +
-    `${formatTime(scheduledMs)}: ${why}`;
+    `${formatTime(scheduledMs)}: ${reason}`;
   warnAboutJob(core, name, { code: "JOB_NOT_RETRIED", what });
 }

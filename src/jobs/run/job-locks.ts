@@ -18,6 +18,7 @@ import {
 } from "../../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { Wait } from "../../locker/time/wait-budget.js";
+import { Handover } from "./handover.js";
 
 export type Acquire = (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
 
@@ -29,6 +30,8 @@ interface LocalRun {
 }
 
 export class JobLocks {
+  /** Asks the runs that another host could resume to give up their locks. */
+  readonly handover: Handover;
   readonly #core: LockerCore;
   readonly #acquire: Acquire;
   readonly #runs = new Map<string, LocalRun>();
@@ -36,6 +39,7 @@ export class JobLocks {
   constructor(core: LockerCore, acquire: Acquire) {
     this.#core = core;
     this.#acquire = acquire;
+    this.handover = new Handover(core);
     // Closing leaves locks in place for the code that runs under them. These have none, and may have a TTL of hours.
     core.closing.listen(() => {
       for (const { lease, hasStarted } of this.#runs.values()) if (!hasStarted) lease.discard();
@@ -57,6 +61,10 @@ export class JobLocks {
       }
       await lease.release();
     }
+  }
+
+  isRunningHere(name: string): boolean {
+    return this.#runs.get(name)?.hasStarted === true;
   }
 
   isRunningWithoutLock(name: string): boolean {

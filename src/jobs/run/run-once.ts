@@ -19,6 +19,7 @@ import { notRunText, unknownRunText, warnAboutJob, warnIfHostLocal, warnIfPauseI
 type Job<T> = (run: ScheduledRun) => T | Promise<T>;
 
 const START_RETRY_DELAY_MS = 1_000;
+const STOPPED = "this call is being stopped, so only another call for the same run can retry it";
 
 /** See `Locker.runOnce`. `times` is the schedule that `options.scheduledAt` belongs to, if that is known. */
 export async function runOnce<T>(
@@ -45,6 +46,7 @@ export async function runOnce<T>(
       ...hooksOfOneCall(),
       ...(times && scheduledAt && cronHooks(core, name, { times, scheduledAt })),
     },
+    nextRunMs: times && scheduledAt && (() => times.next(scheduledAt.getTime())),
     onRead: (snapshot) => warnIfPauseInDoubt(core, name, snapshot),
   };
   warnIfHostLocal(core, name);
@@ -71,8 +73,8 @@ function hooksOfOneCall(): RunHooks {
 /** Settles as the last attempt on this host does, unless another host has completed the run since. */
 async function runToEnd<T>(run: Run, tracker: RunTracker, job: Job<T>): Promise<RunOutcome<T>> {
   const result = await attemptRun({ ...run, job }, tracker, { hasCaller: true });
-  if (!result.hasFailed) return { ran: true, result: result.value };
-  if (!result.willRetry) throw result.error;
+  if (result.kind === "succeeded") return { ran: true, result: result.value };
+  if (result.kind === "handed-over" || !result.willRetry) throw result.error;
 
   const next = await competeForRetry(run, tracker);
   if (next !== undefined) return runToEnd(run, next, job);
@@ -100,7 +102,7 @@ async function competeForRetry(run: Run, failed: RunTracker): Promise<RunTracker
       return undefined;
     }
   } catch (error) {
-    warnIfNotRetried(run, failed, describeError(error));
+    warnIfNotRetried(run, failed, stoppingOf(run).interrupted() ? STOPPED : describeError(error));
     return undefined;
   }
 }
@@ -111,12 +113,12 @@ async function competeForRetry(run: Run, failed: RunTracker): Promise<RunTracker
  * A short `waitMs` is meant for a lock that is held, so it doesn't limit the retry's wait. The job may well have failed
  * because the database that has its lock is down, and then the wait must last as long as the retries would have.
  */
-function retryOf(run: Run, { inputs, claimedAt, attempt }: RunTracker): Run {
+function retryOf(run: Run, { inputs, claimedAt, attempt, handovers }: RunTracker): Run {
   const { core, lock } = run;
   const waitMs = Math.max(
     core.waits.start(lock).limitMs,
     outageWaitMs(core.resolved.deployment),
-    Math.min(remainingDelaysMs(attempt + 1, run), LIMITS.maxWaitMs),
+    Math.min(remainingDelaysMs(attempt - handovers + 1, run), LIMITS.maxWaitMs),
   );
   return {
     ...run,

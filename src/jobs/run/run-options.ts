@@ -12,6 +12,9 @@ export interface RunOptions {
    * How many times a run is retried after it failed, timed out, or lost its lock or its host; at most 100. Any host may
    * start a retry. Each attempt acquires the lock again, so it has a higher fencing token than the one before.
    *
+   * A run keeps the limit with which it started, so raising this only affects later runs. An attempt that is handed over
+   * during a shutdown uses up no retry.
+   *
    * Default 0, because some jobs, such as payments, are not safe to repeat. With retries, a run that has succeeded may
    * also start again if its host dies right afterwards.
    */
@@ -50,11 +53,12 @@ export interface ScheduledRun {
    * as for a new job, or after the backends have lost their data. A retry or a repeat gets the original run's value.
    */
   readonly previousRunAt: Date | undefined;
-  /** 1 for the first attempt, and higher for a retry. */
+  /** 1 for the first attempt, and higher for a retry or after a handover. Handovers can take it beyond `retries + 1`. */
   readonly attempt: number;
   readonly lease: Lease;
   /**
    * Same as `lease.signal`. Aborts when the lock is lost, when this attempt throws, or with a `TimeoutError` after `timeoutMs`.
+   * For a run with retries, it also aborts with a `ShutdownError` halfway through a drain: finish the current step, and return.
    * An attempt that returns after that has not succeeded, because it may have stopped halfway.
    */
   readonly signal: AbortSignal;

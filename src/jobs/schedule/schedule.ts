@@ -20,14 +20,15 @@ import {
 } from "../../locker/time/interruption.js";
 import { decideStart, hasStarted, isPausedAt } from "../rules/start-precheck.js";
 import { isPaused, latestStarted, withPauseAt, type JobRecord, type RunEntry } from "../rules/job-record.js";
-import { mayHoldLock } from "../rules/job-status.js";
+import { mayHoldLock, openHandover } from "../rules/job-status.js";
 import { mayStartAgain } from "../rules/last-run.js";
-import { isTooEarly, type PendingRetry } from "../rules/retry.js";
+import { isTooEarly, retriesEndMs, type PendingRetry } from "../rules/retry.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { availabilityAtFailure } from "../../locker/query/condition.js";
 import { attemptManually, attemptRun, awaitRetry, warnIfNotRetried } from "../run/attempts.js";
 import type { Slot } from "../records/job-queue.js";
 import { inboxSlotOf, type JobSnapshot } from "../records/job-store.js";
+import { HandoverWatch } from "./handover-watch.js";
 import { JobView } from "./job-view.js";
 import { LocalRuns } from "./local-runs.js";
 import { doneOutcome, tryStart, type JobContext, type Run } from "../run/start.js";
@@ -110,6 +111,7 @@ export class Schedule implements ScheduledJob {
   /** Interrupted when this host's clock turns out to be ahead. */
   #clockCorrected = createInterruption();
   #isRefreshing = false;
+  readonly #handoverWatch: HandoverWatch;
   readonly #requests: RequestedRuns;
   /** By scheduled time, the attempts after which this host has announced a retry. */
   readonly #failedAttempts = new Map<number, RunTracker>();
@@ -126,7 +128,12 @@ export class Schedule implements ScheduledJob {
     this.#core = core;
     this.#options = { ...options, job: (run) => this.#localRuns.callJob(() => job(run)) };
     this.#view = new JobView(core, name, options);
-    this.#stopped = either(core.draining, this.#stopping.signal);
+    this.#stopped = either(anyOf(core.draining, context.locks.handover.due), this.#stopping.signal);
+    this.#handoverWatch = new HandoverWatch(context, this.#view, {
+      name,
+      stopped: this.#stopped,
+      onHandover: () => this.#retryAbandonedRun(),
+    });
     this.#requests = new RequestedRuns(
       { ...this.#commonToRuns(), job: this.#options.job, hooks: this.#hooks(() => 0) },
       this.#view,
@@ -189,7 +196,7 @@ export class Schedule implements ScheduledJob {
     if (pausedAt !== undefined) return 0;
     if (this.#abandonedMs() !== undefined) return 0;
 
-    const mayChange = state === "running" || problems.length > 0;
+    const mayChange = state === "running" || state === "handed-over" || problems.length > 0;
     if (!mayChange) return MAX_SYNC_INTERVAL_MS;
     return Math.min((this.#nowMs() - (lastRun?.startedAt?.getTime() ?? 0)) / 2, MAX_SYNC_INTERVAL_MS);
   }
@@ -203,6 +210,7 @@ export class Schedule implements ScheduledJob {
       const { record } = this.#view;
       if (this.#view.report().state === "interrupted") this.#reportUnfinished(latestStarted(record.runs));
       this.#retryAbandonedRun();
+      this.#watchForHandover();
       this.#inBackground(this.#requests.pursue());
     }
     // A full or read-only server answers the read, and rejects only the write.
@@ -254,7 +262,8 @@ export class Schedule implements ScheduledJob {
 
       // This time still counts as pursued, so the refresh cannot start the next round without a delay.
       const { record, syncedAt } = this.#view;
-      if (syncedAt === undefined || mayHoldLock(record)) await this.#refreshNow();
+      if (syncedAt === undefined || mayHoldLock(record) || this.#abandonedMs() !== undefined)
+        await this.#refreshNow();
     } finally {
       this.#pursued.delete(scheduledMs);
       // This time is still to come, so it doesn't count as handled. Nor can the sleep until the next one be trusted.
@@ -273,7 +282,8 @@ export class Schedule implements ScheduledJob {
 
     const windowMs = Math.min(times.next(scheduledMs) - scheduledMs, catchUpMs);
     const leftMs = (): number => scheduledMs + catchUpMs - this.#nowMs();
-    await sleep(this.#core.system, this.#jitterMs(windowMs), interruption);
+    const isHandedOver = openHandover(this.#view.record, this.#nowMs()) !== undefined;
+    await sleep(this.#core.system, isHandedOver ? 0 : this.#jitterMs(windowMs), interruption);
 
     let step: Step = { kind: "blocked", reason: REASONS.queued };
     let awaited: PendingRetry | undefined;
@@ -287,6 +297,7 @@ export class Schedule implements ScheduledJob {
       const slot = await this.#core.jobQueue.enter("start", interruption);
       if (slot === undefined) return step;
       step = await this.#localRuns.track(() => this.#tryOnce(scheduledMs, { slot, isLate, awaited }));
+      this.#watchForHandover();
       if (step.kind === "retry-pending") {
         awaited = await awaitRetry(this.#runFor(scheduledMs), interruption);
         delayMs = firstDelayMs;
@@ -295,9 +306,18 @@ export class Schedule implements ScheduledJob {
       if (step.kind !== "blocked") return step;
 
       const windowLeftMs = this.#hasStarted(scheduledMs) ? Infinity : Math.max(0, leftMs());
-      await sleep(calendarOf(this.#core.system), Math.min(delayMs, windowLeftMs), interruption);
+      await sleep(
+        calendarOf(this.#core.system),
+        Math.min(delayMs, windowLeftMs),
+        anyOf(interruption, this.#handoverWatch.next),
+      );
       delayMs = Math.min(1.5 * delayMs, MAX_START_RETRY_DELAY_MS);
     }
+  }
+
+  /** Only a host with retries may resume another host's run. */
+  #watchForHandover(): void {
+    if (this.#options.maxAttempts > 1) this.#inBackground(this.#handoverWatch.watch());
   }
 
   /** Without jitter, the host whose clock is slightly ahead would get all the work. */
@@ -477,9 +497,16 @@ export class Schedule implements ScheduledJob {
     return scheduledMs <= nowMs && nowMs < this.#supersededMs(scheduledMs) ? scheduledMs : undefined;
   }
 
-  /** When the run after this one is due, which ends its retries. A new schedule has no times before it was stored. */
+  /**
+   * When the run after this one is due, which ends its retries. A new schedule has no times before it was stored, so it can only
+   * shorten the window that the run's first attempt has recorded. If there is none, as with `runOnce`, it doesn't revive the run either.
+   */
   #supersededMs(scheduledMs: number): number {
-    return this.#options.times.next(Math.max(scheduledMs, this.#view.record.schedule?.sinceMs ?? 0));
+    const { times } = this.#options;
+    const { record } = this.#view;
+    const recordedMs = retriesEndMs(record, scheduledMs);
+    if (recordedMs === Infinity) return times.next(scheduledMs);
+    return Math.min(recordedMs, times.next(Math.max(scheduledMs, record.schedule?.sinceMs ?? 0)));
   }
 
   async #reportSkip(scheduledMs: number, reason: string): Promise<void> {
@@ -501,8 +528,10 @@ export class Schedule implements ScheduledJob {
     if (failed === undefined) return;
     this.#failedAttempts.delete(scheduledMs);
 
-    const whySettled = notRunText(this.#core, isPaused(this.#view.record) ? "paused" : "already-ran");
-    warnIfNotRetried(this.#runFor(scheduledMs), failed, "reason" in last ? last.reason : whySettled);
+    // The retry belongs to no host. It survives this one's shutdown, and waits for the end of a pause.
+    if (this.#stopped.interrupted() || isPaused(this.#view.record)) return;
+    const reason = "reason" in last ? last.reason : notRunText(this.#core, "already-ran");
+    warnIfNotRetried(this.#runFor(scheduledMs), failed, reason);
   }
 
   #runFor(scheduledMs: number): Run {
@@ -514,6 +543,7 @@ export class Schedule implements ScheduledJob {
       maxAttempts,
       retryDelayMs,
       ifUnknown,
+      nextRunMs: () => this.#options.times.next(scheduledMs),
       hooks: this.#hooks((record) => this.#reportGaps(record, scheduledMs)),
     };
   }
@@ -556,7 +586,7 @@ export class Schedule implements ScheduledJob {
     this.#reportedRevision = run.revision;
     this.#warn(
       "JOB_INTERRUPTED",
-      `has no result for its run scheduled for ${formatTime(run.scheduledMs)}: ${run.label} died or lost the lock`,
+      `has no result for its run scheduled for ${formatTime(run.scheduledMs)}: ${run.label} stopped or lost the lock before it recorded one`,
     );
   }
 
@@ -567,7 +597,7 @@ export class Schedule implements ScheduledJob {
 
     const result = await attemptRun({ ...run, job: this.#options.job }, tracker, options);
     this.#view.onLocalRunEnded(tracker.lease.token);
-    if (!result.hasFailed || !result.willRetry) return SETTLED;
+    if (result.kind !== "failed" || !result.willRetry) return SETTLED;
 
     this.#failedAttempts.set(scheduledMs, tracker);
     return RETRY_PENDING;

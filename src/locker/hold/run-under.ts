@@ -30,13 +30,17 @@ export async function runUnder<T, Held extends JobLease>(
  * Call this as soon as a job has returned. Throws `LEASE_LOST` if its lease was lost first: the job's signal has then aborted,
  * so it may have stopped halfway. Releasing its own lease doesn't abort a job's signal.
  */
-export function resultIfHeld<T>(lease: Pick<Lease, "assertHeld">, result: T): T {
+export function resultIfHeld<T>(
+  lease: Pick<Lease, "assertHeld">,
+  result: T,
+  { isRetried }: Pick<ScopeOptions, "isRetried"> = {},
+): T {
   const loss = lossOf(lease);
   if (loss === undefined || loss.reason === "released") return result;
   throw new LeaseLostError(loss, loss.reason, {
     blockedMs: loss.blockedMs,
     outage: loss.outage,
-    job: { result },
+    job: { result, isRetried },
   });
 }
 

@@ -232,6 +232,42 @@ describe.concurrent("a running job", () => {
     },
   );
 
+  test.each(["@Cron", "runOnce"])(
+    "of %s with retries is handed over before the other modules shut down",
+    async (startedBy) => {
+      const name = `handed-over-${startedBy}`;
+      const events: unknown[] = [];
+      const started = gate();
+      const job = async ({ signal, lease }: ScheduledRun): Promise<void> => {
+        started.open();
+        await once(signal, "abort");
+        events.push(signal.reason.code, lease.remainingMs > 0);
+      };
+      const pool = {
+        onModuleDestroy: async () => void events.push((await locker.admin.job(name))?.state),
+      };
+      const soon = new Date(Date.now() + 3_000);
+      const daily = `${soon.getUTCSeconds()} ${soon.getUTCMinutes()} ${soon.getUTCHours()} * * *`;
+      const app = await start({
+        imports: [
+          lockModule({ drainMs: 4_000 }),
+          moduleOf({ providers: [{ provide: "pool", useValue: pool }] }),
+        ],
+        providers: startedBy === "@Cron" ? [tasks(daily, { name, retries: 1 }, job)] : [],
+      });
+      const locker: Locker = app.get(LOCKER);
+      const call =
+        startedBy === "runOnce" ? locker.runOnce(name, { everyMs: 3_600_000, retries: 1 }, job) : undefined;
+      const settled = Promise.allSettled([call]);
+      await started.opened;
+
+      await Promise.all([app.close(), settled]);
+      expect(events).toEqual(["SHUTDOWN", true, "handed-over"]);
+      expect(linesWith(name).filter((line) => !line.startsWith("log"))).toEqual([]);
+    },
+    WAIT_MS,
+  );
+
   test("that outlasts drainMs is reported and aborted, and does not block the shutdown", async () => {
     const [started, aborted] = [gate(), gate()];
     const Tasks = tasks(EVERY_SECOND, { name: "slow" }, ({ signal }) => {

@@ -72,13 +72,13 @@ test("the overview lists problems first, then paused jobs, and says why below th
   ];
 
   expect(jobListText(jobs.map(jobRow))).toBe(`\
-NAME       STATUS           RECENT  LAST RUN  HOST        NEXT RUN
-sync       failed, running  FR      7h ago    web-1:4121  in 17h
-usage      overdue          .       7h ago    web-1:4121  1h late
-payouts    paused           .       7h ago    web-1:4121  paused 2d2h ago
-reminders  paused           .       7h ago    web-1:4121  resumes in 5h
-backup     ok               F.      7h ago    web-1:4121  in 17h
-new        not run yet              -         -           in 17h
+NAME       STATUS                   RECENT  LAST RUN  HOST        NEXT RUN
+sync       running after a failure  FR      7h ago    web-1:4121  in 17h
+usage      overdue                  .       7h ago    web-1:4121  1h late
+payouts    paused                   .       7h ago    web-1:4121  paused 2d2h ago
+reminders  paused                   .       7h ago    web-1:4121  resumes in 5h
+backup     ok                       F.      7h ago    web-1:4121  in 17h
+new        not run yet                      -         -           in 17h
 
 sync: failed: ENOSPC
 usage: overdue: no host has started the run of 09:00:00

@@ -241,7 +241,9 @@ describe("the text of a job record", () => {
       ...rest,
       request: undefined,
       scheduledMs: forMs,
-      attempt: MAX_RETRIES + 1,
+      attempt: 9_999,
+      handovers: 9_999,
+      outcome: "handed-over",
       isWithdrawn: true,
       retryMs: ms,
       interrupted: { label: longLabel, token: revision },
@@ -254,6 +256,7 @@ describe("the text of a job record", () => {
     };
     const withRetries = {
       ...longest,
+      claim: { scheduledMs: ms, retries: { maxAttempts: MAX_RETRIES + 1, windowMs: ms }, revision },
       runs: longest.runs.map(retried),
       lastSuccess,
       lastFailure: retried(entry(0)),

@@ -101,6 +101,10 @@ describe("a run that was claimed", () => {
       revision: attempt,
     });
   const RETRIES = 3;
+  const withRetries = {
+    ...NO_JOB,
+    claim: { scheduledMs: HOUR, retries: { maxAttempts: RETRIES, windowMs: HOUR }, revision: 1 },
+  };
 
   it.each<[Outcome | "retrying", number, boolean, boolean]>([
     ["running", 1, false, true],
@@ -114,13 +118,13 @@ describe("a run that was claimed", () => {
   ])(
     "and is %s in attempt %i may start again: %s without retries, %s with",
     (outcome, attempt, once, retries) => {
-      const record = after(claimed(HOUR), outcome, attempt);
+      const record = after(withRetries, outcome, attempt);
       expect([ONCE, RETRIES].map((retry) => mayStartAgain(record, HOUR, retry))).toEqual([once, retries]);
     },
   );
 
   it("does not start again after an earlier attempt has succeeded late", () => {
-    const record = after(after(claimed(HOUR), "retrying", 2), "succeeded", 1);
+    const record = after(after(withRetries, "retrying", 2), "succeeded", 1);
     expect(mayStartAgain(record, HOUR, RETRIES)).toBe(false);
   });
 

@@ -7,7 +7,7 @@ const DAY = 86_400_000;
 describe("a retry that is due 10 seconds after a failure", () => {
   const retry = { scheduledMs: 0, failedMs: DAY, retryMs: DAY + 10_000 };
   const record = withRun(
-    { ...NO_JOB, claim: { scheduledMs: 0, revision: 1 } },
+    { ...NO_JOB, claim: { scheduledMs: 0, retries: { maxAttempts: 3, windowMs: undefined }, revision: 1 } },
     {
       scheduledMs: 0,
       attempt: 1,

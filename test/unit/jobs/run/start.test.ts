@@ -105,7 +105,8 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
         ({ locker }) => void locker.close({ drainMs: MINUTE }),
       );
       await settle();
-      expect(first.warnings.includes("JOB_NOT_RETRIED")).toBe(attempt > 1);
+      // Any host that schedules the job takes the retry. One of `runOnce` needs another call.
+      expect(first.warnings.includes("JOB_NOT_RETRIED")).toBe(attempt > 1 && way !== WAYS["schedule"]);
       await addHost();
       await settle();
       expect(starts).toEqual([attempt === 1 ? "first" : "second"]);
@@ -118,12 +119,13 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
     });
 
     it.runIf(attempt > 1).each(["pauseJob", "forgetJob"] as const)(
-      "is ended by %s, with a warning",
+      "is stopped by %s, with a warning unless it is only postponed",
       async (call) => {
         const { starts, first, settle } = await strike(moment, (_, { admin }) => admin[call]("job"));
         await settle();
         expect(starts).toEqual([]);
-        expect(first.warnings).toContain("JOB_NOT_RETRIED");
+        const isPostponed = way === WAYS["schedule"] && call === "pauseJob";
+        expect(first.warnings.includes("JOB_NOT_RETRIED")).toBe(!isPostponed);
       },
     );
   });
