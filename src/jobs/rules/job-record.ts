@@ -98,7 +98,7 @@ export interface RunInputs {
 
 /**
  * - "running": no result has been recorded.
- * - "interrupted": its host died, or the job was aborted. It may have done none, some or all of its work.
+ * - "interrupted": its host stopped or lost the lock, or the job was aborted. It may have done none, some or all of its work.
  * - "skipped": it never started.
  * - "handed-over": it stopped early because its host was shutting down, and left the rest to another attempt.
  *

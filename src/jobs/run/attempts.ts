@@ -166,7 +166,7 @@ async function attemptOnce<T>(
       }),
     );
     resultIfHeld(lease, value, { isRetried });
-    if (mayHaveStopped()) throw stop;
+    if (mayHaveStopped()) throw stop as ShutdownError;
     return { kind: "succeeded", value };
   } catch (error) {
     // Whatever a job throws after its signal has aborted, the abort may have been what stopped it.

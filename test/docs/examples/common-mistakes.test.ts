@@ -6,6 +6,8 @@ import { pipeline } from "node:stream/promises";
 import { compileFunction } from "node:vm";
 import ts from "typescript-6";
 import { expect, test } from "vitest";
+import type { Locker } from "../../../src/index.js";
+import { createWorld, CRON, MINUTE } from "../../unit/jobs/run/ways.js";
 import { createStage, startedClient } from "../../unit/locker/stage.js";
 import { root } from "../package/installed.ts";
 
@@ -91,8 +93,45 @@ test("every example is found", () => {
   expect(mistakes).toHaveLength(page.split("// Wrong").length - 1);
 });
 
+const AT_SHUTDOWN = "Returning early at shutdown";
+
+test(AT_SHUTDOWN, async () => {
+  const CUSTOMERS = 200;
+  async function billedDuringDeployment(code: string): Promise<number> {
+    const { host, time, wait } = await createWorld(1);
+    let billed = 0;
+    const startHost = async (isStopping: () => boolean): Promise<Locker> => {
+      const names = {
+        locker: host().locker,
+        cron: CRON,
+        isStopping,
+        unbilled: () => Array.from({ length: CUSTOMERS - billed }),
+        bill: () => time.sleep(1_000).then(() => billed++),
+      };
+      await compileFunction(
+        `return (async () => { ${code} })();`,
+        Object.keys(names),
+      )(...Object.values(names));
+      return names.locker;
+    };
+
+    let isDeploying = false;
+    const old = await startHost(() => isDeploying);
+    await time.advance(MINUTE + 8_000);
+    await startHost(() => false);
+    isDeploying = true;
+    await wait(old.close({ drainMs: 20_000 }));
+    await time.advance(5 * MINUTE);
+    return billed;
+  }
+
+  const { wrong = "", right = "" } = mistakes.find(({ name }) => name === AT_SHUTDOWN) ?? {};
+  expect(await billedDuringDeployment(wrong)).toBeOneOf([7, 8]);
+  expect(await billedDuringDeployment(right)).toBe(CUSTOMERS);
+});
+
 // middleware.test.ts runs the others, with Express.
-test.each(mistakes.filter(({ wrong }) => !wrong.includes("app.post")))(
+test.each(mistakes.filter(({ name, wrong }) => name !== AT_SHUTDOWN && !wrong.includes("app.post")))(
   "$name",
   async ({ wrong, right, warnings, overlaps, isStuck }) => {
     const harm = { mostAtOnce: overlaps ? 2 : 1, isStuck };

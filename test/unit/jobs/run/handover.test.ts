@@ -193,14 +193,14 @@ describe("a run that was handed over", () => {
     const { locker } = await running(world, schedule, {}, job);
     const metrics = createMetricsExporter(locker);
     expect(await row()).toMatchObject({ status: { text: "handed over" }, problems: [] });
-    expect(await metrics.text()).not.toContain("dlock_job_last_failure_timestamp_seconds{");
+    expect(metrics.text()).not.toContain("dlock_job_last_failure_timestamp_seconds{");
 
     await world.time.advance(2 * MINUTE);
     expect(await row()).toMatchObject({
       status: { text: "not resumed" },
       problems: [expect.stringContaining("no host has resumed it")],
     });
-    expect(await metrics.text()).toContain("dlock_job_last_failure_timestamp_seconds{");
+    expect(metrics.text()).toContain("dlock_job_last_failure_timestamp_seconds{");
     expect(attempts).toHaveLength(1);
   });
 
