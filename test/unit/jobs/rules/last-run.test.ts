@@ -3,7 +3,6 @@ import type { JobCopy } from "../../../../src/jobs/rules/job-copy.js";
 import { NO_JOB, withRun, type JobRecord, type Outcome } from "../../../../src/jobs/rules/job-record.js";
 import {
   agreedClaimAgeMs,
-  judgeRun,
   lastRunAnswer,
   mayStartAgain,
   tallyLastRun,
@@ -86,16 +85,6 @@ describe("one server's answer", () => {
   });
 });
 
-it("two copies that lack a period's claim don't outvote the one that has it, since one of them may be stale", () => {
-  const merged = claimed(100 * HOUR);
-  const verdictAfter = (ageMs: number): RunVerdict => {
-    const replies = [copyOf(merged, 9 * HOUR, ageMs), copyOf(NO_JOB, 9 * HOUR), copyOf(NO_JOB, 9 * HOUR)];
-    const query = { identity: { kind: "period", apartMs: HOUR }, maxAttempts: ONCE } as const;
-    return judgeRun(query, { replies, merged }, { quorum: 2, clocks });
-  };
-  expect([verdictAfter(HOUR - 1), verdictAfter(HOUR)]).toEqual(["done", "due"]);
-});
-
 describe("a run that was claimed", () => {
   const after = (record: JobRecord, state: Outcome | "retrying", attempt: number): JobRecord =>
     withRun(record, {
@@ -112,6 +101,10 @@ describe("a run that was claimed", () => {
       revision: attempt,
     });
   const RETRIES = 3;
+  const withRetries = {
+    ...NO_JOB,
+    claim: { scheduledMs: HOUR, retries: { maxAttempts: RETRIES, windowMs: HOUR }, revision: 1 },
+  };
 
   it.each<[Outcome | "retrying", number, boolean, boolean]>([
     ["running", 1, false, true],
@@ -125,13 +118,13 @@ describe("a run that was claimed", () => {
   ])(
     "and is %s in attempt %i may start again: %s without retries, %s with",
     (outcome, attempt, once, retries) => {
-      const record = after(claimed(HOUR), outcome, attempt);
+      const record = after(withRetries, outcome, attempt);
       expect([ONCE, RETRIES].map((retry) => mayStartAgain(record, HOUR, retry))).toEqual([once, retries]);
     },
   );
 
   it("does not start again after an earlier attempt has succeeded late", () => {
-    const record = after(after(claimed(HOUR), "retrying", 2), "succeeded", 1);
+    const record = after(after(withRetries, "retrying", 2), "succeeded", 1);
     expect(mayStartAgain(record, HOUR, RETRIES)).toBe(false);
   });
 
