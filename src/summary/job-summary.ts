@@ -204,7 +204,10 @@ function failureText({ lastFailure, lastRun, retryAt }: JobReport): string {
 
   const result = resultText(lastFailure ?? { outcome: "failed", reason: lastRun?.reason });
   if (retryAt !== undefined) return `${result}; next retry at ${timeText(retryAt)}`;
-  const isRetrying = lastRun?.outcome === "running" && lastRun.attempt > 1;
+  const isRetrying =
+    lastRun?.outcome === "running" &&
+    lastRun.attempt > 1 &&
+    lastRun.scheduledAt?.getTime() === lastFailure?.scheduledAt?.getTime();
   return isRetrying
     ? `${result}; attempt ${lastRun.attempt} is running on ${keyText(lastRun.label)}`
     : result;

@@ -1,7 +1,7 @@
 /** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
 import { elapsedMs } from "../../protocol/time.js";
 import { trustedTtlMs } from "../../protocol/validity.js";
-import { attemptsStarted, runFor } from "../rules/job-record.js";
+import { attemptsStarted, isPaused, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
 import { hasSucceeded } from "../rules/run-request.js";
@@ -10,6 +10,7 @@ import { JobScope } from "../../locker/hold/job-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
 import { NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { calendarOf } from "../../locker/time/system.js";
+import { callJob, enclosingJob } from "./handover.js";
 import { hasLostLock, JobInterruptedError, type RunTracker } from "./run-tracker.js";
 import type { Run } from "./start.js";
 import type { RunPolicy, ScheduledRun } from "./run-options.js";
@@ -75,8 +76,11 @@ export function attemptRun<T>(
 
   const retryInMs = (): number | undefined =>
     delayMs !== undefined && nowMs() + delayMs < (supersededMs?.() ?? Infinity) ? delayMs : undefined;
-  // A run that takes longer than its period has no successor. Stopping it early would only lose the rest of its work.
+  const outer = hasCaller ? enclosingJob() : undefined;
+  // If no host would resume the run, stopping it early would only lose the rest of its work.
   const isResumable = (): boolean => {
+    // Only the outer job knows how to resume its steps. If it ignored this one's error, it would even count as a success.
+    if (outer?.isRunning === true || isPaused(run.hooks.known())) return false;
     const endMs = supersededMs?.() ?? retriesEndMs(record, inputs.scheduledMs);
     return maxAttempts > 1 && nowMs() + handover.drainLeftMs < endMs;
   };
@@ -155,15 +159,17 @@ async function attemptOnce<T>(
 
   try {
     const value = await scope.run((own) =>
-      job({
-        scheduledAt: new Date(scheduledMs),
-        previousRunAt,
-        attempt,
-        lease: own,
-        get signal() {
-          return own.signal;
-        },
-      }),
+      callJob(() =>
+        job({
+          scheduledAt: new Date(scheduledMs),
+          previousRunAt,
+          attempt,
+          lease: own,
+          get signal() {
+            return own.signal;
+          },
+        }),
+      ),
     );
     resultIfHeld(lease, value, { isRetried });
     if (mayHaveStopped()) throw stop as ShutdownError;

@@ -14,7 +14,7 @@ import type { JobView } from "./job-view.js";
 export interface WatchOptions {
   readonly name: string;
   readonly stopped: Interruption;
-  /** Called after each read that shows a run waiting for a host. */
+  /** Called after each read that shows that the attempt has ended. */
   readonly onHandover: () => void;
 }
 
@@ -34,7 +34,7 @@ export class HandoverWatch {
     this.#options = options;
   }
 
-  /** Interrupts at the next read that shows a run waiting for a host. */
+  /** Interrupts at the next read that shows that the attempt has ended. */
   get next(): Interruption {
     return this.#next;
   }
@@ -46,7 +46,8 @@ export class HandoverWatch {
     try {
       while (this.#isRunningElsewhere() || this.#isHandedOver()) {
         if ((await this.#readSoon()) === "stopped") return;
-        if (this.#isHandedOver()) this.#announce();
+        // After a failure too. This host must be awake for the retry, or it would miss the handover of that attempt.
+        if (!this.#isRunningElsewhere()) this.#announce();
       }
     } finally {
       this.#isWatching = false;

@@ -19,7 +19,15 @@ import {
   type Interruption,
 } from "../../locker/time/interruption.js";
 import { decideStart, hasStarted, isPausedAt } from "../rules/start-precheck.js";
-import { isPaused, latestStarted, withPauseAt, type JobRecord, type RunEntry } from "../rules/job-record.js";
+import {
+  isPaused,
+  latestStarted,
+  retryTermsOf,
+  withPauseAt,
+  type JobRecord,
+  type RunEntry,
+} from "../rules/job-record.js";
+import { droppedHandover } from "../rules/claim.js";
 import { mayHoldLock, openHandover } from "../rules/job-status.js";
 import { mayStartAgain } from "../rules/last-run.js";
 import { isTooEarly, retriesEndMs, type PendingRetry } from "../rules/retry.js";
@@ -197,8 +205,10 @@ export class Schedule implements ScheduledJob {
     if (this.#abandonedMs() !== undefined) return 0;
 
     const mayChange = state === "running" || state === "handed-over" || problems.length > 0;
-    if (!mayChange) return MAX_SYNC_INTERVAL_MS;
-    return Math.min((this.#nowMs() - (lastRun?.startedAt?.getTime() ?? 0)) / 2, MAX_SYNC_INTERVAL_MS);
+    const runStartedMs = mayChange ? (lastRun?.startedAt?.getTime() ?? 0) : -Infinity;
+    // During a rollout, an older host may still start a run of another schedule, and hand it over.
+    const hostStartedMs = this.#options.maxAttempts > 1 ? this.#view.startedMs : -Infinity;
+    return Math.min((this.#nowMs() - Math.max(runStartedMs, hostStartedMs)) / 2, MAX_SYNC_INTERVAL_MS);
   }
 
   async #refreshNow(): Promise<void> {
@@ -499,13 +509,17 @@ export class Schedule implements ScheduledJob {
 
   /**
    * When the run after this one is due, which ends its retries. A new schedule has no times before it was stored, so it can only
-   * shorten the window that the run's first attempt has recorded. If there is none, as with `runOnce`, it doesn't revive the run either.
+   * shorten the window that the run's first attempt has recorded. `runOnce` with only a `scheduledAt` records none, and its run only counts if it is one of this schedule's.
    */
   #supersededMs(scheduledMs: number): number {
     const { times } = this.#options;
     const { record } = this.#view;
     const recordedMs = retriesEndMs(record, scheduledMs);
-    if (recordedMs === Infinity) return times.next(scheduledMs);
+    if (recordedMs === Infinity) {
+      const isForeign =
+        retryTermsOf(record, scheduledMs) !== undefined && times.next(scheduledMs - 1) !== scheduledMs;
+      return isForeign ? scheduledMs : times.next(scheduledMs);
+    }
     return Math.min(recordedMs, times.next(Math.max(scheduledMs, record.schedule?.sinceMs ?? 0)));
   }
 
@@ -573,6 +587,11 @@ export class Schedule implements ScheduledJob {
   /** Reports what went wrong since the previous run while no host was there to report it. Returns the missed times. */
   #reportGaps(record: JobRecord, scheduledMs: number): number {
     for (const run of record.runs) this.#reportUnfinished(run);
+    const droppedMs = droppedHandover(record, scheduledMs)?.scheduledMs;
+    if (droppedMs !== undefined) {
+      const why = "it was handed over, but no host resumed it before the next run was due";
+      this.#warn("JOB_INTERRUPTED", `did not finish its run scheduled for ${formatTime(droppedMs)}: ${why}`);
+    }
 
     const missed = countMissed(record, this.#options.times, scheduledMs);
     if (missed > 0) this.#warn("JOB_SKIPPED", missedText(missed, scheduledMs));

@@ -1,6 +1,7 @@
 /** What a deployment does to a run: a drain hands it over, and new options don't revive it. */
 import { describe, expect, it } from "vitest";
 import { ShutdownError, type ScheduledRun } from "../../../../src/index.js";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createMetricsExporter } from "../../../../src/prometheus.js";
 import { jobRow } from "../../../../src/summary/job-summary.js";
 import { HOUR } from "../world.js";
@@ -300,4 +301,119 @@ describe.each([
     await time.advance(MINUTE);
     expect(errors).toMatchObject([{ message: expect.stringContaining(advice) }]);
   });
+});
+
+describe("work that no host would resume keeps the whole drain:", () => {
+  it("a runOnce inside another job", async () => {
+    const world = await createWorld();
+    const { job } = stepsOf(world, 25_000);
+    const host = world.host();
+    await schedule(world, host.locker, {}, ({ scheduledAt }) =>
+      host.locker.runOnce("tenant", { scheduledAt, retries: 2 }, job).catch(() => undefined),
+    );
+    await world.time.advance(MINUTE + 10_000);
+    await shutDown(world, host);
+    expect(await world.wait(world.admin.job("tenant"))).toMatchObject({ state: "succeeded" });
+  });
+
+  it("the run of a job that has been paused", async () => {
+    const world = await createWorld();
+    const host = await running(world, schedule, RETRIES, stepsOf(world, 85_000).job);
+    await world.wait(world.admin.pauseJob("job"));
+    await world.time.advance(MINUTE);
+    await shutDown(world, host);
+    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
+  });
+});
+
+describe("a handover", () => {
+  it.each(Object.entries(WAITING_WAYS))("of the last attempt finds %s still waiting", async (_, way) => {
+    const world = await createWorld();
+    const { attempts, job } = stepsOf(world);
+    const options = { retries: 1, retryDelayMs: 1_000 };
+    const failsFirst: Job = (run) =>
+      run.attempt === 1
+        ? world.time.sleep(2 * MINUTE).then(() => Promise.reject(new Error("503")))
+        : job(run);
+    const hosts = [
+      await running(world, way, options, failsFirst),
+      await running(world, way, options, failsFirst),
+    ];
+    while (attempts.length === 0) await world.time.advance(100);
+    await world.time.advance(2_000);
+
+    const holder = hosts.find(({ locker }) => locker.status().leases > 0) as Host;
+    await shutDown(world, holder);
+    await world.time.advance(2_000);
+    expect(attempts.map(({ run }) => run.attempt)).toEqual([2, 3]);
+  });
+
+  it("that the next run overtakes is reported, and recorded as the last failure", async () => {
+    const world = await createWorld();
+    const options = { cron: "1,2 8 * * *", ...RETRIES };
+    const old = world.host();
+    await old.locker.schedule("job", options, stepsOf(world).job);
+    await world.time.advance(MINUTE + 30_000);
+    await shutDown(world, old);
+    await world.time.advance(30_000);
+
+    const { locker, messages } = world.host();
+    await locker.schedule("job", options, () => undefined);
+    await world.time.advance(10_000);
+    expect(messages.join()).toContain("no host resumed it");
+    expect(await world.wait(world.admin.job("job"))).toMatchObject({
+      state: "succeeded",
+      lastFailure: { outcome: "handed-over", scheduledAt: DUE },
+    });
+  });
+
+  it("is noticed by a host that brought another schedule before the run began", async () => {
+    const world = await createWorld();
+    const { attempts, job } = stepsOf(world);
+    const old = world.host();
+    await schedule(world, old.locker, RETRIES, job);
+    await world.time.advance(40_000);
+    await world.host().locker.schedule("job", { cron: "0 3 * * *", ...RETRIES }, job);
+    await world.time.advance(30_000);
+    await shutDown(world, old);
+    await world.time.advance(30_000);
+    expect(attempts).toHaveLength(2);
+  });
+
+  it("isn't taken by a host that is itself handing over, as in NestJS", async () => {
+    const world = await createWorld();
+    const { attempts, job } = stepsOf(world);
+    const way = WAITING_WAYS["runOnce with everyMs"] as Way;
+    const hosts = [await running(world, way, RETRIES, job), await running(world, way, RETRIES, job)];
+    for (const { locker } of hosts) void QuorumLocker.jobContextOf(locker).locks.handover.startDrain(20_000);
+    await world.time.advance(20_000);
+    expect(attempts).toHaveLength(1);
+  });
+
+  it("that can't be recorded causes a warning", async () => {
+    const world = await createWorld();
+    const { job } = stepsOf(world);
+    const host = await running(world, schedule, RETRIES, async (run) => {
+      await job(run);
+      host.outage(MINUTE);
+    });
+    await shutDown(world, host);
+    expect(host.messages.join()).toContain("its handover was not recorded");
+  });
+});
+
+it.each<[string, Way]>([
+  [
+    "a schedule that doesn't include its time",
+    (_, locker, options, job) => locker.schedule("job", { cron: "0 0 10 * *", ...options }, job),
+  ],
+  ["everyMs", once({ everyMs: 30 * DAY })],
+])("a run of runOnce with only a scheduledAt isn't revived by %s", async (_, later) => {
+  const world = await createWorld(1);
+  const hang = (): Promise<never> => new Promise(() => undefined);
+  (await running(world, once({ scheduledAt: DUE }), RETRIES, hang)).system.crash();
+  await world.time.advance(2 * HOUR);
+  const { attempts, job } = stepsOf(world, 1_000);
+  await running(world, later, RETRIES, job);
+  expect(attempts).toEqual([]);
 });

@@ -405,3 +405,22 @@ describe("a daily job", () => {
     });
   });
 });
+
+it.each(Object.entries(WAYS))(
+  "%s doesn't repeat a run that another host has made after a forced release",
+  async (_, way) => {
+    const world = await createWorld(1);
+    const [stuck, other] = [world.host(), world.host()];
+    const starts: string[] = [];
+    // The test is already advancing the time.
+    const inSleep = { ...world, time: { ...world.time, advance: world.time.sleep } };
+    stuck.at("claim", 1, async () => {
+      await world.admin.forceRelease("job");
+      await way(inSleep, other.locker, {}, () => starts.push("other"));
+      while (starts.length === 0) await world.time.sleep(10);
+    });
+    await way(world, stuck.locker, {}, () => starts.push("stuck"));
+    await world.time.advance(3 * MINUTE);
+    expect(starts).toEqual(["other"]);
+  },
+);
