@@ -72,7 +72,7 @@ function periodOf(time) {
  * before come first. The others are shuffled, so that a batch of bad records doesn't look like an outage.
  */
 async function findUnbilled(period) {
-  // Qualify every column. In a subquery, a bare `id` would mean the invoice's id as soon as invoices have one.
+  // Qualify every column. If invoices has an `id` column, a bare `id` in the subquery refers to that.
   const { rows } = await pool.query(
     `WITH last_success AS (
        SELECT max(a.at) AS at FROM charge_attempts a
@@ -83,7 +83,9 @@ async function findUnbilled(period) {
        a.at > greatest(last_success.at, now() - interval '23 hours') AS failed_since_last_success
      FROM last_success, customers c
      LEFT JOIN charge_attempts a ON a.customer = c.id AND a.period = $1
-     WHERE NOT EXISTS (SELECT FROM invoices i WHERE i.customer = c.id AND i.period = $1)
+     -- Replace TRUE with your filter, such as c.status = 'active'. A charge that was tried still needs its invoice.
+     WHERE (TRUE OR a.at IS NOT NULL)
+       AND NOT EXISTS (SELECT FROM invoices i WHERE i.customer = c.id AND i.period = $1)
      ORDER BY a.at NULLS LAST, md5(c.id::text)`,
     [period],
   );

@@ -97,6 +97,19 @@ await describeWithAllServers(["postgres", "pgbouncer"], "the billing example", (
     expect(billing.charged).toHaveLength(CUSTOMERS);
   });
 
+  test("still writes the invoice of a customer who no longer matches the filter after a failed request", async () => {
+    const billing = await setUp(`${TABLES} ALTER TABLE customers ADD status text DEFAULT 'active'`);
+    const filtered: Changes = [["(TRUE OR", "(c.status = 'active' OR"]];
+    await database.query("UPDATE customers SET status = 'canceled' WHERE id = '1'");
+    billing.status = (customer) => (customer === "6" ? 503 : 200);
+    await billing.run("await trigger()", filtered);
+
+    await database.query("UPDATE customers SET status = 'canceled' WHERE id = '6'");
+    billing.status = () => 200;
+    expect(await billing.run("await trigger()", filtered)).toEqual(["ok"]);
+    expect(await count("invoices")).toBe(CUSTOMERS - 1);
+  });
+
   test("gets past the customers whose errors the provider has stored under their keys", async () => {
     const billing = await setUp();
     const stored = new Set<string>();
