@@ -43,6 +43,7 @@ const ONLY_SEEN_BY: Readonly<Record<string, string>> = {
   "loss signal": "a loss is noticed by requests only",
   duration: "an extension exceeds the TTL that the owner states",
   liveness: "a quarantine that never ends",
+  refusals: "one refusal makes a key count as held, without a quorum of replies",
   leaks: "a straggler is not released",
   queue: "the last waiter goes first",
   waking: "a call wakes nobody",
