@@ -2,8 +2,9 @@
 import type { Leases } from "./leases.js";
 
 /** How long the tickets of a dead process stay. Other waiters skip them sooner; see `wait-queue.ts`. */
-export const TICKET_LEASE_MS = 8_000;
-const RENEW_AFTER_MS = TICKET_LEASE_MS / 2;
+export const TICKET_LEASE_MS = 10_000;
+/** Waiters poll about once a second, so one of their attempts falls between this age and the next. */
+const RENEW_AFTER_MS = TICKET_LEASE_MS - 3_000;
 /** An older lease may expire before a renewal arrives. */
 const REPLACE_AFTER_MS = TICKET_LEASE_MS - 1_000;
 
