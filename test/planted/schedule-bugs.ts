@@ -66,7 +66,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: "src/jobs/run/attempts", find: "if (mayHaveStopped())", put: "if (false)" },
   ],
   "other hosts watch for a handover": [
-    { file: SCHEDULE, find: "this.#options.maxAttempts > 1", put: "false" },
+    { file: SCHEDULE, find: "if (this.#options.maxAttempts > 1)", put: "if (false)" },
   ],
   "a rollout starts no job": [
     { file: SCHEDULE, find: "if (scheduledMs > startedMs) return true;", put: "return true;" },
