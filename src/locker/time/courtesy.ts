@@ -30,6 +30,8 @@ export class Courtesy {
   /** Two generations bound the memory, and yet a stream of new keys doesn't displace a busy one. */
   #recent = new Map<string, Use>();
   #older = new Map<string, Use>();
+  /** By key: the end of the pause that follows a resignation. */
+  readonly #resigned = new Map<string, Instant>();
 
   constructor(system: System, isNeeded: () => boolean) {
     this.#system = system;
@@ -42,6 +44,7 @@ export class Courtesy {
 
   /** The pause starts here, because the next call may not wait for the release. */
   onReleasing(key: string, heldMs: number): void {
+    this.#resigned.delete(key);
     if (!this.#isNeeded()) return;
     const use = this.#touch(key);
     use.heldMs += heldMs;
@@ -62,12 +65,14 @@ export class Courtesy {
 
   /** Leader candidates have no tickets on any backend. A leader that resigns and campaigns again must let one of them poll. */
   onResigned(key: string): void {
-    this.#touch(key).pausedUntil = after(this.#system.now(), POLL_MARGIN * SLOWEST_POLL_MS);
+    const now = this.#system.now();
+    for (const [each, until] of this.#resigned) if (until <= now) this.#resigned.delete(each);
+    this.#resigned.set(key, after(now, POLL_MARGIN * SLOWEST_POLL_MS));
   }
 
   /** How long a call should leave the key alone. It is 0 if that would take half of `waitLeftMs` or more. */
   pauseLeftMs(key: string, waitLeftMs: number): number {
-    const until = this.#find(key)?.pausedUntil;
+    const until = this.#resigned.get(key) ?? this.#find(key)?.pausedUntil;
     const leftMs = until === undefined ? 0 : elapsedMs(this.#system.now(), until);
     return leftMs >= 1 && 2 * leftMs < waitLeftMs ? leftMs : 0;
   }
