@@ -108,6 +108,8 @@ const CALLS: Readonly<Record<string, Call>> = {
   "schedule, trigger and stop": {
     async run(locker, key, { timeoutMs }, job) {
       const scheduled = await locker.schedule(key, { cron: NEVER_DUE, timeoutMs }, job);
+      // A new job stores its schedule in the background, after a random delay. `stop` doesn't wait for that write.
+      while ((await locker.admin.job(key))?.cron === undefined);
       await scheduled.trigger().finally(() => scheduled.stop());
     },
     lacks: ["signal", "waitMs"],
