@@ -1,6 +1,7 @@
 /** What a leader candidate costs each store while another host leads. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
+import { initBackends } from "../../tools/init-servers.ts";
 import { figure, test } from "../../tools/kit.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { allStores, describeStore, start } from "../every/store.ts";
@@ -20,11 +21,10 @@ for (const store of await allStores()) {
         after(() => server.stop());
         const proxy = await startTcpProxy({ targetPort: server.port });
         after(() => proxy.close());
-        const host = (port: number) =>
-          locker({
-            backends: [store.connect({ host: "127.0.0.1", port, dir: server.dir, place: PLACE }, after)],
-            ttlMs: 10_000,
-          });
+        const backendAt = (port: number) =>
+          store.connect({ host: "127.0.0.1", port, dir: server.dir, place: PLACE }, after);
+        const host = (port: number) => locker({ backends: [backendAt(port)], ttlMs: 10_000 });
+        await initBackends({ backends: [backendAt(server.port)] });
         const leader = await host(server.port).acquire("k", { keepAlive: true, waitMs: 30_000 });
         const requests = async (): Promise<number> =>
           store.kind === "etcd" ? etcdRequests(server.port) : proxy.requests;
