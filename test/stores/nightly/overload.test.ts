@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { startThrottle } from "../../../bench/fleet/throttle.mjs";
+import { initBackends } from "../../tools/init-servers.ts";
 import { figure, test } from "../../tools/kit.ts";
 import { allStores, describeStore, start } from "../every/store.ts";
 
@@ -33,6 +34,7 @@ for (const store of await allStores()) {
           dir: server.dir,
           place: PLACE,
         };
+        await initBackends({ backends: [store.connect(address, after)] });
         const hosts = Array.from({ length: HOSTS }, () =>
           locker({ backends: [store.connect(address, after)], ttlMs: 10_000, waitMs: 30_000 }),
         );
