@@ -54,7 +54,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: "src/jobs/rules/retry", find: "nowMs < retry.retryMs", put: "false" },
   ],
   "the read under the lock is confirmed": [
-    { file: START, find: "mustConfirm: true", put: "mustConfirm: false" },
+    { file: START, find: ", confirmWith: unconfirmed.revision", put: "" },
   ],
   "a run keeps the retries with which it began": [
     { file: LAST_RUN, find: "retryTermsOf(record, scheduledMs)?.maxAttempts ?? 1", put: "Infinity" },
@@ -145,4 +145,14 @@ export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: REQUEST, find: "isRepeatOfSuccess && ", put: "false && " },
   ],
   "hosts read the inbox": [{ file: REQUEST, find: "nowMs < (inbox[slot] ?? 0)", put: "false" }],
+};
+
+/** These only show after a forced release, which `unit/jobs/run/start.test.ts` tries at every step of a start. */
+export const FENCE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
+  "an attempt gives way to a higher fence": [
+    { file: "src/jobs/rules/start-rules", find: "record.fence > revision", put: "false" },
+  ],
+  "a confirmation only counts with the highest revision": [
+    { file: START, find: "revision > confirmWith", put: "false" },
+  ],
 };

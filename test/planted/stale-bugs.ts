@@ -15,7 +15,7 @@ import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
 import { OVERLOAD_BUGS } from "./overload-bugs.ts";
 import { RESTART_BUGS } from "./restart-bugs.ts";
 import { RETENTION_BUGS } from "./retention-bugs.ts";
-import { REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.ts";
+import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.ts";
 import { SPECIFICATION_BUGS } from "./specification-bugs.ts";
 
 export interface PlantedBug {
@@ -31,6 +31,7 @@ export const ALL_BUGS: readonly PlantedBug[] = [
   })),
   ...Object.entries({
     ...SCHEDULE_BUGS,
+    ...FENCE_BUGS,
     ...REQUEST_BUGS,
     ...ADDRESS_BUGS,
     ...MAINTENANCE_BUGS,

@@ -23,7 +23,7 @@ import { INBOX_SLOTS } from "../rules/run-request.js";
 const FORMAT = 1;
 
 export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): string {
-  const { claim, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone, inbox } = record;
+  const { claim, fence, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone, inbox } = record;
   // JSON omits the fields that are undefined.
   return asciiJson({
     format: FORMAT,
@@ -51,6 +51,7 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
       retryWindowMs: claim.retries?.windowMs,
       revision: claim.revision,
     },
+    fence: fence > 0 ? fence : undefined,
     runs: runs.map(runJson),
     lastSuccess: lastSuccess && runJson(lastSuccess),
     lastFailure: lastFailure && runJson(lastFailure),
@@ -157,6 +158,7 @@ function recordIn(fields: Fields): JobRecord {
       }),
       revision: claim.number("revision"),
     })),
+    fence: fields.optionalNumber("fence") ?? 0,
     runs: fields.list("runs").map(runIn),
     lastSuccess: fields.optional("lastSuccess", runIn),
     lastFailure: fields.optional("lastFailure", runIn),

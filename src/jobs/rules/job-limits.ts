@@ -4,7 +4,7 @@
  */
 
 /** The limits below keep the longest record within this. MySQL's column holds 10,752 bytes. */
-export const MAX_JOB_TEXT_LENGTH = 10_500;
+export const MAX_JOB_TEXT_LENGTH = 10_600;
 export const MAX_CRON_LENGTH = 300;
 export const MAX_LABEL_LENGTH = 80;
 const MAX_REASON_LENGTH = 180;

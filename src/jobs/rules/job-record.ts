@@ -13,6 +13,11 @@
 
 export interface JobRecord {
   readonly claim: Claim | undefined;
+  /**
+   * The highest revision with which a host has set out to start an attempt; 0 if none has. An attempt with a lower revision
+   * must not start. It is the promise of Paxos (Lamport, "Paxos Made Simple", 2001); see `jobs/run/start.ts`.
+   */
+  readonly fence: number;
   readonly schedule: StoredSchedule | undefined;
   readonly pause: Pause | undefined;
   /** The most recent first. */
@@ -170,6 +175,7 @@ export const MAX_RUNS = 10;
 
 export const NO_JOB: JobRecord = {
   claim: undefined,
+  fence: 0,
   schedule: undefined,
   pause: undefined,
   runs: [],
@@ -188,6 +194,7 @@ export function mergeJobs(first: JobRecord, second: Partial<JobRecord>): JobReco
 
   return {
     claim: greater(a.claim, b.claim, compareClaims),
+    fence: Math.max(a.fence, b.fence),
     schedule: greater(a.schedule, b.schedule, compareSchedules),
     pause: greater(a.pause, b.pause, comparePauses),
     runs: mergeRuns([...a.runs, ...b.runs]),
@@ -225,9 +232,9 @@ export function withSkip(
  * would then override a newer resume.
  */
 export function nextRevision(record: JobRecord, floor: number): number {
-  const { claim, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone } = record;
+  const { claim, fence, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone } = record;
   const parts = [claim, schedule, pause, lastSuccess, lastFailure, request, tombstone, ...runs];
-  return Math.max(floor, ...parts.map((part) => (part?.revision ?? 0) + 1));
+  return Math.max(floor, fence + 1, ...parts.map((part) => (part?.revision ?? 0) + 1));
 }
 
 /**
@@ -362,6 +369,7 @@ function afterTombstone(record: JobRecord, tombstone: Tombstone | undefined): Jo
 
   return {
     claim: isVoid ? undefined : claim,
+    fence: record.fence,
     schedule: kept(record.schedule),
     pause: kept(record.pause),
     runs: record.runs.filter(kept),

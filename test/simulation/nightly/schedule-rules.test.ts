@@ -1,6 +1,6 @@
 /** Plants one bug for each rule of scheduled jobs, and expects the worlds of `schedules.test.ts` or `requests.test.ts` to find it. */
 import { expect, test } from "vitest";
-import { REQUEST_BUGS, SCHEDULE_BUGS } from "../../planted/schedule-bugs.ts";
+import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "../../planted/schedule-bugs.ts";
 import { failedWith } from "../../tools/vitest/run-planted.ts";
 
 const BUGS = [
@@ -12,3 +12,11 @@ test.for(BUGS)("without the rule that $rule, the simulation of $seenBy fails", a
   const failed = await failedWith(edits, [`test/simulation/nightly/${seenBy}.test.ts`, "--bail=1"]);
   expect(failed).not.toEqual([]);
 });
+
+test.for(Object.entries(FENCE_BUGS))(
+  "without the rule that %s, a forced release repeats a run",
+  async ([, edits]) => {
+    const failed = await failedWith(edits, ["test/unit/jobs/run/start.test.ts", "--bail=1"]);
+    expect(failed).not.toEqual([]);
+  },
+);

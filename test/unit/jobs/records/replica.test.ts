@@ -25,7 +25,7 @@ it("doesn't date a claim by a read from before the lock, even if the read under 
   await stage.wait(replica.read("job"));
 
   const underLock = replica.read("job");
-  await stage.wait(replica.confirm("job"));
+  await stage.wait(replica.confirm("job", 1));
   const record = { ...NO_JOB, claim: { scheduledMs: 1, revision: 1 } };
   await stage.wait(replica.merge("job", { record, claimAgeMs: 0, mustWrite: true }));
   await stage.wait(underLock);

@@ -93,6 +93,7 @@ const record: fc.Arbitrary<JobRecord> = fc
         plain,
       ),
     ),
+    fence: small,
     inbox: fc.array(small, { maxLength: 3 }),
     runs: fc.array(run, { maxLength: 4 }),
     tombstone: optional(
@@ -227,6 +228,7 @@ describe("the text of a job record", () => {
         label: longLabel,
         revision,
       },
+      fence: revision,
       inbox: [],
       runs: Array.from({ length: 10 }, (_, i) => entry(i)),
       lastSuccess: { ...entry(0), reason: undefined },

@@ -406,21 +406,42 @@ describe("a daily job", () => {
   });
 });
 
-it.each(Object.entries(WAYS))(
-  "%s doesn't repeat a run that another host has made after a forced release",
-  async (_, way) => {
-    const world = await createWorld(1);
-    const [stuck, other] = [world.host(), world.host()];
-    const starts: string[] = [];
-    // The test is already advancing the time.
-    const inSleep = { ...world, time: { ...world.time, advance: world.time.sleep } };
-    stuck.at("claim", 1, async () => {
-      await world.admin.forceRelease("job");
-      await way(inSleep, other.locker, {}, () => starts.push("other"));
-      while (starts.length === 0) await world.time.sleep(10);
-    });
-    await way(world, stuck.locker, {}, () => starts.push("stuck"));
-    await world.time.advance(3 * MINUTE);
-    expect(starts).toEqual(["other"]);
+describe.each(Object.entries(WAYS))(
+  "%s starts a run once, although its lock is released by force",
+  (_, way) => {
+    const STEPS = ["read", "confirmation", "claim"] as const;
+    const orders = STEPS.flatMap((first) => [...STEPS, "job" as const].map((second) => ({ first, second })));
+
+    it.each(orders)(
+      "at its $first, and it resumes at the next holder's $second",
+      async ({ first, second }) => {
+        for (const operatorAheadMs of [0, HOUR]) {
+          const world = await createWorld(1);
+          const [stuck, other] = [world.host(), world.host()];
+          // If the record's revisions are ahead of the tokens, both hosts choose the same one.
+          const { admin } = world.host(operatorAheadMs).locker;
+          await world.wait(admin.pauseJob("job"));
+          await world.wait(admin.resumeJob("job"));
+
+          const starts: string[] = [];
+          // The test is already advancing the time.
+          const inSleep = { ...world, time: { ...world.time, advance: world.time.sleep } };
+          let hasArrived = false;
+          if (second !== "job") other.at(second, 1, () => ((hasArrived = true), world.time.sleep(500)));
+          stuck.at(first, 1, async () => {
+            await world.admin.forceRelease("job");
+            await way(inSleep, other.locker, {}, () => starts.push("other"));
+            while (!hasArrived && starts.length === 0) await world.time.sleep(10);
+          });
+          await way(world, stuck.locker, {}, () => starts.push("stuck"));
+          await world.time.advance(3 * MINUTE);
+
+          expect({ hasArrived, starts }).toEqual({
+            hasArrived: second !== "job",
+            starts: [expect.any(String)],
+          });
+        }
+      },
+    );
   },
 );

@@ -26,8 +26,8 @@ export type World = Awaited<ReturnType<typeof createWorld>>;
 /** Makes a host want the run at {@link DUE}. */
 export type Way = (world: World, locker: Locker, options: Options, job: Job) => unknown;
 
-/** Where a fault strikes: just before the servers execute the read under the lock, or the claim. */
-export type Moment = "read" | "claim";
+/** Where a fault strikes: just before the servers execute the read under the lock, its confirmation, or the claim. */
+export type Moment = "read" | "confirmation" | "claim";
 
 export async function createWorld(members = 3) {
   // Loading croner takes real time.
@@ -45,7 +45,7 @@ export async function createWorld(members = 3) {
     const lagging = new Set<Backend>();
     const hasWritten = new Set<Backend>();
     const system = time.process({ wallOffsetMs: aheadMs });
-    let onRequest: ((moment: Moment, text: string) => unknown) | undefined;
+    let onRequest: ((moment: Moment) => unknown) | undefined;
     let writesUnderLock = 0;
     const watched = (backend: Backend): Backend => {
       const open: Backend["open"] = (deployment) => {
@@ -53,14 +53,14 @@ export async function createWorld(members = 3) {
         return changed(store, {
           async readJob(name, intent) {
             if (name !== "job") return store.readJob(name, intent);
-            await onRequest?.("read", "");
+            await onRequest?.("read");
             const read = await store.readJob(name, intent);
             if (isReplicating) replicated.set(backend, read.job);
             const isStale = !hasWritten.delete(backend) && lagging.has(backend);
             return isStale ? { ...read, job: replicated.get(backend) } : read;
           },
           swapJob: async (name, text, ...rest) => (
-            await onRequest?.("claim", text),
+            await onRequest?.(text.includes('"running"') ? "claim" : "confirmation"),
             hasWritten.add(backend),
             (writesUnderLock += locker.status().leases),
             store.swapJob(name, text, ...rest)
@@ -101,9 +101,9 @@ export async function createWorld(members = 3) {
         let fromMs = attempt === 1 ? 0 : Infinity;
         locker.on("jobFailed", () => (fromMs = time.trueMs() + 1_999));
         let struck: Promise<unknown> | undefined;
-        onRequest = (moment, text) => {
+        onRequest = (moment) => {
           const isNow = moment === wanted && time.trueMs() >= fromMs && locker.status().leases > 0;
-          if (isNow && (moment === "read" || text.includes('"running"'))) struck ??= Promise.resolve(fault());
+          if (isNow) struck ??= Promise.resolve(fault());
           // A fault that rejects only fails the requests that are under way.
           return struck?.catch((error: unknown) => {
             onRequest = undefined;
