@@ -23,7 +23,7 @@ import { Watches, type Watch } from "./watches.js";
 export interface WaitQueuesOptions {
   readonly prefix: string;
   readonly keysOf: (key: string) => { readonly lock: Buffer; readonly counter: Buffer };
-  /** Called just before a waiter is told that the key is free for it. */
+  /** Called just before a waiter is told that its turn has come. */
   readonly onTurn: (key: string) => void;
 }
 
@@ -83,7 +83,7 @@ const SINCE_DIGITS = 20;
  */
 const FIRST_TURN_MS = 500;
 /** Each further ticket ahead adds a reservation, so that the first live waiter takes over. This limits the delay. */
-const MAX_RESERVED_MS = 1_500;
+const MAX_DEFERRAL_MS = 1_500;
 /** Bounds the size of `#freeSince`. It must cover the releases that a busy locker makes during a reservation. */
 const MAX_FREE_KEYS = 8_192;
 
@@ -460,7 +460,7 @@ function placeOf(ticketKey: Buffer, { tickets: { kvs, count }, ...seen }: Sighti
 
 /** How long a waiter leaves a free key to those ahead of it. */
 function patienceMs({ ahead }: Place): number {
-  return ahead === 0 ? 0 : Math.min(FIRST_TURN_MS + (ahead - 1) * RESERVATION_MS, MAX_RESERVED_MS);
+  return ahead === 0 ? 0 : Math.min(FIRST_TURN_MS + (ahead - 1) * RESERVATION_MS, MAX_DEFERRAL_MS);
 }
 
 function stopWatching(waiter: Waiter): void {
