@@ -1,4 +1,4 @@
-/** Checks fencing tokens in MongoDB, for one document and without a transaction. The document stores its own mark. */
+/** Checks fencing tokens in MongoDB, for one document, with or without a transaction. The document stores its own mark. */
 import {
   DocumentMissingError,
   InvalidOptionError,
@@ -16,47 +16,76 @@ export interface MongodbGuardCollection<Found> {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the driver and Mongoose have types of their own
   findOneAndUpdate(...args: any[]): PromiseLike<Found | null>;
   // eslint-disable-next-line @typescript-eslint/no-explicit-any
-  findOne(...args: any[]): PromiseLike<unknown>;
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
   updateOne(...args: any[]): PromiseLike<{ readonly matchedCount?: unknown }>;
 }
 
 /** A model of Mongoose 6 or later. */
-export interface MongooseGuardModel<Found> extends MongodbGuardCollection<unknown> {
-  /** Never called. It tells TypeScript the type of the model's documents. */
-  hydrate(stored: object): Found;
+export interface MongooseGuardModel<Fields, Id> extends MongodbGuardCollection<unknown> {
+  /** Never called. It tells TypeScript the fields of the model's documents. */
+  castObject(stored: object): Fields;
+  /** Never called. It tells TypeScript the type of their `_id`. */
+  hydrate(stored: object): { readonly _id: Id };
+}
+
+/** The driver's options that both the read and the updates pass on. Other options, such as `upsert`, are rejected. */
+export interface MongodbCommandOptions {
+  /** The session of your transaction. Pass it to {@link guardMongodb}, and `update` uses it too. */
+  readonly session?: object | undefined;
+  /** Must not be `w: 0`. */
+  readonly writeConcern?: object | undefined;
+  readonly maxTimeMS?: number | undefined;
+  readonly timeoutMS?: number | undefined;
+  readonly comment?: unknown;
 }
 
 /** Options for {@link guardMongodb}. */
-export interface MongodbGuardOptions {
+export interface MongodbGuardOptions extends MongodbCommandOptions {
   /** The top-level field in which the document stores its high-water mark. Default "fence". */
   readonly field?: string | undefined;
+  readonly collation?: object | undefined;
+  readonly hint?: string | object | undefined;
+}
+
+/** Options for {@link GuardedDocument.update}. */
+export interface MongodbUpdateOptions extends MongodbCommandOptions {
+  readonly arrayFilters?: readonly object[] | undefined;
+  readonly bypassDocumentValidation?: boolean | undefined;
+  /** For Mongoose, which only validates an update if this is true. */
+  readonly runValidators?: boolean | undefined;
+  /** For Mongoose. */
+  readonly timestamps?: boolean | undefined;
 }
 
 /** A document that older holders can no longer change; see {@link guardMongodb}. */
 export interface GuardedDocument<Found> {
   /**
-   * The document as the guard read it, which `update` doesn't refresh. With Mongoose, its `save()` is guarded too. It
-   * then throws like `update`, and writes even if nothing has changed.
+   * The document as the guard read it, which `update` doesn't refresh. It is a plain object even with Mongoose, whose
+   * documents have many ways to write that no guard would see.
    */
-  readonly document: Found;
+  readonly document: Readonly<Found>;
   /**
    * Applies update operators, such as `{ $set: { balance: 120 } }`, unless a newer holder has read the document. You can
-   * call it many times. Replacements and pipelines are rejected, because they could drop the high-water mark.
+   * call it many times. Replacements and pipelines are rejected, because they could drop the high-water mark. So is a
+   * session other than the one in which the document was read.
    *
    * @throws StaleTokenError, DocumentMissingError (in both cases, nothing was written), InvalidOptionError, and the
    * driver's own errors, unchanged: after a lost connection the write may have been applied.
    */
-  update(operators: Readonly<Record<`$${string}`, object>>): Promise<void>;
+  update(operators: Readonly<Record<`$${string}`, object>>, options?: MongodbUpdateOptions): Promise<void>;
 }
 
 /**
  * Reads one document and stores the lease's token in it, in a single atomic operation. From then on, older holders can
  * neither read nor change the document through a guard. Resolves to null if no document matches, and never creates one.
  *
+ * **Base your write on this read.** After a plain `findOne`, an older holder could still write, and you would overwrite its
+ * update. **All writers of the document must share its mark,** so they must all use this guard, with the same lock key and `field`.
+ *
  * `filter` should identify the document, by `_id` or another unique field. Check its state afterwards, because a
- * document that doesn't match isn't fenced. Always use the same lock key for a document. Existing documents need no
- * migration, but a Mongoose schema must declare `fence: Number`. Equal tokens pass.
+ * document that doesn't match isn't fenced. Existing documents need no migration, but a Mongoose schema must declare
+ * `fence: Number`. Equal tokens pass.
+ *
+ * In a transaction, pass its `session`. The mark then commits or aborts together with your updates.
  *
  * The read and each write take one round trip, and a rejected write takes two. They go to the primary, with your
  * collection's write concern. Unless that is "majority", a failover can roll back the mark along with the data. The guard
@@ -86,20 +115,21 @@ export function guardMongodb<Found extends object>(
   options?: MongodbGuardOptions,
 ): Promise<GuardedDocument<Found> | null>;
 /** The same for a Mongoose model, whose schema must declare `fence: Number`. */
-export function guardMongodb<Found extends object>(
-  model: MongooseGuardModel<Found>,
+export function guardMongodb<Fields extends object, Id>(
+  model: MongooseGuardModel<Fields, Id>,
   lease: GuardedLease,
   filter: Readonly<Record<string, unknown>>,
   options?: MongodbGuardOptions,
-): Promise<GuardedDocument<Found> | null>;
-export async function guardMongodb<Found extends object>(
-  collection: MongodbGuardCollection<Found>,
+): Promise<GuardedDocument<Fields & { readonly _id: Id }> | null>;
+export async function guardMongodb(
+  collection: MongodbGuardCollection<unknown>,
   lease: GuardedLease,
   filter: Readonly<Record<string, unknown>>,
   options: MongodbGuardOptions = {},
-): Promise<GuardedDocument<Found> | null> {
+): Promise<GuardedDocument<object> | null> {
   const { key, token } = checkLease(lease);
-  const field = fieldIn(options);
+  const { field = "fence", ...readOptions } = checkOptions(options, READ_OPTIONS, "guardMongodb");
+  checkField(field);
   const documents = documentsOf(collection, field);
   if (!isPlainObject(filter)) {
     throw new InvalidOptionError("guardMongodb(filter)", "a filter, such as { _id: id }", filter);
@@ -107,25 +137,29 @@ export async function guardMongodb<Found extends object>(
 
   // The token isn't part of the filter, where it would make a stale holder's document look missing, or select another
   // one. `$max` creates a missing field, and leaves a higher mark alone.
-  const document = await documents.findAndUpdate(filter, { $max: { [field]: token } });
+  const document = await documents.findAndUpdate(filter, { $max: { [field]: token } }, readOptions);
   if (document === null) return null;
 
   const highest = markIn(document, field);
   if (highest === undefined || highest < token) throw new MarkCorruptError(key, `${documents.name}.${field}`);
   if (highest > token) throw new StaleTokenError(key, { token, highest });
 
+  // Without the id, an update could match another document that this holder has read.
   const id: unknown = Reflect.get(document, "_id");
-  const read: FencedRead = { collection, documents, field, id, lease: { key, token } };
-  if (isMongooseDocument(document)) guardSave(document, read);
-  return { document, update: (operators) => update(read, operators) };
+  if (id === undefined) throw invalidCollection('a model whose queries return "_id"', documents.name);
+
+  const { session } = readOptions;
+  const read: FencedRead = { collection, documents, field, id, session, lease: { key, token } };
+  return { document, update: (operators, updateOptions = {}) => update(read, operators, updateOptions) };
 }
 
 /** A document in which a holder has stored its token. */
 interface FencedRead {
-  readonly collection: MongodbGuardCollection<object>;
-  readonly documents: Documents<object>;
+  readonly collection: MongodbGuardCollection<unknown>;
+  readonly documents: Documents;
   readonly field: string;
   readonly id: unknown;
+  readonly session: object | undefined;
   readonly lease: CheckedLease;
 }
 
@@ -133,11 +167,20 @@ interface FencedRead {
  * The mark must equal the token, and not merely be no higher. Suppose B reads the document, and a failover rolls back
  * B's mark. The older holder A can then write again, and B would overwrite that update.
  */
-async function update(read: FencedRead, operators: object): Promise<void> {
-  const { collection, documents, field, id, lease } = read;
+async function update(read: FencedRead, operators: object, options: MongodbUpdateOptions): Promise<void> {
+  const { collection, documents, field, id, session, lease } = read;
   checkOperators(operators, field);
+  const given = checkOptions(options, UPDATE_OPTIONS, "update");
+  // A read outside the transaction doesn't see that transaction's earlier updates. Of two debits, the second would overwrite the first.
+  if (given.session !== undefined && given.session !== session) {
+    const rule =
+      "the session in which the document was read; pass it to guardMongodb(collection, lease, filter, { session })";
+    throw new InvalidOptionError({ call: "update", name: "session" }, rule, "another session");
+  }
+  const inSession = session === undefined ? {} : { session };
 
-  const { matchedCount } = await collection.updateOne({ _id: id, [field]: lease.token }, operators);
+  const filter = { _id: id, [field]: lease.token };
+  const { matchedCount } = await collection.updateOne(filter, operators, { ...given, ...inSession });
   // Mongoose's strict mode drops unknown fields, and sends nothing if none is left.
   if (matchedCount === undefined) {
     throw new InvalidOptionError(
@@ -147,15 +190,13 @@ async function update(read: FencedRead, operators: object): Promise<void> {
     );
   }
   if (Number(matchedCount) > 0) return;
-  throw (await rejectionOf(read)) ?? new DocumentMissingError(lease.key, documents.name);
-}
 
-/** Why a write matched nothing. Undefined if the document still has the holder's token. */
-async function rejectionOf({ documents, field, id, lease }: FencedRead): Promise<Error | undefined> {
-  const highest = markIn(await documents.findNewest({ _id: id }), field);
-  if (highest === undefined || highest < lease.token)
-    return new DocumentMissingError(lease.key, documents.name);
-  return highest > lease.token ? new StaleTokenError(lease.key, { token: lease.token, highest }) : undefined;
+  // This update changes nothing. Unlike a read, it sees the newest mark, whatever the application's read preference and read concern.
+  const newest = await documents.findAndUpdate({ _id: id }, { $setOnInsert: { [field]: 0 } }, inSession);
+  const highest = markIn(newest, field);
+  if (highest === undefined || highest <= lease.token)
+    throw new DocumentMissingError(lease.key, documents.name);
+  throw new StaleTokenError(lease.key, { token: lease.token, highest });
 }
 
 /** Goes through a string, because the driver's options may turn a number into a `Double` or a `Long`. */
@@ -163,65 +204,19 @@ function markIn(document: unknown, field: string): number | undefined {
   return tokenIn(String(Reflect.get(Object(document), field)));
 }
 
-interface MongooseDocument {
-  set(path: string, value: unknown): unknown;
-  markModified(path: string): void;
-  save(...args: unknown[]): Promise<unknown>;
-}
-
-function isMongooseDocument(document: object): document is MongooseDocument {
-  return typeof Reflect.get(document, "markModified") === "function";
-}
-
-/** What `save()` throws if its filter matches nothing. */
-const UNMATCHED_SAVE: ReadonlySet<string> = new Set(["DocumentNotFoundError", "VersionError"]);
-
-/** Mongoose users change a document and call `save()`, which would otherwise filter by `_id` alone. */
-function guardSave(document: MongooseDocument, read: FencedRead): void {
-  const { field, lease } = read;
-  const unguardedSave = document.save.bind(document);
-
-  async function save(...args: unknown[]): Promise<unknown> {
-    // After `overwrite()`, Mongoose would unset the mark. And without a change, it would look for the mark with the
-    // application's read preference, perhaps on a secondary that doesn't have it yet.
-    document.set(field, lease.token);
-    document.markModified(field);
-    try {
-      return await unguardedSave(...args);
-    } catch (error) {
-      if (!(error instanceof Error && UNMATCHED_SAVE.has(error.name))) throw error;
-      throw (await rejectionOf(read)) ?? error;
-    }
-  }
-
-  // Mongoose adds `$where` to the filter of `save()`. A hook may assign conditions of its own, which must not replace ours.
-  const withMark = (conditions: unknown): object => ({ ...(conditions as object), [field]: lease.token });
-  let where = withMark(Reflect.get(document, "$where"));
-  Object.defineProperties(document, {
-    $where: {
-      get: () => where,
-      set(conditions) {
-        where = withMark(conditions);
-      },
-    },
-    save: { value: save, writable: true, configurable: true },
-  });
-}
-
 /** Hides the differences between the driver and Mongoose. */
-interface Documents<Found> {
+interface Documents {
   readonly name: string;
-  /** Resolves to the document as it is after the update. */
-  findAndUpdate(filter: object, operators: object): PromiseLike<Found | null>;
-  /** Reads the newest version. A secondary or a majority read may not show a newer holder's mark yet. */
-  findNewest(filter: object): PromiseLike<unknown>;
+  /** Resolves to the document as it is after the update, as a plain object. */
+  findAndUpdate(filter: object, operators: object, options: object): Promise<object | null>;
 }
 
 const AFTER = { returnDocument: "after" };
-const NEWEST = { readPreference: "primary", readConcern: { level: "local" } };
+/** The schema's own settings for `toObject` could rename or hide `_id` and the mark. */
+const AS_STORED = { transform: false, getters: false, virtuals: false, minimize: false };
 
 interface WriteSettings {
-  readonly writeConcern?: { readonly w?: unknown };
+  readonly writeConcern?: { readonly w?: unknown } | undefined;
 }
 
 interface DriverCollection extends WriteSettings {
@@ -236,54 +231,100 @@ interface MongooseModel {
     readonly options: WriteSettings;
     path(name: string): { readonly instance: string } | undefined;
   };
+  findOneAndUpdate(
+    filter: object,
+    operators: object,
+    options: object,
+  ): { select(fields: string): PromiseLike<{ toObject?(options: object): object } | null> };
 }
 
 /** Throws `INVALID_OPTION` for anything on which the guard couldn't work. */
-function documentsOf<Found>(collection: MongodbGuardCollection<Found>, field: string): Documents<Found> {
-  const invalid = (rule: string, got: unknown): Error =>
-    new InvalidOptionError("guardMongodb(collection)", rule, got);
-  const checkAcknowledged = (writeConcern: WriteSettings["writeConcern"]): void => {
-    if (writeConcern?.w === 0) throw invalid("a collection whose writes are acknowledged", "w: 0");
-  };
+function documentsOf(collection: MongodbGuardCollection<unknown>, field: string): Documents {
   if (typeof collection?.findOneAndUpdate !== "function") {
-    throw invalid("a collection, such as db.collection(name), or a Mongoose model", collection);
+    throw invalidCollection("a collection, such as db.collection(name), or a Mongoose model", collection);
   }
+  return "schema" in collection
+    ? inModel(collection as unknown as MongooseModel, field)
+    : inCollection(collection);
+}
 
-  if (!("schema" in collection)) {
-    const { collectionName, writeConcern } = collection as unknown as DriverCollection;
-    checkAcknowledged(writeConcern);
-    return {
-      name: collectionName,
-      async findAndUpdate(filter, operators) {
-        // Drivers before version 6 wrap the document by default, so ask all of them to.
-        const result = await collection.findOneAndUpdate(filter, operators, {
-          ...AFTER,
-          includeResultMetadata: true,
-        });
-        return (result as { readonly value: Found | null }).value;
-      },
-      findNewest: (filter) => collection.findOne(filter, { ...NEWEST }),
-    };
-  }
+function inCollection(collection: MongodbGuardCollection<unknown>): Documents {
+  const { collectionName, writeConcern } = collection as unknown as DriverCollection;
+  checkAcknowledged(writeConcern, "guardMongodb(collection)");
+  return {
+    name: collectionName,
+    async findAndUpdate(filter, operators, options) {
+      // Drivers before version 6 wrap the document by default, so ask all of them to.
+      const wrapped = { ...options, ...AFTER, includeResultMetadata: true };
+      const result = await collection.findOneAndUpdate(filter, operators, wrapped);
+      return (result as { readonly value: object | null }).value;
+    },
+  };
+}
 
-  const { modelName, base, db, schema } = collection as unknown as MongooseModel;
+function inModel(model: MongooseModel, field: string): Documents {
+  const { modelName, base, db, schema } = model;
   // Mongoose 5 returns the document from before our update, and reports a write that succeeded as one that wasn't sent.
   if (Number.parseInt(base.version) < 6)
-    throw invalid("a model of Mongoose 6 or later", `Mongoose ${base.version}`);
-  checkAcknowledged(schema.options.writeConcern ?? db.client?.writeConcern);
+    throw invalidCollection("a model of Mongoose 6 or later", `Mongoose ${base.version}`);
+  checkAcknowledged(schema.options.writeConcern ?? db.client?.writeConcern, "guardMongodb(collection)");
   // Strict mode would silently drop an undeclared field from our updates, and `strictQuery` from our filters.
   if (schema.path(field)?.instance !== "Number") {
-    throw invalid(`a model whose schema declares "${field}: Number"`, modelName);
+    throw invalidCollection(`a model whose schema declares "${field}: Number"`, modelName);
   }
-  // Includes the mark even if the schema hides it with `select: false`.
-  const projection = `+${field}`;
+
   return {
     name: modelName,
-    // To the application this is a read, so it must not change `updatedAt`.
-    findAndUpdate: (filter, operators) =>
-      collection.findOneAndUpdate(filter, operators, { ...AFTER, projection, timestamps: false }),
-    findNewest: (filter) => collection.findOne(filter, projection, { ...NEWEST }),
+    async findAndUpdate(filter, operators, options) {
+      // To the application this is a read, so it must not change `updatedAt`. The "+" includes the mark even if the schema hides it.
+      const found = await model
+        .findOneAndUpdate(filter, operators, { ...options, ...AFTER, timestamps: false })
+        .select(`+${field}`);
+      // A hook may have made the query lean already. A lean query of our own would omit the schema's defaults.
+      return found?.toObject?.({ ...AS_STORED }) ?? found;
+    },
   };
+}
+
+function invalidCollection(rule: string, got: unknown): Error {
+  return new InvalidOptionError("guardMongodb(collection)", rule, got);
+}
+
+function checkAcknowledged(writeConcern: WriteSettings["writeConcern"], option: string): void {
+  if (writeConcern?.w === 0)
+    throw new InvalidOptionError(option, "set up so that writes are acknowledged", "w: 0");
+}
+
+const SHARED_OPTIONS = {
+  session: true,
+  writeConcern: true,
+  maxTimeMS: true,
+  timeoutMS: true,
+  comment: true,
+} as const;
+const READ_OPTIONS = optionNames<MongodbGuardOptions>({
+  ...SHARED_OPTIONS,
+  field: true,
+  collation: true,
+  hint: true,
+});
+const UPDATE_OPTIONS = optionNames<MongodbUpdateOptions>({
+  ...SHARED_OPTIONS,
+  arrayFilters: true,
+  bypassDocumentValidation: true,
+  runValidators: true,
+  timestamps: true,
+});
+
+/** Omits undefined values. Given `session: undefined`, Mongoose would leave the transaction of `transactionAsyncLocalStorage`. */
+function checkOptions<Options extends MongodbCommandOptions>(
+  options: Options,
+  known: ReadonlySet<string>,
+  call: string,
+): Options {
+  rejectUnknownOptions(options, known, `the options of ${call}()`);
+  checkAcknowledged(options.writeConcern, `${call}({ writeConcern })`);
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Options;
 }
 
 function checkOperators(operators: object, field: string): void {
@@ -308,11 +349,8 @@ function checkOperators(operators: object, field: string): void {
 
 const FIELD = /^[A-Za-z_]\w*$/;
 
-function fieldIn(options: MongodbGuardOptions): string {
-  const known = optionNames<MongodbGuardOptions>({ field: true });
-  rejectUnknownOptions(options, known, "the options of guardMongodb()");
-  const { field = "fence" } = options;
-  if (typeof field === "string" && FIELD.test(field) && field !== "_id") return field;
+function checkField(field: unknown): void {
+  if (typeof field === "string" && FIELD.test(field) && field !== "_id") return;
   const rule = 'a name of letters, digits and "_", other than "_id"';
   throw new InvalidOptionError({ call: "guardMongodb", name: "field" }, rule, field);
 }

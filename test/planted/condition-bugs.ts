@@ -1121,20 +1121,15 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "false",
       needs: ["guard/mongodb", 'the update {"$set":{"fence":0}} is rejected'],
     },
-    "save() ignores the mark": {
-      find: "(conditions as object), [field]: lease.token",
-      put: "(conditions as object)",
-      needs: ["guard/mongodb", "guards save(), with optimisticConcurrency false"],
+    "an update leaves the transaction": {
+      find: "{ ...given, ...inSession }",
+      put: "given",
+      needs: ["guard/mongodb", "two debits in a transaction both commit, or both abort"],
     },
-    "a hook replaces the condition of save()": {
-      find: "where = withMark(conditions);",
-      put: "where = conditions;",
-      needs: ["guard/mongodb", "guards save(), with optimisticConcurrency false"],
-    },
-    "an overwritten document loses its mark": {
-      find: "document.set(field, lease.token);",
-      put: "",
-      needs: ["guard/mongodb", "keeps the mark when a document is overwritten"],
+    "an update joins a transaction that its read wasn't in": {
+      find: "given.session !== session",
+      put: "false",
+      needs: ["guard/mongodb", "an update is rejected in another session than its read"],
     },
     "unacknowledged writes are accepted": {
       find: "writeConcern?.w === 0",

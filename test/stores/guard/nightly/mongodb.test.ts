@@ -1,0 +1,19 @@
+/** Mongoose 6, 7 and 8 come with versions 4, 5 and 6 of the driver. */
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import type { Mongoose } from "mongoose";
+import { afterAll } from "vitest";
+import { npmInstall, type Installed } from "../../../docs/package/installed.ts";
+import { describeMongodbGuard } from "../mongodb.cases.ts";
+
+const projects: Installed[] = [];
+afterAll(() => Promise.all(projects.map((project) => project.remove())));
+
+for (const version of ["6", "7", "8"]) {
+  await describeMongodbGuard(version, async () => {
+    const project = await npmInstall({ mongoose: version });
+    projects.push(project);
+    return (createRequire(join(project.dir, "package.json"))("mongoose") as Mongoose)
+      .Mongoose as typeof Mongoose;
+  });
+}
