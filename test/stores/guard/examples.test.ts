@@ -23,18 +23,18 @@ const older = { key: "7", token: 10 };
 
 const REDIS = `
 import { Redis } from "ioredis";
-import { deposit, getBalance, setBalance } from "./redis.mjs";
+import { deposit } from "./redis.mjs";
+import { deposit as depositInHash } from "./redis-script.mjs";
 ${LEASES}
 const client = new Redis(process.env.REDIS_URL);
-await setBalance(client, older, 100);
-const balance = await getBalance(client, newer);
-const codes = await Promise.all([
-  setBalance(client, older, 1).catch(({ code }) => code),
-  deposit(client, older, 1).catch(({ code }) => code),
-]);
-await setBalance(client, newer, balance + 10);
-await deposit(client, newer, 10);
-console.log(codes.join(), await client.get("{7}:balance"));
+await deposit(client, older, 100);
+// The example adds the amount between its read and its write, which is when the older holder wakes up.
+let late;
+const amount = { valueOf: () => ((late = depositInHash(client, older, 1).catch(({ code }) => code)), 20) };
+await deposit(client, newer, amount);
+await depositInHash(client, newer, 5);
+const codes = [await late, await deposit(client, older, 1).catch(({ code }) => code)];
+console.log(codes.join(), await client.get("{7}:balance"), await client.hget("{7}:account", "balance"));
 client.disconnect();
 `;
 
@@ -73,6 +73,7 @@ beforeAll(async () => {
   const [client = "", server = ""] = blocksOf("Over HTTP");
   const files = {
     "redis.mts": blocksOf("Redis and Valkey")[0] ?? "",
+    "redis-script.mts": blocksOf("Redis and Valkey")[1] ?? "",
     "client.mts": client.replace("https://bank.example", "${Reflect.get(globalThis, 'address')}"),
     "server.mts": server,
   };
@@ -88,7 +89,7 @@ await describeWithServer("redis-7", "the example for Redis", () => {
     try {
       await project.write("redis-writes.mjs", REDIS);
       const printed = await project.run(process.execPath, ["redis-writes.mjs"], { REDIS_URL: server.url });
-      expect(printed).toBe("STALE_TOKEN,STALE_TOKEN 120\n");
+      expect(printed).toBe("STALE_TOKEN,STALE_TOKEN 120 5\n");
     } finally {
       await server.stop();
     }

@@ -1,14 +1,20 @@
 /** The tests of `redis.test.ts` that `nightly/redis.test.ts` repeats on other servers. */
 import { Redis } from "ioredis";
-import { afterAll, beforeAll, expect } from "vitest";
+import { Redis as Ioredis5 } from "ioredis-5";
+import { Redis as Ioredis54 } from "ioredis-5.4";
+import { createClient, RESP_TYPES } from "redis";
+import { createClient as createClient5 } from "redis-5";
+import { afterAll, beforeAll, describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { StaleTokenError } from "../../../src/errors/errors.js";
 import {
   guardRedis,
+  guardRedisGet,
   guardRedisScript,
   redisMarkKey,
   redisMarks,
   type GuardedLease,
+  type RedisGuardClient,
 } from "../../../src/guard/redis.js";
 import { figure, test } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
@@ -18,6 +24,19 @@ import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write }
 /** SET with a log of the writes, in one script. */
 const WRITE = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])";
 const SEVEN_DAYS_MS = 604_800_000;
+
+type Connected = RedisGuardClient & { disconnect(): unknown };
+
+/** Every client that can take a lock, with the settings that change how it sends keys or returns replies. */
+const CLIENTS: Readonly<Record<string, (url: string) => Connected | Promise<Connected>>> = {
+  "ioredis 6": (url) => new Redis(url),
+  "ioredis 5": (url) => new Ioredis5(url, { enableAutoPipelining: true }),
+  "ioredis 5.4": (url) => new Ioredis54(url),
+  "node-redis 6": (url) => createClient({ url }).connect(),
+  "node-redis 5": (url) => createClient5({ url }).connect(),
+  "node-redis 6 with buffers": async (url) =>
+    (await createClient({ url }).connect()).withTypeMapping({ [RESP_TYPES.BLOB_STRING]: Buffer }),
+};
 
 export async function describeRedisGuards(name: ServerName): Promise<void> {
   await describeWithServer(name, "guards in Redis", () => {
@@ -80,6 +99,44 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
         () => undefined,
         (error: unknown) => error,
       );
+
+    describe.each(Object.entries(CLIENTS))("with %s", (key, connect) => {
+      test("an older holder is rejected as soon as a newer one has read", async ({ after }) => {
+        const own = await connect(server.url);
+        after(() => own.disconnect());
+        const [older, newer] = [
+          { key, token: 2 ** 53 - 3 },
+          { key, token: 2 ** 53 - 2 },
+        ];
+        const rejection = { code: "STALE_TOKEN", token: older.token, highest: newer.token };
+        await client.script("FLUSH");
+
+        expect(await guardRedisGet(own, older, { key })).toBe(null);
+        await guardRedis(own, older, { key, value: 100 });
+        expect(await guardRedisGet(own, newer, { key })).toBe("100");
+        await expect(guardRedis(own, older, { key, value: 110 })).rejects.toMatchObject(rejection);
+        await expect(guardRedisGet(own, older, { key })).rejects.toMatchObject(rejection);
+        await expect(redisMarks(own).advance(older)).rejects.toMatchObject(rejection);
+
+        await guardRedis(own, newer, { key, value: Buffer.from("120"), expireMs: 60_000 });
+        const add = guardRedisScript("return redis.call('INCRBY', KEYS[1], ARGV[1])");
+        expect(await add.run(own, newer, { keys: [key], args: [1] })).toBe(121);
+        await client.set(redisMarkKey(key), "north");
+        await expect(guardRedisGet(own, newer, { key })).rejects.toMatchObject({ code: "MARK_CORRUPT" });
+      });
+    });
+
+    test("ioredis and node-redis share their marks under a keyPrefix", async ({ after }) => {
+      const ioredis = new Redis(server.url, { keyPrefix: "app:" });
+      const nodeRedis = await createClient({ url: server.url, keyPrefix: "app:" }).connect();
+      after(() => (ioredis.disconnect(), nodeRedis.destroy()));
+
+      await guardRedis(nodeRedis, { key: "k", token: 34 }, { key: "data", value: "new" });
+      await expect(
+        guardRedis(ioredis, { key: "k", token: 33 }, { key: "data", value: "old" }),
+      ).rejects.toThrow(StaleTokenError);
+      expect(await client.get("app:data")).toBe("new");
+    });
 
     test("refuses a stale token without changing the value, and accepts an equal one", async () => {
       await guardRedis(client, { key: "k", token: 34 }, { key: "data", value: "b" });
@@ -210,6 +267,15 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
       await expect(guardRedis(client, lease, { key: "d", value: "v", expireMs: 0 })).rejects.toMatchObject({
         code: "INVALID_OPTION",
       });
+      for (const call of [
+        guardRedis(client, lease, { key: "d" } as never),
+        guardRedisGet(client, lease, {} as never),
+        guardRedisScript("return 1").run(client, lease, { arguments: [] } as never),
+        guardRedisGet(server.url as never, lease, { key: "d" }),
+        guardRedisGet(createClient().legacy() as never, lease, { key: "d" }),
+      ].map((each) => each.catch((error: unknown) => error))) {
+        expect(await call).toMatchObject({ code: "INVALID_OPTION" });
+      }
       expect(() => guardRedisScript(5 as unknown as string)).toThrow(/text of a script/);
       for (const retentionMs of [0, 1.5, Number.POSITIVE_INFINITY]) {
         expect(() => guardRedisScript("return 1", { retentionMs })).toThrow(/retentionMs/);

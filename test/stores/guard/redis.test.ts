@@ -1,4 +1,5 @@
 import { Cluster } from "ioredis";
+import { createCluster } from "redis";
 import { afterAll, beforeAll, expect } from "vitest";
 import { StaleTokenError } from "../../../src/errors/errors.js";
 import { guardRedis } from "../../../src/guard/redis.js";
@@ -29,6 +30,16 @@ await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
       await expect(
         guardRedis(client, { key: `k${i}`, token: 33 }, { key: `{k${i}}:data`, value: "stale" }),
       ).rejects.toThrow(StaleTokenError);
+    }
+  });
+
+  test("node-redis finds the node of each slot", async ({ after }) => {
+    const own = await createCluster({ rootNodes: cluster.nodes.map(({ url }) => ({ url })) }).connect();
+    after(() => own.destroy());
+    for (let i = 0; i < 20; i++) {
+      const write = { key: `{n${i}}:data`, value: i };
+      await guardRedis(own, { key: `n${i}`, token: 34 }, write);
+      await expect(guardRedis(client, { key: `n${i}`, token: 33 }, write)).rejects.toThrow(StaleTokenError);
     }
   });
 

@@ -4,7 +4,7 @@
  */
 import { writeSync } from "node:fs";
 import { openLocker } from "quorum-lock/config";
-import { guardRedis, guardRedisScript } from "quorum-lock/guard/redis";
+import { guardRedis, guardRedisGet } from "quorum-lock/guard/redis";
 
 const [recipe, url, amount, freezesAt] = process.argv.slice(2);
 
@@ -35,9 +35,8 @@ const OPENED = {
   async files() {
     const { Redis } = await import("ioredis");
     const client = new Redis(url);
-    const get = guardRedisScript("return redis.call('GET', KEYS[1])");
     const pointer = {
-      get: (lease) => get.run(client, lease, { keys: ["current"] }),
+      get: (lease) => guardRedisGet(client, lease, { key: "current" }),
       set: (lease, value) => guardRedis(client, lease, { key: "current", value }),
     };
     return [pointer];
