@@ -118,7 +118,7 @@ const test = plainTest.extend<{ close: (running: Running) => Running }>({
 const put = (url: string, lease: CheckedLease): Promise<Response> =>
   fetch(url, { method: "PUT", headers: { ...fencingHeaders(lease) } });
 
-describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (name, start) => {
+describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) => {
   test("passes the lease to the handler, and refuses a stale token with 412", async ({ close }) => {
     const { url } = close(
       await start({ marks: memoryMarks() }, async (lease) => `${lease?.key} ${lease?.token}`),
@@ -234,16 +234,13 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (name, star
     },
   );
 
-  test.runIf(name === "express").for(["/7/", "/%37", "//7"])(
-    "%s has the same key in the original URL of Express",
-    async (path, { close }) => {
-      const keyOf = (request: IncomingMessage): string =>
-        `account:${String(Reflect.get(request, "originalUrl")).slice(1)}`;
-      const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
-      expect((await put(`${url}/7`, { key: "account:7", token: 34 })).status).toBe(200);
-      expect((await put(url + path, { key: "account:7", token: 33 })).status).toBe(412);
-    },
-  );
+  test.for(["/7/", "/%37", "//7"])("%s has the same key in the original URL", async (path, { close }) => {
+    const keyOf = (request: IncomingMessage): string =>
+      `account:${String(Reflect.get(request, "originalUrl")).slice(1)}`;
+    const { url } = close(await start({ marks: memoryMarks(), keyOf }, async () => "done"));
+    expect((await put(`${url}/7`, { key: "account:7", token: 34 })).status).toBe(200);
+    expect((await put(url + path, { key: "account:7", token: 33 })).status).toBe(412);
+  });
 
   test("a key may come from the query", async ({ close }) => {
     const keyOf = (_: IncomingMessage, url: URL): string => `account:${url.searchParams.get("id")}`;
