@@ -42,7 +42,11 @@ const MADE = [
   new theirErrors.TimeoutError({ key: "k", timeoutMs: 1 }),
   new theirErrors.StaleTokenError("k", { token: 1, highest: 2 }),
   new theirErrors.NoTransactionError("guardPostgres"),
-  new theirErrors.MarkTableMissingError("marks", "CREATE TABLE", CAUSE),
+  new theirErrors.MarkTableMissingError(
+    "marks",
+    { statement: "CREATE TABLE", existingTable: undefined },
+    CAUSE,
+  ),
   new theirErrors.MarkCorruptError("k", "marks"),
   new theirErrors.DocumentMissingError("k", "accounts"),
   new theirErrors.GuardBlockedError("k", { todo: "wait" }, CAUSE),

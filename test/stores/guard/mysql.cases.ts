@@ -1,5 +1,6 @@
 import mysql from "mysql2/promise";
 import callbackMysql from "mysql2";
+import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
@@ -92,13 +93,30 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       expect(await markOf("hidden")).toBe(2);
     });
 
-    test("refuses a connection of mysql2 without promises", async () => {
-      const connection = callbackMysql.createConnection(server.url);
-      connection.on("error", () => undefined);
-      const error = await settled(guardMysql(connection as never, { key: "callback", token: 1 }));
-      expect(error).toBeInstanceOf(Error);
-      await new Promise((resolve) => connection.end(resolve));
-    });
+    test.for([
+      ["the newest mysql2", callbackMysql],
+      ["the oldest mysql2", oldestMysql as unknown as typeof callbackMysql],
+    ] as const)(
+      "guards with %s, with callbacks and with promises",
+      async ([key, driver], { onTestFinished }) => {
+        const [connection, ownPool] = [driver.createConnection(server.url), driver.createPool(server.url)];
+        onTestFinished(
+          async () => void (await Promise.all([connection.promise().end(), ownPool.promise().end()])),
+        );
+
+        await expect(guardMysql(connection, { key, token: 1 })).rejects.toThrow(NoTransactionError);
+        await mysqlMarks(ownPool).advance({ key, token: 3 });
+        for (const tx of [connection, connection.promise()]) {
+          await connection.promise().query("START TRANSACTION");
+          await guardMysql(tx, { key, token: 3 });
+          await expect(guardMysql(tx, { key, token: 2 })).rejects.toMatchObject({
+            code: "STALE_TOKEN",
+            highest: 3,
+          });
+          await connection.promise().query("ROLLBACK");
+        }
+      },
+    );
 
     test.runIf(isMariadb(name))(
       "after a read, snapshot isolation rejects with 1020, and the retry as stale",

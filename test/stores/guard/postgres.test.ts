@@ -1,3 +1,4 @@
+import { createRequire } from "node:module";
 import pg from "pg";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError, StaleTokenError } from "../../../src/errors/errors.js";
@@ -72,6 +73,16 @@ await describeWithServer("postgres", "guardPostgres", () => {
     oldSnapshot: (level) => (level === LOW_LEVEL ? undefined : SERIALIZATION_FAILURE),
     aborted: IN_FAILED_TRANSACTION,
     otherSchema: { table: "Locks.my_marks", quoted: '"Locks".my_marks', create: 'CREATE SCHEMA "Locks"' },
+  });
+
+  test("guards with the oldest pg", async () => {
+    const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
+    const client = new oldestPg.Client({ connectionString: server.url });
+    await client.connect();
+    opened.push(client);
+    await expect(guardPostgres(client, { key: "old pg", token: 1 })).rejects.toThrow(NoTransactionError);
+    await inTransaction({ key: "old pg", token: 34 }, client);
+    await expect(inTransaction({ key: "old pg", token: 33 }, client)).rejects.toThrow(StaleTokenError);
   });
 
   test("after a refusal the transaction writes nothing, even if the error is ignored", async () => {

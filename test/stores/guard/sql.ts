@@ -291,19 +291,28 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     }
   });
 
-  test("the error for a missing table contains the statement that creates it", async () => {
+  test("the error for a missing table contains the statement that creates it, or names the table that exists", async () => {
     const client = await db.connect();
     const { table, create } = db.otherSchema;
     await client.query("START TRANSACTION");
     const error = await settled(db.guard(client, { key: "k", token: 1 }, { table }));
     expect(error).toBeInstanceOf(MarkTableMissingError);
-    const { statement, message } = error as MarkTableMissingError;
+    const { statement = "", message } = error as MarkTableMissingError;
     expect(message).toContain(statement);
     await client.query("ROLLBACK");
     for (const sql of [create, statement, statement, "START TRANSACTION"]) await client.query(sql);
     await db.guard(client, { key: "k", token: 1 }, { table });
     await client.query("COMMIT");
     expect(await tokens(db.otherSchema.quoted)).toEqual([1]);
+
+    // A second service would get separate marks if it were told to create its own table.
+    await client.query("START TRANSACTION");
+    const second = await settled(
+      db.guard(client, { key: "k", token: 1 }, { table: table.split(".")[1] ?? "" }),
+    );
+    await client.query("ROLLBACK");
+    expect(second).toMatchObject({ code: "MARK_TABLE_MISSING", existingTable: table, statement: undefined });
+    expect(String(second)).toContain(`{ table: "${table}" }`);
   });
 
   return { markOf, row, prepare, set, inTransaction, resource };
