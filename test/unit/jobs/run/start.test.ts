@@ -1,8 +1,11 @@
 /** One table of faults against every way to start an attempt of a job. */
 import { describe, expect, it } from "vitest";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
+import { writeJob } from "../../../../src/jobs/records/job-store.js";
+import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
 import { BackendError } from "../../../../src/errors/errors.js";
 import type { Locker } from "../../../../src/index.js";
-import { HOUR } from "../world.js";
+import { HOUR, START } from "../world.js";
 import {
   createWorld,
   CRON,
@@ -415,13 +418,17 @@ describe.each(Object.entries(WAYS))(
     it.each(orders)(
       "at its $first, and it resumes at the next holder's $second",
       async ({ first, second }) => {
-        for (const operatorAheadMs of [0, HOUR]) {
+        const aheadOfTokens = (START + HOUR) * 1000;
+        for (const [fence, claimDelayMs] of [
+          [0, 0],
+          [aheadOfTokens, 0],
+          [aheadOfTokens, 1_000],
+        ] as const) {
           const world = await createWorld(1);
           const [stuck, other] = [world.host(), world.host()];
           // If the record's revisions are ahead of the tokens, both hosts choose the same one.
-          const { admin } = world.host(operatorAheadMs).locker;
-          await world.wait(admin.pauseJob("job"));
-          await world.wait(admin.resumeJob("job"));
+          const update = { record: { ...NO_JOB, fence }, claimAgeMs: 0, mustWrite: true };
+          await world.wait(writeJob(QuorumLocker.jobContextOf(world.host().locker).core, "job", update));
 
           const starts: string[] = [];
           // The test is already advancing the time.
@@ -432,6 +439,7 @@ describe.each(Object.entries(WAYS))(
             await world.admin.forceRelease("job");
             await way(inSleep, other.locker, {}, () => starts.push("other"));
             while (!hasArrived && starts.length === 0) await world.time.sleep(10);
+            stuck.at("claim", 1, () => world.time.sleep(claimDelayMs));
           });
           await way(world, stuck.locker, {}, () => starts.push("stuck"));
           await world.time.advance(3 * MINUTE);
