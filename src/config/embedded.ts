@@ -41,9 +41,11 @@ export function embeddedBackend(env: Environment): BackendSettings {
     url: `sqlite:${path}`,
     place,
     hosts: [],
+    urlHosts: [],
     path,
     fields: { name: "this host" },
     tls: undefined,
+    tlsFiles: {},
     parameters: new Map(),
     shown: [],
   };

@@ -1,6 +1,13 @@
 /** Opens the configured backends, each with its own client. */
 import type { Backend, BackendData } from "../store/backend.js";
-import { InvalidConfigError, InvalidOptionError, QuorumLockError, formatValue } from "../errors/errors.js";
+import {
+  InvalidConfigError,
+  InvalidOptionError,
+  QuorumLockError,
+  describeError,
+  formatValue,
+} from "../errors/errors.js";
+import { currentTls } from "./current-tls.js";
 import { NOT_SHOWN } from "./entry.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, Kind, OpenedBackend } from "./kind.js";
@@ -32,7 +39,8 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   // The scheme was checked when the settings were read.
   const kind = kindOf(settings.scheme) as Kind;
   try {
-    const opened = await kind.open(settings, index);
+    const tls = settings.tls && currentTls(settings.tls, settings.tlsFiles);
+    const opened = await kind.open({ ...settings, tls }, index);
     // Another thread would get its own empty in-memory backend, so this one must not offer `asData`.
     if (settings.kind === "memory") return opened;
 
@@ -70,7 +78,13 @@ function explained(settings: BackendSettings, error: unknown): unknown {
   }
   if (error instanceof QuorumLockError) return error;
 
-  // The client's message is dropped, because it may quote a password.
+  // Only the driver can say which of its parameters is wrong.
+  if (kindOf(settings.scheme)?.driverReadsUrl) {
+    const rule = `a URL that its driver accepts (${describeError(error)})`;
+    return new InvalidConfigError(settings.place, rule, formatValue(settings.url));
+  }
+
+  // Any other client's message is dropped, because it may quote a password.
   const code = (error as NodeJS.ErrnoException | undefined)?.code;
   const name = error instanceof Error ? error.name : "failure";
   const reason = typeof code === "string" ? code : name;

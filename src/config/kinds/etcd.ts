@@ -45,10 +45,21 @@ export const etcdKind: Kind = {
 };
 
 /** With a null root certificate, gRPC uses Node's CAs. The types of etcd3 don't allow null. */
-function credentialsOf({ ca, cert, key }: TlsSettings) {
+function credentialsOf(tls: TlsSettings) {
+  // These are getters, because each connection needs the files as they are then.
   return {
-    rootCertificate: (ca === undefined ? null : Buffer.from(ca)) as Buffer,
-    ...(cert === undefined ? {} : { certChain: Buffer.from(cert) }),
-    ...(key === undefined ? {} : { privateKey: Buffer.from(key) }),
+    get rootCertificate() {
+      return (bytesOf(tls.ca) ?? null) as Buffer;
+    },
+    get certChain() {
+      return bytesOf(tls.cert) as Buffer;
+    },
+    get privateKey() {
+      return bytesOf(tls.key) as Buffer;
+    },
   };
+}
+
+function bytesOf(pem: string | undefined): Buffer | undefined {
+  return pem === undefined ? undefined : Buffer.from(pem);
 }
