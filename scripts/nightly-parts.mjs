@@ -30,6 +30,7 @@ const PATTERNS = {
   volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
   weather: /^test\/stores\/nightly\/slow-commits\./,
+  logins: /^test\/stores\/nightly\/logins\./,
   "condition-rules": /\/nightly\/condition-rules\./,
   adapters:
     /^test\/stores\/(consul|dynamodb|etcd|memcached|mongodb|mysql|zookeeper|nightly)\/(?!deployment|examples|recipes|waiting)/,

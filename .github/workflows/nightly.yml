@@ -16,6 +16,7 @@ jobs:
           - volume
           - fleet
           - weather
+          - logins
           - condition-rules
           - adapters
           - stores

@@ -36,7 +36,10 @@ const CLIENTS: Readonly<Record<string, Open>> = {
   async mysql2(settings, options) {
     const { mysql } = await import("../backends/mysql.js");
     const { createPool } = await import("mysql2");
-    return { backend: mysql(createPool(settings), options) };
+    const pool = createPool({});
+    // These settings are already parsed, and not all of them are options of `createPool`.
+    Object.assign(Reflect.get(pool.config, "connectionConfig") as object, settings);
+    return { backend: mysql(pool, options) };
   },
   async mongodb({ url, settings }, options) {
     const { mongodb } = await import("../backends/mongodb.js");
@@ -44,16 +47,10 @@ const CLIENTS: Readonly<Record<string, Open>> = {
     const client = new MongoClient(url, settings);
     return { backend: mongodb(client, options), close: () => client.close() };
   },
-  async etcd3({ credentials, ...settings }, options) {
+  async etcd3(settings, options) {
     const { etcd } = await import("../backends/etcd.js");
     const { Etcd3 } = await import("etcd3");
-    // Sending a Buffer to another thread turns it into a plain Uint8Array.
-    const files = Object.entries<Uint8Array>(credentials ?? {}).map(([name, file]) => [
-      name,
-      Buffer.from(file),
-    ]);
-    const tls = credentials === undefined ? {} : { credentials: Object.fromEntries(files) };
-    return { backend: etcd(new Etcd3({ ...settings, ...tls }), options) };
+    return { backend: etcd(new Etcd3(settings), options) };
   },
   async memjs({ host, port, username, password, conntimeout }, options) {
     const { memcached } = await import("../backends/memcached.js");
@@ -69,7 +66,7 @@ const CLIENTS: Readonly<Record<string, Open>> = {
     const { zookeeper } = await import("../backends/zookeeper.js");
     const { ACL, createClient, Id } = await import("node-zookeeper-client");
     const client = createClient(address, { sessionTimeout });
-    for (const { scheme, auth } of credentials) client.addAuthInfo(scheme, Buffer.from(auth));
+    for (const { scheme, auth } of credentials) client.addAuthInfo(scheme, auth);
     const own = acl?.map(({ permission, id }: Data) => new ACL(permission, new Id(id.scheme, id.id)));
     return { backend: zookeeper(client, { ...options, acl: own }) };
   },
@@ -88,5 +85,13 @@ const CLIENTS: Readonly<Record<string, Open>> = {
 /** Rejects with the client's error, including when its package cannot be resolved from here. */
 export async function reopen({ kind, client, options }: BackendData): Promise<ReopenedBackend> {
   const open = CLIENTS[kind] as Open;
-  return open(client, options);
+  return open(withBuffers(client), options);
+}
+
+/** Sending a Buffer to another thread turns it into a plain Uint8Array, which not every client accepts. */
+function withBuffers(value: unknown): unknown {
+  if (value instanceof Uint8Array) return Buffer.from(value);
+  if (Array.isArray(value)) return value.map(withBuffers);
+  if (value?.constructor !== Object) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, withBuffers(inner)]));
 }

@@ -8,7 +8,7 @@ import type { DialOptions } from "../connection/dialer.js";
 import { fieldOf } from "../shared/field-of.js";
 import type { Link } from "../connection/link.js";
 import { STEP, type Sockets } from "../connection/sockets.js";
-import { connectTimeoutOf, type Database, type MongoLike } from "./client.js";
+import { connectTimeoutOf, settingsOf, type Database, type MongoLike } from "./client.js";
 import { notConnected } from "./faults.js";
 import { AdvisedError, CHECK_DNS } from "../../errors/remedies.js";
 
@@ -131,7 +131,7 @@ async function dial(template: MongoLike, link: Link): Promise<MongoLike> {
 /** The driver keeps the settings only in parsed form, so we copy those into a new client. */
 function clientLike(template: MongoLike, link: Link, Connection: ConnectionClass | undefined): OwnClient {
   const { sockets } = link;
-  const settings = fieldOf(template, "options") as {
+  const settings = settingsOf(template) as {
     readonly hosts: readonly object[];
     readonly lookup?: unknown;
   };

@@ -15,6 +15,8 @@ export type Obstacle =
   | { readonly kind: "cannot-run"; readonly reason: string }
   /** Without these backends, the worker lacks a quorum. */
   | { readonly kind: "cannot-open"; readonly backends: readonly string[] }
+  /** During a block, the worker got no reply from a quorum. */
+  | { readonly kind: "cannot-connect"; readonly reason: string }
   | { readonly kind: "short-ttl"; readonly key: string; readonly ttlMs: number }
   | { readonly kind: "no-slot"; readonly key: string };
 
@@ -39,8 +41,14 @@ function textOf(obstacle: Obstacle): { readonly problem: string; readonly remedy
       };
     case "cannot-open":
       return {
-        problem: `cannot open ${formatList(obstacle.backends)}, whose settings cannot be copied to another thread (a password function, for example)`,
+        problem: `cannot open ${formatList(obstacle.backends)}, whose settings cannot be copied to another thread (a password function or an onConnect hook, for example)`,
         remedy: "Use settings without functions, open the backends by URL with openLocker()",
+      };
+    case "cannot-connect":
+      return {
+        problem: `could not connect while a job was blocking (${obstacle.reason})`,
+        remedy:
+          "Check that the servers accept another connection, open the backends by URL with openLocker()",
       };
     case "short-ttl":
       return {

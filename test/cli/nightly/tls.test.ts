@@ -1,12 +1,10 @@
 /** TLS with a client certificate. The certificates are for locks.internal, so that `tls.servername` is needed. */
-import { readFileSync, writeFileSync } from "node:fs";
-import { connect, type AddressInfo, type Socket } from "node:net";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createServer } from "node:tls";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { initServers } from "../../tools/init-servers.ts";
-import { certificate as pem, requirePostgresTls } from "../../tools/servers/certificates.ts";
+import { certificate as pem, requirePostgresTls, startTlsProxy } from "../../tools/servers/certificates.ts";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import type { RunningCli } from "../running-cli.ts";
@@ -20,35 +18,13 @@ interface Tools {
 const test = plainTest.extend<Tools>({
   // oxlint-disable-next-line no-empty-pattern -- vitest demands a pattern here
   tlsBefore: async ({}, use) => {
-    const open = new Set<Socket>();
-    const closers: (() => void)[] = [];
+    const proxies: Awaited<ReturnType<typeof startTlsProxy>>[] = [];
     await use(async (server) => {
-      const proxy = createServer(
-        {
-          key: readFileSync(pem("server.key")),
-          cert: readFileSync(pem("server.pem")),
-          ca: readFileSync(pem("ca.pem")),
-          requestCert: true,
-          rejectUnauthorized: true,
-          ALPNProtocols: ["h2", "http/1.1"],
-        },
-        (socket) => {
-          const onward = connect(server.port, "127.0.0.1");
-          for (const end of [socket, onward]) {
-            open.add(end);
-            end.on("error", () => undefined);
-            end.on("close", () => void (socket.destroy(), onward.destroy()));
-          }
-          socket.pipe(onward).pipe(socket);
-        },
-      );
-      proxy.on("tlsClientError", () => undefined);
-      closers.push(() => proxy.close());
-      await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
-      return (proxy.address() as AddressInfo).port;
+      const proxy = await startTlsProxy(server.port);
+      proxies.push(proxy);
+      return proxy.port;
     });
-    for (const close of closers) close();
-    for (const socket of open) socket.destroy();
+    await Promise.all(proxies.map((proxy) => proxy.stop()));
   },
 });
 

@@ -39,6 +39,8 @@ test("a connection that ends during LISTEN is opened again", async () => {
     connectTimeout: () => 0,
     location: "h:1",
     database: "d",
+    onConnect: () => undefined,
+    data: () => ({}),
   };
   const inbox = createInbox(server);
   inbox.watch(() => undefined);
@@ -62,6 +64,8 @@ test.each([
     connectTimeout: () => 0,
     location: "h:1",
     database: "d",
+    onConnect: () => undefined,
+    data: () => ({}),
   });
   inbox.watch(() => undefined);
   inbox.joined?.({ id: "1", since: 1n, waitsMs });

@@ -29,6 +29,7 @@ function withThread(
   readonly second: VirtualProcess;
   readonly locker: Locker;
   readonly links: readonly FaultyBackend[];
+  readonly unreachable: readonly (string | undefined)[];
   readonly state: () => { readonly isConnected: boolean; readonly isIdle: boolean };
 } {
   const [first, second] = [time.process(), time.process()];
@@ -49,8 +50,10 @@ function withThread(
   const system = leaseClock(table, second);
   let known: LockerCore | undefined;
   let isConnected = false;
+  const unreachable: (string | undefined)[] = [];
   const extender = new WorkerExtender(table, {
     system,
+    onUnreachable: (_locker, reason) => unreachable.push(reason),
     async open(_locker, holdsLease) {
       isConnected = true;
       return {
@@ -73,7 +76,7 @@ function withThread(
     alive: (at) => void (table.aliveAt = at),
   };
   const state = () => ({ isConnected, isIdle: extender.isIdle });
-  return { first, second, locker: createLockerWith(optionsOf(first), thread), links, state };
+  return { first, second, locker: createLockerWith(optionsOf(first), thread), links, unreachable, state };
 }
 
 /** The lease of a long-running job that starts by calling `first`. */
@@ -106,6 +109,19 @@ it.each([500, 4_700])(
     expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
   },
 );
+
+it("reports once that it can't reach a quorum, and takes that back when it can", async () => {
+  const stage = createStage();
+  const { first, locker, links, unreachable } = withThread(stage, { ttlMs: 10_000 });
+  for (const link of links) link.kill();
+  await stage.wait(jobOf(locker, "job", () => first.stall(20_000)));
+  await stage.time.advance(3_000);
+  expect(unreachable).toEqual([expect.any(String)]);
+
+  for (const link of links) link.revive();
+  await stage.time.advance(5_000);
+  expect(unreachable).toEqual([expect.any(String), undefined]);
+});
 
 it("a lock that was force-released stays released, even if the lease had been extended for longer", async () => {
   const stage = createStage();
