@@ -3,7 +3,7 @@
  *
  *     QUORUM_LOCK_BACKENDS=redis://a,redis://b,redis://c node cron-worker.mjs
  *
- * It needs the package croner. To try it on one host, use sqlite:locks.db.
+ * To try it on one host, use sqlite:locks.db.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLocker } from "quorum-lock/config";

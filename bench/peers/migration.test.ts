@@ -54,7 +54,7 @@ await describeWithServer("redis-7", "the migration guide", () => {
   beforeAll(async () => {
     server = await startRedis();
     await initServers([server]);
-    project = await install(["ioredis", "croner", ...Object.keys(TODAY).map(packageOf)]);
+    project = await install(["ioredis", ...Object.keys(TODAY).map(packageOf)]);
   });
   afterAll(async () => {
     await server?.stop();

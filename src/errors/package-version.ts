@@ -14,7 +14,6 @@ export const OLDEST_VERSIONS = {
   "@nestjs/core": "11.0.0",
   "@opentelemetry/api": "1.3.0",
   "better-sqlite3": "7.0.0",
-  croner: "11.0.1",
   etcd3: "1.0.0",
   ioredis: "5.2.5",
   libsql: "0.3.0",
@@ -23,8 +22,6 @@ export const OLDEST_VERSIONS = {
   mysql2: "2.0.0",
   "node-zookeeper-client": "1.0.0",
   pg: "8.3.0",
-  pino: "6.0.0",
-  yaml: "2.0.0",
 } as const;
 
 export type PeerName = keyof typeof OLDEST_VERSIONS;
@@ -34,11 +31,8 @@ export function rejectOldPackage(name: PeerName, what: string): void {
   const found = installedVersion(name);
   if (found === undefined) return;
   const isTooOld = found.localeCompare(OLDEST_VERSIONS[name], "en", { numeric: true }) < 0;
-  if (isTooOld) throw oldPackageError(name, what, found);
-}
-
-export function oldPackageError(name: PeerName, what: string, found: string): MissingPackageError {
-  return new MissingPackageError([name], what, { versions: { found, needed: OLDEST_VERSIONS[name] } });
+  if (isTooOld)
+    throw new MissingPackageError([name], what, { versions: { found, needed: OLDEST_VERSIONS[name] } });
 }
 
 /** Undefined if the package is missing, is bundled with the application, or is an alias for another package. */

@@ -54,7 +54,7 @@ const OPTIONS = optionNames<CronOptions>({
 
 /**
  * Runs a method of a provider or controller on one instance of the application at each scheduled time. It replaces
- * `@Cron` from `@nestjs/schedule`, and requires `LockModule` and the `croner` package.
+ * `@Cron` from `@nestjs/schedule`, and requires `LockModule`.
  *
  * `cron` has five fields, or six with a leading seconds field. `CronExpression` values are supported. The method is
  * called with a `ScheduledRun`. If it throws, the error is logged and the run is recorded as failed.

@@ -1,8 +1,9 @@
 // `quorum-lock run` without the lock: one line with the reason and the next step, an exit code, and no
 // command.
-import { cpSync, mkdirSync, symlinkSync } from "node:fs";
+import { cpSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
+import { DEPENDENCIES, linkPackages } from "../docs/package/installed.ts";
 import { initServers } from "../tools/init-servers.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { backendsOf, MAIN, test, type RunningCli } from "./running-cli.ts";
@@ -58,25 +59,20 @@ await describeWithServer("redis-7", "quorum-lock run that is refused", (server) 
   });
 });
 
-test.concurrent("says what to install when ioredis or pino is missing", async ({ cli, folder }) => {
+test.concurrent("says what to install when ioredis is missing", async ({ cli, folder }) => {
   const alone = join(folder, "node_modules", "quorum-lock");
   mkdirSync(alone, { recursive: true });
   cpSync(dirname(dirname(MAIN)), join(alone, "dist"), { recursive: true });
   cpSync(join(dirname(dirname(dirname(MAIN))), "package.json"), join(alone, "package.json"));
+  await linkPackages(folder, DEPENDENCIES);
   const main = join(alone, "dist", "cli", "main.js");
   const run = cli(["run", "--backend", "redis://127.0.0.1:1", "--key", "k", "--", "true"], { main });
   expect(await refusal(run, 64)).toMatch(/this backend needs the package ioredis, .* npm install ioredis/);
-  const logging = cli(
-    ["run", "--backend", "redis://127.0.0.1:1", "--log-level", "info", "--key", "k", "--", "true"],
-    { main },
-  );
-  expect(await refusal(logging, 64)).toMatch(/--log-level needs the package pino, .* npm install pino/);
-  const packages = join(dirname(dirname(dirname(MAIN))), "node_modules");
-  symlinkSync(join(packages, "ioredis"), join(folder, "node_modules", "ioredis"));
+  await linkPackages(folder, ["ioredis"]);
   const installed = cli(["inspect", "k", "--backend", "redis://127.0.0.1:1"], { main });
   expect(await installed.exited).toBe(69);
   expect(installed.stdout()).toContain("ECONNREFUSED");
-  // The demo needs neither package.
+  // The demo needs no client.
   expect(await cli(["demo", "--fast"], { main }).exited).toBe(0);
 });
 

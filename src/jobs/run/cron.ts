@@ -1,7 +1,6 @@
 /** The scheduled times of a cron expression. The package croner does the calendar arithmetic. */
 import type * as Croner from "croner";
 import { InvalidOptionError, messageOf, MissingPackageError } from "../../errors/errors.js";
-import { oldPackageError, rejectOldPackage } from "../../errors/package-version.js";
 import { MAX_CRON_LENGTH } from "../rules/job-limits.js";
 
 type CronClass = typeof Croner.Cron;
@@ -215,18 +214,13 @@ function checkTimeZone(timeZone: string): void {
 }
 
 async function loadCroner(): Promise<CronClass> {
-  const what = "cron expressions need";
-  rejectOldPackage("croner", what);
+  const { Cron } = await import("croner");
 
-  let Cron: CronClass;
-  try {
-    ({ Cron } = await import("croner"));
-  } catch (cause) {
-    throw new MissingPackageError(["croner"], what, { cause });
+  // An override, or a bundle that leaves croner external, can give us the application's copy. An older one would
+  // ignore this option, and repeat runs when daylight saving time ends.
+  if (!("fixedTimeRule" in new Cron("* * * * *").options)) {
+    const versions = { found: "an older version", needed: "11.0.1" };
+    throw new MissingPackageError(["croner"], "cron expressions need", { versions });
   }
-
-  // In a bundle the version is unknown. An older croner would ignore this option, and repeat runs when daylight saving time ends.
-  if (!("fixedTimeRule" in new Cron("* * * * *").options))
-    throw oldPackageError("croner", what, "an older version");
   return Cron;
 }

@@ -18,7 +18,7 @@ import { resolveRunOptions, type RunOptions, type RunPolicy } from "./run-option
 export interface RunOnceOptions extends RunOptions, Omit<AcquireOptions, "keepAlive"> {
   /**
    * The job's schedule, such as "0 3 * * *". The call stands for the latest scheduled time, however late it comes, up to 40
-   * days. The schedule is stored, so that `quorum-lock jobs` reports a run that is overdue. Requires the `croner` package.
+   * days. The schedule is stored, so that `quorum-lock jobs` reports a run that is overdue.
    */
   readonly cron?: string | undefined;
   /** The IANA time zone of `cron`, such as "Europe/Berlin". Default "UTC". */

@@ -11,7 +11,7 @@ import { resolveRunOptions, type RunOptions, type RunPolicy, type ScheduledRun }
 export interface ScheduleOptions extends RunOptions, Pick<AcquireOptions, "ttlMs" | "label"> {
   /**
    * A cron expression such as "0 3 * * *". With six fields, the first specifies the seconds. EventBridge and Quartz
-   * expressions that would mean something else here are rejected. Requires the croner package.
+   * expressions that would mean something else here are rejected.
    */
   readonly cron: string;
   /**

@@ -40,15 +40,7 @@ const PROGRAMS = {
 let project: Installed;
 beforeAll(async () => {
   const nest = ["common", "core", "platform-express", "platform-fastify"].map((name) => `@nestjs/${name}`);
-  project = await install([
-    "@types/node",
-    "@types/express",
-    "express",
-    "fastify",
-    "libsql",
-    "croner",
-    ...nest,
-  ]);
+  project = await install(["@types/node", "@types/express", "express", "fastify", "libsql", ...nest]);
   await project.write("package.json", '{ "type": "module" }');
   await project.write("login.ts", LOGIN);
   for (const [name, code] of Object.entries(PROGRAMS)) {

@@ -19,7 +19,7 @@ const DEADLINE_MS = 30_000;
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql", "croner"]);
+  project = await install(["pg", "knex", "bullmq", "ioredis", "libsql"]);
   const deposit = recipe("Lock around a transaction");
   const files = {
     "deposit.mts": deposit,

@@ -55,7 +55,7 @@ await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
     servers = await startRedises(3, { server });
     clients = servers.map(({ port }) => new Redis({ port }));
     observer = createLocker({ backends: clients.map((client) => redis(client)) });
-    project = await install(["express", "fastify", "ioredis", "croner"]);
+    project = await install(["express", "fastify", "ioredis"]);
     await observer.admin.bootstrap();
   });
   afterAll(async () => {

@@ -32,7 +32,7 @@ await describeWithAllServers(["postgres", "pgbouncer"], "a rehearsal of the bill
     await once(sandbox.listen(0, "127.0.0.1"), "listening");
     onTestFinished(() => sandbox.close().closeAllConnections());
 
-    const project = await install(["pg", "croner"]);
+    const project = await install(["pg"]);
     onTestFinished(() => project.remove());
     await project.write("billing.mjs", block("js"));
     mkdirSync(join(project.dir, "node_modules/.bin"), { recursive: true });

@@ -127,7 +127,6 @@ describe.each([
       "@nestjs/schedule": "12.0.2",
       "@nestjs/typeorm": "12.0.3",
       "@types/node": "20.19.43",
-      croner: "11.1.0",
       "reflect-metadata": "0.2.2",
       rxjs: "7.8.2",
       "sql.js": "1.17.0",

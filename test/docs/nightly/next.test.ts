@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
 import { MAX_NPM_INSTALL_MS, npmInstall, root } from "../package/installed.ts";
-import { SAID, SERVICE } from "../package/service.ts";
+import { CONFIG, SAID, SERVICE } from "../package/service.ts";
 
 test.runIf(isCi())(
   "Next.js takes all of the package into a page",
@@ -19,6 +19,7 @@ test.runIf(isCi())(
       "react-dom": "19.3.1",
     });
     await site.write("service.mjs", SERVICE);
+    await site.write("locks.yaml", CONFIG);
     const layout = "export default ({ children }) => <html><body>{children}</body></html>;";
     const page = "export default async () => <p>{await main()}</p>;";
     await site.write("app/layout.js", layout);

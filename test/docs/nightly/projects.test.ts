@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
-import { REQUIRING, SAID, SERVICE, START } from "../package/service.ts";
+import { CONFIG, REQUIRING, SAID, SERVICE, START } from "../package/service.ts";
 
 let project: Installed;
 beforeAll(async () => {
@@ -32,6 +32,7 @@ beforeAll(async () => {
     webpack: "5.114.1",
     "webpack-cli": "6.0.1",
   });
+  await project.write("locks.yaml", CONFIG);
   await project.write("service.ts", SERVICE);
   await project.write("start.ts", `import { main } from "./service.js";\n${START}`);
   await project.write("require.cjs", `${REQUIRING}${START}`);

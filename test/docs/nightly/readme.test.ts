@@ -18,7 +18,7 @@ await describeWithServer("redis-7", "the README", () => {
     const inline = [...readme.matchAll(/\b(?:run|server with) `([^`]* [^`]*)`/gi)].map(
       ([, command]) => command,
     );
-    const [runLock, stopThird, check, installCron] = inline;
+    const [runLock, stopThird, check] = inline;
     expect(unread).toEqual([]);
 
     // The second line runs the core tests, as CI does.
@@ -41,7 +41,6 @@ await describeWithServer("redis-7", "the README", () => {
       ${stopThird} && wait $!
       ${runLock}
       ${check} > degraded.txt || true
-      ${installCron}
       mkfifo reports
       node schedule.mjs > reports &
       head -n 1 reports

@@ -69,7 +69,6 @@ describe("examples", () => {
       "knex",
       "@types/express",
       "fastify",
-      "croner",
       "@nestjs/common",
       "@opentelemetry/api",
     ]);

@@ -1,7 +1,9 @@
 /** Importing the package doesn't change the process. */
 import { readFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { install, root } from "./installed.ts";
+import { DEPENDENCIES, install, root } from "./installed.ts";
 
 const { exports } = JSON.parse(readFileSync(`${root}package.json`, "utf8")) as { exports: object };
 /** These load a framework, whose effects are not ours. */
@@ -26,9 +28,10 @@ for (const name of ${JSON.stringify(entryPoints)}) {
 console.log(JSON.stringify([before, state()]));
 `;
 
-test("no entry point opens stdin, or adds a global, a listener or an environment variable", async () => {
+test("no entry point loads a dependency, opens stdin, or adds a global, a listener or an environment variable", async () => {
   const project = await install([]);
   onTestFinished(() => project.remove());
+  for (const name of DEPENDENCIES) await rm(join(project.dir, "node_modules", name));
   await project.write("program.mjs", PROGRAM);
   const [before, after] = JSON.parse(await project.run(process.execPath, ["program.mjs"])) as unknown[];
   expect(after).toEqual(before);

@@ -1,5 +1,6 @@
 /** An optional peer never blocks the install. If it is too old, whatever loads it says so. */
 import { readFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { OLDEST_VERSIONS, type PeerName } from "../../../src/errors/package-version.ts";
@@ -13,13 +14,12 @@ const NEST = `await import("quorum-lock/nestjs");
   await globalThis.nestModule.providers.find(({ inject }) => inject?.length === 3).useFactory()`;
 
 /** The code that makes quorum-lock load each package. */
-const USES: Readonly<Record<Exclude<PeerName, "pino">, string>> = {
+const USES: Readonly<Record<PeerName, string>> = {
   "@aws-sdk/client-dynamodb": open("dynamodb://eu-west-1"),
   "@nestjs/common": NEST,
   "@nestjs/core": NEST,
   "@opentelemetry/api": '(await import("quorum-lock/opentelemetry")).instrumentLocker([])',
   "better-sqlite3": SQLITE,
-  croner: `await (${open("memory:")}).schedule("report", { cron: "0 3 * * *" }, () => {})`,
   etcd3: open("etcd://a"),
   ioredis: open("redis://a"),
   libsql: SQLITE,
@@ -28,7 +28,6 @@ const USES: Readonly<Record<Exclude<PeerName, "pino">, string>> = {
   mysql2: open("mysql://a/app"),
   "node-zookeeper-client": open("zookeeper://a"),
   pg: open("postgres://a/app"),
-  yaml: 'await openLocker({ env: { QUORUM_LOCK_CONFIG: "package.json" } })',
 };
 
 /** What `quorum-lock/nestjs` imports. */
@@ -41,6 +40,8 @@ afterAll(() => project?.remove());
 
 /** Like many real packages, it hides its package.json, and has another one next to its code. */
 async function installStandIn(name: string, manifest: object, code = NEST_STAND_IN): Promise<void> {
+  // It may be a link to this repository's copy.
+  await rm(join(project.dir, "node_modules", name), { recursive: true, force: true });
   const exports = "./dist/index.js";
   await project.write(`node_modules/${name}/package.json`, JSON.stringify({ exports, ...manifest }));
   await project.write(`node_modules/${name}/dist/package.json`, '{ "type": "module" }');
@@ -72,18 +73,13 @@ test.for(Object.entries(USES))("an old %s is rejected with both versions", async
   );
 });
 
-test("an old pino is rejected by the CLI", async () => {
-  await installStandIn("pino", { name: "pino", version: "5.17.0" });
-  const args = "node_modules/quorum-lock/dist/bin/main.js list --backend memory: --log-level info".split(" ");
-  await expect(project.run(process.execPath, args)).rejects.toThrow("pino 6.0.0 or later, but found 5.17.0");
-});
-
 test.for(["8.3.0", "8.23.1", "10.0.0"])("pg %s is new enough", async (version) => {
   await installStandIn("pg", { name: "pg", version }, 'throw new Error("it was loaded")');
   expect(await errorOf(USES.pg)).toContain("it was loaded");
 });
 
-test("an old croner is rejected even if its version is unknown, as in a bundle", async () => {
+test("an old croner is rejected if an override or a bundler puts it in place of ours", async () => {
   await installStandIn("croner", {}, "export class Cron { options = {}; }");
-  expect(await errorOf(USES.croner)).toContain("croner 11.0.1 or later, but found an older version");
+  const code = `await (${open("memory:")}).schedule("report", { cron: "0 3 * * *" }, () => {})`;
+  expect(await errorOf(code)).toContain("croner 11.0.1 or later, but found an older version");
 });

@@ -24,7 +24,11 @@ import { memory } from "quorum-lock/memory";
 export async function main() {
   const locker = createLocker({ backends: [memory(), memory(), memory()] });
   const key = await locker.withLock("nightly", (lease) => lease.key);
+  const schedule = await locker.schedule("report", { cron: "0 3 * * *" }, () => {});
+  await schedule.stop();
   await locker.close();
+  const fromFile = await loadConfig({ file: "locks.yaml", env: {} });
+  await fromFile.close();
   const kind = async (url = "") => {
     const config = await loadConfig({ file: false, env: {}, backends: [url] });
     await config.close();
@@ -33,11 +37,13 @@ export async function main() {
   const missing = await kind("postgres://127.0.0.1/locks").catch((error) => error.code);
   const entries = [${withValues.join(", ")}];
   const empty = entries.filter((entry) => Object.keys(entry).length === 0).length;
-  return [key, await kind("redis://127.0.0.1:1"), missing, empty].join(" ");
+  return [key, fromFile.options.ttlMs, await kind("redis://127.0.0.1:1"), missing, empty].join(" ");
 }
 `;
+/** The service reads this from locks.yaml. */
+export const CONFIG = 'ttl: 7s\nbackends: ["memory:"]';
 /** What it prints. */
-export const SAID = "nightly redis MISSING_PACKAGE 0";
+export const SAID = "nightly 7000 redis MISSING_PACKAGE 0";
 export const START = "void main().then(console.log);";
 
 /** The same with `require`. */

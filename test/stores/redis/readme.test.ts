@@ -14,7 +14,7 @@ await describeWithServer("redis-7", "the README's examples over Redis", () => {
   let servers: RunningRedis[] = [];
   beforeAll(async () => {
     servers = await startRedises(3);
-    project = await install(["ioredis", "croner"]);
+    project = await install(["ioredis"]);
     await project.run(process.execPath, ["node_modules/quorum-lock/dist/bin/main.js", "init"], {
       QUORUM_LOCK_BACKENDS: servers.map(({ url }) => url).join(),
     });
