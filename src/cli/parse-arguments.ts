@@ -1,8 +1,9 @@
 /** Parses the arguments of a command. An unknown, missing or repeated option is an error with a hint. */
-import { parseArgs, type ParseArgsConfig } from "node:util";
+import { CommanderError } from "commander";
 import { nearest } from "../config/nearest.js";
 import { readValue } from "../config/entry.js";
 import { formatValue } from "../errors/errors.js";
+import { commandOf } from "./command-of.js";
 import type { Arguments, CommandSpec } from "./command-spec.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 
@@ -16,8 +17,8 @@ export function parseArguments(spec: CommandSpec, args: readonly string[]): Argu
   const dashes = spec.runsCommand === true ? args.indexOf("--") : -1;
   const { values, words } = parsed(spec, dashes === -1 ? args : args.slice(0, dashes));
   if (!values.has("help")) {
-    checkPositionals(spec, words);
-    checkOptions(spec, values);
+    rejectExtraWord(spec, words);
+    rejectRepeatedOption(spec, values);
   }
 
   const all = (option: string): readonly string[] => values.get(option) ?? [];
@@ -52,64 +53,84 @@ function isMangledByYarn([first]: readonly string[]): boolean {
 
 type Values = ReadonlyMap<string, readonly string[]>;
 
-function checkPositionals(
+/** Commander rejects a missing argument, option or value, and an argument that is not among the choices. */
+function parsed(
+  spec: CommandSpec,
+  args: readonly string[],
+): { readonly values: Values; readonly words: readonly string[] } {
+  // The caller prints the help or the error.
+  const silent = { writeOut: () => undefined, writeErr: () => undefined };
+  const command = commandOf(spec).allowExcessArguments().configureOutput(silent).exitOverride();
+
+  const values = new Map<string, readonly string[]>();
+  for (const name of Object.keys(spec.options)) {
+    command.on(`option:${name}`, (value: string = "true") => {
+      // If $KEY is empty in `--key $KEY --leader`, commander takes "--leader" for the key.
+      if (isOption(value) && !args.includes(`--${name}=${value}`)) {
+        throw usage(spec.name, `option --${name} needs a value; write --${name}=-… if it begins with a dash`);
+      }
+      values.set(name, [...(values.get(name) ?? []), value]);
+    });
+  }
+
+  let problem: string | undefined;
+  try {
+    command.parse(args, { from: "user" });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.code === "commander.helpDisplayed") values.set("help", []);
+    else problem = error.message.replace(/^error: /, "");
+  }
+
+  const dashes = args.indexOf("--");
+  const literal = dashes === -1 ? [] : args.slice(dashes);
+  rejectUnknownOption(
+    spec,
+    command.args.filter((arg) => !literal.includes(arg)),
+  );
+  if (problem !== undefined) throw usage(spec.name, problem);
+  return { values, words: command.args };
+}
+
+/**
+ * Commander would print the whole of `--password=secret`. It would also let `-h` hide an unknown option, so that
+ * `run --key k psql -U app -h db` would succeed without running anything.
+ */
+function rejectUnknownOption({ name: command, options }: CommandSpec, unparsed: readonly string[]): void {
+  const unknown = unparsed.find((arg) => isOption(arg) && arg !== "-h" && arg !== "--help");
+  if (unknown === undefined) return;
+
+  const flag = unknown.startsWith("--") ? unknown.replace(/=.*/s, "") : unknown.slice(0, 2);
+  const known = [...Object.keys(options), "help"];
+  const name = flag.replace(/^--?/, "");
+  if (known.includes(name) || flag === "-h") throw usage(command, `option ${flag} takes no value`);
+  const near = nearest(name, known);
+  throw usage(command, `unknown option ${flag}${near === undefined ? "" : `; did you mean --${near}?`}`);
+}
+
+/** Commander would only say how many arguments there are. */
+function rejectExtraWord(
   { name: command, positionals = [], runsCommand }: CommandSpec,
   words: readonly string[],
 ): void {
   const extra = words[positionals.length];
-  if (extra !== undefined) {
-    const takes = positionals.map(({ name }) => name).join(" and ");
-    const separated = runsCommand === true ? ": put -- before the command" : "";
-    const hint =
-      takes === "" ? separated : `: ${command} takes one ${takes}, in quotes if it contains spaces`;
-    throw usage(command, `unexpected argument ${formatValue(extra)}${hint}`);
-  }
-  for (const [index, { name, about, optional, values }] of positionals.entries()) {
-    const word = words[index];
-    if (word === undefined && optional !== true) throw usage(command, `${name} is missing: ${about}`);
-    if (word !== undefined && values?.includes(word) === false) {
-      throw usage(command, `${name} must be one of ${values.join(", ")}; got ${formatValue(word)}`);
+  if (extra === undefined) return;
+
+  const takes = positionals.map(({ name }) => name).join(" and ");
+  const separated = runsCommand === true ? ": put -- before the command" : "";
+  const hint = takes === "" ? separated : `: ${command} takes one ${takes}, in quotes if it contains spaces`;
+  throw usage(command, `unexpected argument ${formatValue(extra)}${hint}`);
+}
+
+/** Commander would silently use the last value. */
+function rejectRepeatedOption({ name: command, options }: CommandSpec, values: Values): void {
+  for (const [name, { length }] of values) {
+    if (length > 1 && options[name]?.repeatable !== true) {
+      throw usage(command, `option --${name} was given ${length} times, but is allowed only once`);
     }
   }
 }
 
-function checkOptions({ name: command, options }: CommandSpec, values: Values): void {
-  for (const [name, { about, required, repeatable }] of Object.entries(options)) {
-    const count = values.get(name)?.length ?? 0;
-    if (count === 0 && required === true) throw usage(command, `option --${name} is missing: ${about}`);
-    if (count > 1 && repeatable !== true) {
-      throw usage(command, `option --${name} was given ${count} times, but is allowed only once`);
-    }
-  }
-}
-
-function parsed(
-  { name: command, options }: CommandSpec,
-  args: readonly string[],
-): { readonly values: Values; readonly words: readonly string[] } {
-  const types: NonNullable<ParseArgsConfig["options"]> = { help: { type: "boolean", short: "h" } };
-  for (const [name, { type }] of Object.entries(options)) {
-    types[name] = { type: type.kind === "flag" ? "boolean" : "string" };
-  }
-
-  const values = new Map<string, string[]>();
-  const words: string[] = [];
-  for (const token of parseArgs({ args: [...args], options: types, strict: false, tokens: true }).tokens) {
-    if (token.kind === "positional") words.push(token.value);
-    if (token.kind !== "option") continue;
-    const { name, rawName, value, inlineValue } = token;
-    const type = types[name]?.type;
-    if (type === undefined) {
-      const near = nearest(name, Object.keys(types));
-      const hint = near === undefined ? "" : `; did you mean --${near}?`;
-      throw usage(command, `unknown option ${rawName}${hint}`);
-    }
-    if (type === "boolean" && value !== undefined) throw usage(command, `option --${name} takes no value`);
-    if (type === "string" && value === undefined) throw usage(command, `option --${name} needs a value`);
-    if (inlineValue === false && value.length > 1 && value.startsWith("-")) {
-      throw usage(command, `option --${name} needs a value; write --${name}=-… if it begins with a dash`);
-    }
-    values.set(name, [...(values.get(name) ?? []), value ?? "true"]);
-  }
-  return { values, words };
+function isOption(arg: string): boolean {
+  return arg.length > 1 && arg.startsWith("-");
 }

@@ -4,6 +4,7 @@ import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, statSync, write
 import { join } from "node:path";
 import { expect } from "vitest";
 import { runtime } from "../../scripts/runtimes.mjs";
+import { DEPENDENCIES, linkPackages } from "../docs/package/installed.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import { MAIN, test } from "./running-cli.ts";
 
@@ -107,8 +108,9 @@ test("on a Node with node:sqlite it needs no package, and prints no warning of N
   folder,
 }) => {
   const node = await runtime("node");
+  const main = await bare(folder);
   const run = (): { stdout: string; stderr: string; status: number | null } =>
-    spawnSync(node, [bare(folder), "run", "--key", "k", "--", "echo", "locked"], {
+    spawnSync(node, [main, "run", "--key", "k", "--", "echo", "locked"], {
       encoding: "utf8",
       cwd: folder,
       env: { ...process.env, ...envOf(folder) },
@@ -122,7 +124,7 @@ test("on a Node with node:sqlite it needs no package, and prints no warning of N
 test.for([[["jobs"]], [["inspect", "k"]], [["run", "--key", "k", "--", "true"]]] as const)(
   "without a backend or a SQLite driver, %j first says to configure a backend",
   async ([args], { cli, folder }) => {
-    const run = cli(args, { env: withoutNodeSqlite(folder), cwd: folder, main: bare(folder) });
+    const run = cli(args, { env: withoutNodeSqlite(folder), cwd: folder, main: await bare(folder) });
     expect(await run.exited).toBe(64);
     expect(run.stderr()).toMatch(
       /^quorum-lock: no backend is configured: set QUORUM_LOCK_BACKENDS .* or pass --backend\. To lock on this host only, use Node 22\.13 or newer .* npm install libsql.*\n$/,
@@ -134,7 +136,7 @@ test("with a SQLite backend but no driver, one line says how to get a driver", a
   const run = cli(["run", "--backend", `sqlite:${folder}/locks.db`, "--key", "k", "--", "true"], {
     env: withoutNodeSqlite(folder),
     cwd: folder,
-    main: bare(folder),
+    main: await bare(folder),
   });
   expect(await run.exited).toBe(64);
   expect(run.lines().at(-1)).toMatch(
@@ -188,11 +190,12 @@ function withPreload(folder: string, code: string): Record<string, string> {
   return { ...envOf(folder), NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
 }
 
-/** A copy of the command line without any packages. */
-function bare(folder: string): string {
+/** A copy of the command line without any database client. */
+async function bare(folder: string): Promise<string> {
   const target = join(folder, "bare");
   cpSync(join(MAIN, "..", ".."), join(target, "dist"), { recursive: true });
   writeFileSync(join(target, "package.json"), '{ "type": "module", "version": "0.0.0" }');
+  await linkPackages(target, DEPENDENCIES);
   return join(target, "dist", "cli", "main.js");
 }
 

@@ -1,5 +1,6 @@
 /** Formats the report of `check` for a terminal. */
-import { coloursOfStdout, wrapped } from "../output/terminal.js";
+import { wrapped } from "../output/layout.js";
+import { coloursOfStdout } from "../output/terminal.js";
 import { printable } from "../../summary/text.js";
 import {
   backendStatus,

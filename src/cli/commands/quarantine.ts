@@ -11,7 +11,8 @@ import { withLocker } from "../open-locker.js";
 import { warnOfOutage } from "../quorum-warning.js";
 import type { Arguments } from "../command-spec.js";
 import { usage } from "../parse-arguments.js";
-import { print, wrapped } from "../output/terminal.js";
+import { wrapped } from "../output/layout.js";
+import { print } from "../output/terminal.js";
 
 export async function quarantine(args: Arguments): Promise<number> {
   const name = args.positional("BACKEND");

@@ -5,7 +5,8 @@ import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
 import { withOperatorLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
-import { print, wrapped } from "../output/terminal.js";
+import { wrapped } from "../output/layout.js";
+import { print } from "../output/terminal.js";
 import { keyText } from "../../summary/text.js";
 
 /** Tokens are roughly microseconds since 1970, so one that is more than a day ahead is probably a typo. */

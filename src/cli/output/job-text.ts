@@ -12,7 +12,8 @@ import {
 } from "../../summary/job-summary.js";
 import { timeZoneText } from "../../summary/text.js";
 import { fittedTable, painted, type Column } from "./table.js";
-import { columnsOfStdout, cut, shortened, wrapped } from "./terminal.js";
+import { cut, shortened, wrapped } from "./layout.js";
+import { columnsOfStdout } from "./terminal.js";
 
 const JOB_COLUMNS: readonly Column<JobRow>[] = [
   { title: "NAME", cell: ({ name }) => name, minWidth: 16 },

@@ -1,6 +1,7 @@
 /** Tables that fit the terminal. */
 import type { Status } from "../../summary/tone.js";
-import { coloursOfStdout, columnsOfStdout, shortened, widthOf } from "./terminal.js";
+import { shortened, widthOf } from "./layout.js";
+import { coloursOfStdout, columnsOfStdout } from "./terminal.js";
 
 export interface Column<Row> {
   readonly title: string;

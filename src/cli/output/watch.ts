@@ -4,8 +4,11 @@ import type { Arguments } from "../command-spec.js";
 import { signalExitCode } from "../exit-codes.js";
 import { toJson, type JsonFields } from "./json.js";
 import { ENDING_SIGNALS } from "../signals.js";
-import { canRedraw, print, redraw } from "./terminal.js";
+import { cut } from "./layout.js";
+import { canRedraw, print, writeStdout } from "./terminal.js";
 
+/** The height to assume if the terminal reports 0. */
+const ROWS = 24;
 const POLL_INTERVAL_MS = 1_000;
 /**
  * Unchanged output is repeated this often, because a process only notices a closed pipe (as after `grep -m1`) when
@@ -42,6 +45,21 @@ export async function watch<T extends object>(args: Arguments, watched: Watched<
     const code = await Promise.race([delay(restMs, undefined), stopped]);
     if (code !== undefined) return code;
   }
+}
+
+/** Returns a function that redraws its output in place. */
+function redraw<T>(textOf: (seen: T) => string): (seen: T) => void {
+  let height = 0;
+  return (seen) => {
+    const up = height === 0 ? "" : `\x1b[${height}A`;
+    const { columns, rows } = process.stdout;
+    // Moving the cursor up by the line count only works if no line has wrapped or scrolled away.
+    const lines = textOf(seen)
+      .split("\n")
+      .slice(0, (rows || ROWS) - 1);
+    height = lines.length;
+    writeStdout(`${up}\x1b[J${lines.map((line) => `${cut(line, columns)}\n`).join("")}`);
+  };
 }
 
 /** Returns a function that prints its argument if it has changed, or if nothing was printed for a while. */

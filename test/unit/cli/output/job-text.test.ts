@@ -2,7 +2,6 @@ import { stripVTControlCharacters } from "node:util";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { jobDetailText, jobListText, jobText } from "../../../../src/cli/output/job-text.ts";
 import { jobRow } from "../../../../src/summary/job-summary.ts";
-import { widthOf } from "../../../../src/cli/output/terminal.ts";
 import { roughMs } from "../../../../src/summary/text.ts";
 import type { JobReport, RunReport } from "../../../../src/jobs/records/job-report.ts";
 
@@ -173,13 +172,6 @@ test("no untrusted text can send control characters to the terminal, or add a li
     expect(text).not.toMatch(/^FAKE/m);
   }
 });
-
-test.each([
-  ["e\u0301", 1],
-  ["한글", 4],
-  ["ｆｕｌｌ", 8],
-  ["\x1b[31mred\x1b[39m", 3],
-])("%j takes %i columns", (text, width) => expect(widthOf(text)).toBe(width));
 
 test.each([
   [-5, "0s"],
