@@ -35,7 +35,7 @@ export interface MongodbCommandOptions {
   readonly writeConcern?: object | undefined;
   readonly maxTimeMS?: number | undefined;
   readonly timeoutMS?: number | undefined;
-  readonly comment?: unknown;
+  readonly comment?: string | object | undefined;
 }
 
 /** Options for {@link guardMongodb}. */
