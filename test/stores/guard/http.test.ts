@@ -1,6 +1,8 @@
 /* oxlint-disable unicorn/no-thenable -- a foreign promise is among what is tested */
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { once } from "node:events";
+import { setImmediate } from "node:timers/promises";
 import express from "express";
 import fastify from "fastify";
 import { Redis } from "ioredis";
@@ -334,4 +336,34 @@ await describeWithServer("redis-7", "marks of an HTTP guard in Redis", () => {
       highest: 34,
     });
   });
+});
+
+test("Fastify doesn't run the handler for a stale holder that disconnects before its rejection is sent", async ({
+  onTestFinished,
+}) => {
+  const marks = memoryMarks();
+  marks.advance({ key: "7", token: 34 });
+  const disconnecting = new AbortController();
+  const steps: string[] = [];
+
+  const app = fastify();
+  app.addHook("onRequest", guardHttp({ marks }).onRequest);
+  app.addHook("onSend", async (_, reply) => {
+    disconnecting.abort();
+    if (!reply.raw.closed) await once(reply.raw, "close");
+    await setImmediate();
+    steps.push("sent");
+  });
+  app.delete("/", async () => steps.push("handled"));
+  onTestFinished(() => app.close());
+  const url = await app.listen({ host: "127.0.0.1", port: 0 });
+
+  const init = {
+    method: "DELETE",
+    headers: fencingHeaders({ key: "7", token: 33 }),
+    signal: disconnecting.signal,
+  };
+  await expect(fetch(url, init)).rejects.toThrow("aborted");
+  await expect.poll(() => steps).toContain("sent");
+  expect(steps).not.toContain("handled");
 });
