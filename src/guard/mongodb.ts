@@ -16,8 +16,15 @@ export interface MongodbGuardCollection<Found> {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the driver and Mongoose have types of their own
   findOneAndUpdate(...args: any[]): PromiseLike<Found | null>;
   // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  findOne(...args: any[]): PromiseLike<unknown>;
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any
   updateOne(...args: any[]): PromiseLike<{ readonly matchedCount?: unknown }>;
 }
+
+/** The document's type. Versions 4 and 5 of the driver wrap it in a result. */
+export type MongodbDocument<Found> = Found extends { readonly value: infer Inner; readonly ok: 0 | 1 }
+  ? NonNullable<Inner>
+  : Found;
 
 /** A model of Mongoose 6 or later. */
 export interface MongooseGuardModel<Fields, Id> extends MongodbGuardCollection<unknown> {
@@ -31,7 +38,7 @@ export interface MongooseGuardModel<Fields, Id> extends MongodbGuardCollection<u
 export interface MongodbCommandOptions {
   /** The session of your transaction. Pass it to {@link guardMongodb}, and `update` uses it too. */
   readonly session?: object | undefined;
-  /** Must not be `w: 0`. */
+  /** Must not be `w: 0`. That of {@link guardMongodb} is the default for `update`. */
   readonly writeConcern?: object | undefined;
   readonly maxTimeMS?: number | undefined;
   readonly timeoutMS?: number | undefined;
@@ -66,7 +73,7 @@ export interface GuardedDocument<Found> {
   /**
    * Applies update operators, such as `{ $set: { balance: 120 } }`, unless a newer holder has read the document. You can
    * call it many times. Replacements and pipelines are rejected, because they could drop the high-water mark. So is a
-   * session other than the one in which the document was read.
+   * session other than the one in which the document was read, and any update after that session's transaction has ended.
    *
    * @throws StaleTokenError, DocumentMissingError (in both cases, nothing was written), InvalidOptionError, and the
    * driver's own errors, unchanged: after a lost connection the write may have been applied.
@@ -85,9 +92,10 @@ export interface GuardedDocument<Found> {
  * document that doesn't match isn't fenced. Existing documents need no migration, but a Mongoose schema must declare
  * `fence: Number`. Equal tokens pass.
  *
- * In a transaction, pass its `session`. The mark then commits or aborts together with your updates.
+ * In a transaction, pass its `session`. The mark then commits or aborts together with your updates. The read sees the
+ * transaction's snapshot, so only an `update` is certain to stop a stale holder there.
  *
- * The read and each write take one round trip, and a rejected write takes two. They go to the primary, with your
+ * The read and each write take one round trip. A rejected write takes two, and so does the read with Mongoose. They go to the primary, with your
  * collection's write concern. Unless that is "majority", a failover can roll back the mark along with the data. The guard
  * doesn't protect other documents, or writes that skip it. Deleting or replacing the document drops its mark.
  *
@@ -113,7 +121,7 @@ export function guardMongodb<Found extends object>(
   lease: GuardedLease,
   filter: Readonly<Record<string, unknown>>,
   options?: MongodbGuardOptions,
-): Promise<GuardedDocument<Found> | null>;
+): Promise<GuardedDocument<MongodbDocument<Found>> | null>;
 /** The same for a Mongoose model, whose schema must declare `fence: Number`. */
 export function guardMongodb<Fields extends object, Id>(
   model: MongooseGuardModel<Fields, Id>,
@@ -135,9 +143,7 @@ export async function guardMongodb(
     throw new InvalidOptionError("guardMongodb(filter)", "a filter, such as { _id: id }", filter);
   }
 
-  // The token isn't part of the filter, where it would make a stale holder's document look missing, or select another
-  // one. `$max` creates a missing field, and leaves a higher mark alone.
-  const document = await documents.findAndUpdate(filter, { $max: { [field]: token } }, readOptions);
+  const document = await documents.mark(filter, token, readOptions);
   if (document === null) return null;
 
   const highest = markIn(document, field);
@@ -148,9 +154,23 @@ export async function guardMongodb(
   const id: unknown = Reflect.get(document, "_id");
   if (id === undefined) throw invalidCollection('a model whose queries return "_id"', documents.name);
 
-  const { session } = readOptions;
-  const read: FencedRead = { collection, documents, field, id, session, lease: { key, token } };
+  const { session, writeConcern } = readOptions as FencedRead["inherited"];
+  const inherited = { ...(session && { session }), ...(writeConcern && { writeConcern }) };
+  const isInTransaction = session?.inTransaction() === true;
+  const read: FencedRead = {
+    collection,
+    documents,
+    field,
+    id,
+    inherited,
+    isInTransaction,
+    lease: { key, token },
+  };
   return { document, update: (operators, updateOptions = {}) => update(read, operators, updateOptions) };
+}
+
+interface Session {
+  inTransaction(): boolean;
 }
 
 /** A document in which a holder has stored its token. */
@@ -159,7 +179,9 @@ interface FencedRead {
   readonly documents: Documents;
   readonly field: string;
   readonly id: unknown;
-  readonly session: object | undefined;
+  /** The options that the updates take over from the read. */
+  readonly inherited: { readonly session?: Session; readonly writeConcern?: object };
+  readonly isInTransaction: boolean;
   readonly lease: CheckedLease;
 }
 
@@ -168,19 +190,13 @@ interface FencedRead {
  * B's mark. The older holder A can then write again, and B would overwrite that update.
  */
 async function update(read: FencedRead, operators: object, options: MongodbUpdateOptions): Promise<void> {
-  const { collection, documents, field, id, session, lease } = read;
+  const { collection, documents, field, id, inherited, lease } = read;
   checkOperators(operators, field);
   const given = checkOptions(options, UPDATE_OPTIONS, "update");
-  // A read outside the transaction doesn't see that transaction's earlier updates. Of two debits, the second would overwrite the first.
-  if (given.session !== undefined && given.session !== session) {
-    const rule =
-      "the session in which the document was read; pass it to guardMongodb(collection, lease, filter, { session })";
-    throw new InvalidOptionError({ call: "update", name: "session" }, rule, "another session");
-  }
-  const inSession = session === undefined ? {} : { session };
+  checkSession(read, given.session);
 
   const filter = { _id: id, [field]: lease.token };
-  const { matchedCount } = await collection.updateOne(filter, operators, { ...given, ...inSession });
+  const { matchedCount } = await collection.updateOne(filter, operators, { ...inherited, ...given });
   // Mongoose's strict mode drops unknown fields, and sends nothing if none is left.
   if (matchedCount === undefined) {
     throw new InvalidOptionError(
@@ -191,12 +207,31 @@ async function update(read: FencedRead, operators: object, options: MongodbUpdat
   }
   if (Number(matchedCount) > 0) return;
 
-  // This update changes nothing. Unlike a read, it sees the newest mark, whatever the application's read preference and read concern.
-  const newest = await documents.findAndUpdate({ _id: id }, { $setOnInsert: { [field]: 0 } }, inSession);
-  const highest = markIn(newest, field);
+  const highest = markIn(await documents.findNewest(id, inherited.session), field);
   if (highest === undefined || highest <= lease.token)
     throw new DocumentMissingError(lease.key, documents.name);
   throw new StaleTokenError(lease.key, { token: lease.token, highest });
+}
+
+function checkSession(
+  { inherited: { session }, isInTransaction }: FencedRead,
+  given: object | undefined,
+): void {
+  const option = { call: "update", name: "session" };
+  // A read outside the transaction doesn't see that transaction's earlier updates. Of two debits, the second would overwrite the first.
+  if (given !== undefined && given !== session) {
+    const rule =
+      "the session in which the document was read; pass it to guardMongodb(collection, lease, filter, { session })";
+    throw new InvalidOptionError(option, rule, "another session");
+  }
+  // If one branch of a `Promise.all` aborts the transaction, the other one's update would otherwise commit on its own.
+  if (isInTransaction && session?.inTransaction() !== true) {
+    throw new InvalidOptionError(
+      option,
+      "still in the transaction in which the document was read",
+      "a transaction that has ended",
+    );
+  }
 }
 
 /** Goes through a string, because the driver's options may turn a number into a `Double` or a `Long`. */
@@ -207,11 +242,23 @@ function markIn(document: unknown, field: string): number | undefined {
 /** Hides the differences between the driver and Mongoose. */
 interface Documents {
   readonly name: string;
-  /** Resolves to the document as it is after the update, as a plain object. */
-  findAndUpdate(filter: object, operators: object, options: object): Promise<object | null>;
+  /**
+   * Raises the mark of the first document that matches, unless it is higher. Resolves to that document as a plain object. The token
+   * must not help to choose the document, or a stale holder's document would look missing, or another one would be chosen.
+   */
+  mark(filter: object, token: number, options: MongodbCommandOptions): Promise<object | null>;
+  /** Reads the newest version. A secondary or a majority read may not show a newer holder's mark yet. */
+  findNewest(id: unknown, session: Session | undefined): PromiseLike<unknown>;
 }
 
 const AFTER = { returnDocument: "after" };
+const PRIMARY = { readPreference: "primary" };
+
+/** The options of {@link Documents.findNewest}. A transaction has its own read concern, and rejects any other. */
+function newestIn(session: Session | undefined): object {
+  const concern = session?.inTransaction() === true ? {} : { readConcern: { level: "local" } };
+  return { ...PRIMARY, ...concern, ...(session && { session }) };
+}
 /** The schema's own settings for `toObject` could rename or hide `_id` and the mark. */
 const AS_STORED = { transform: false, getters: false, virtuals: false, minimize: false };
 
@@ -225,17 +272,28 @@ interface DriverCollection extends WriteSettings {
 
 interface MongooseModel {
   readonly modelName: string;
-  readonly base: { readonly version: string };
+  readonly base: {
+    readonly version: string;
+    get(option: string): unknown;
+    trusted(condition: object): object;
+  };
   readonly db: { readonly client?: WriteSettings };
   readonly schema: {
     readonly options: WriteSettings;
     path(name: string): { readonly instance: string } | undefined;
   };
-  findOneAndUpdate(
-    filter: object,
-    operators: object,
-    options: object,
-  ): { select(fields: string): PromiseLike<{ toObject?(options: object): object } | null> };
+  findOne(filter: object, projection: undefined, options: object): MongooseQuery;
+  findOneAndUpdate(filter: object, operators: object, options: object): MongooseQuery;
+}
+
+interface MongooseQuery {
+  select(fields: string): PromiseLike<MongooseResult | null>;
+}
+
+/** A hook may have made the query lean. A lean query of our own would omit the schema's defaults. */
+interface MongooseResult {
+  readonly _id?: unknown;
+  toObject?(options: object): object;
 }
 
 /** Throws `INVALID_OPTION` for anything on which the guard couldn't work. */
@@ -245,20 +303,22 @@ function documentsOf(collection: MongodbGuardCollection<unknown>, field: string)
   }
   return "schema" in collection
     ? inModel(collection as unknown as MongooseModel, field)
-    : inCollection(collection);
+    : inCollection(collection, field);
 }
 
-function inCollection(collection: MongodbGuardCollection<unknown>): Documents {
+function inCollection(collection: MongodbGuardCollection<unknown>, field: string): Documents {
   const { collectionName, writeConcern } = collection as unknown as DriverCollection;
   checkAcknowledged(writeConcern, "guardMongodb(collection)");
   return {
     name: collectionName,
-    async findAndUpdate(filter, operators, options) {
+    async mark(filter, token, options) {
       // Drivers before version 6 wrap the document by default, so ask all of them to.
       const wrapped = { ...options, ...AFTER, includeResultMetadata: true };
-      const result = await collection.findOneAndUpdate(filter, operators, wrapped);
+      // `$max` creates a missing field, and leaves a higher mark alone.
+      const result = await collection.findOneAndUpdate(filter, { $max: { [field]: token } }, wrapped);
       return (result as { readonly value: object | null }).value;
     },
+    findNewest: (id, session) => collection.findOne({ _id: id }, newestIn(session)),
   };
 }
 
@@ -273,16 +333,43 @@ function inModel(model: MongooseModel, field: string): Documents {
     throw invalidCollection(`a model whose schema declares "${field}: Number"`, modelName);
   }
 
+  // The "+" includes the mark even if the schema hides it. Mongoose 6 would drop an unknown field from the filter, and match any document.
+  const withMark = `+${field}`;
+  const find = (filter: object, options: object): PromiseLike<MongooseResult | null> =>
+    model.findOne(filter, undefined, { ...options, strictQuery: false }).select(withMark);
+  // With this setting, any query may be in a transaction.
+  const hasImplicitSessions =
+    Number.parseInt(base.version) >= 8 && base.get("transactionAsyncLocalStorage") === true;
+  const findNewest = (id: unknown, session: Session | undefined): PromiseLike<MongooseResult | null> =>
+    find({ _id: id }, hasImplicitSessions && session === undefined ? PRIMARY : newestIn(session));
+
   return {
     name: modelName,
-    async findAndUpdate(filter, operators, options) {
-      // To the application this is a read, so it must not change `updatedAt`. The "+" includes the mark even if the schema hides it.
-      const found = await model
-        .findOneAndUpdate(filter, operators, { ...options, ...AFTER, timestamps: false })
-        .select(`+${field}`);
-      // A hook may have made the query lean already. A lean query of our own would omit the schema's defaults.
-      return found?.toObject?.({ ...AS_STORED }) ?? found;
+    // The application's hooks may add to any update, such as `updatedBy`. So a stale holder's update must match nothing, which
+    // takes a read that chooses the document first.
+    async mark(filter, token, { writeConcern, ...options }) {
+      const chosen = await find(filter, { ...options, ...PRIMARY });
+      if (chosen === null) return null;
+      if (chosen._id === undefined) throw invalidCollection('a model whose queries return "_id"', modelName);
+
+      const unlessStale = { ...filter, _id: chosen._id, [field]: base.trusted({ $not: { $gt: token } }) };
+      // To the application this is a read, so it must not change `updatedAt`.
+      const settings = {
+        ...options,
+        ...(writeConcern && { writeConcern }),
+        ...AFTER,
+        strictQuery: false,
+        timestamps: false,
+      };
+      const marked = await model
+        .findOneAndUpdate(unlessStale, { $max: { [field]: token } }, settings)
+        .select(withMark);
+      const found = marked ?? (await findNewest(chosen._id, options.session as Session | undefined));
+      // Unless the holder is stale, the document has stopped matching the filter since it was chosen.
+      if (found === null || (marked === null && (markIn(found, field) ?? Infinity) <= token)) return null;
+      return found.toObject?.({ ...AS_STORED }) ?? found;
     },
+    findNewest,
   };
 }
 
@@ -331,7 +418,7 @@ function checkOperators(operators: object, field: string): void {
   const entries = isPlainObject(operators) ? Object.entries(operators) : [];
   if (
     entries.length === 0 ||
-    !entries.every(([name, paths]) => name.startsWith("$") && isPlainObject(paths))
+    !entries.every(([name, paths]) => name.startsWith("$") && typeof paths === "object" && paths !== null)
   ) {
     const rule = "update operators, such as { $set: { … } }, and not a replacement or a pipeline";
     throw new InvalidOptionError("update(operators)", rule, operators);

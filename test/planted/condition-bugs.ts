@@ -1092,8 +1092,8 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
 
   ...bugsIn("guardMongodb", "src/guard/mongodb", {
     "a stale read lowers the mark": {
-      find: "{ $max:",
-      put: "{ $set:",
+      find: "{ $max: { [field]: token } }, wrapped",
+      put: "{ $set: { [field]: token } }, wrapped",
       needs: ["guard/mongodb", "an older holder is rejected as soon as a newer one has read"],
     },
     "a stale read passes": {
@@ -1122,12 +1122,12 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["guard/mongodb", 'the update {"$set":{"fence":0}} is rejected'],
     },
     "an update leaves the transaction": {
-      find: "{ ...given, ...inSession }",
+      find: "{ ...inherited, ...given }",
       put: "given",
       needs: ["guard/mongodb", "two debits in a transaction both commit, or both abort"],
     },
     "an update joins a transaction that its read wasn't in": {
-      find: "given.session !== session",
+      find: "given !== session",
       put: "false",
       needs: ["guard/mongodb", "an update is rejected in another session than its read"],
     },

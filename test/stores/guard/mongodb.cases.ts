@@ -1,7 +1,7 @@
 /** The tests of `mongodb.test.ts` that `nightly/mongodb.test.ts` repeats with older versions of Mongoose and of the driver. */
 import { Long, MongoClient, ObjectId, type ClientSession, type Collection } from "mongodb";
 import type { Mongoose, Schema, SchemaOptions } from "mongoose";
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import {
   guardMongodb,
   type GuardedDocument,
@@ -124,7 +124,7 @@ export async function describeMongodbGuard(
             { fence: { type: Number, select: false, default: 0 } },
             { strict: "throw", strictQuery: true, toObject: { transform: () => ({}) } },
             (schema) =>
-              schema.pre("findOneAndUpdate", function () {
+              schema.pre(["findOne", "findOneAndUpdate"], function () {
                 this.select("-__v");
               }),
           ),
@@ -166,6 +166,22 @@ export async function describeMongodbGuard(
         const a = await read(accounts, older, { session });
         await read(accounts, newer, { session });
         await expect(a.update({ $set: { balance: 1 } })).rejects.toMatchObject(STALE);
+      });
+
+      test("an update is rejected once the transaction of its read has aborted", async () => {
+        const accounts = await open();
+        await read(accounts, newer);
+        const session = startTransaction(accounts);
+        const account = await read(accounts, newer, { session });
+        await session.abortTransaction();
+        await expect(account.update({ $set: { balance: 1 } })).rejects.toMatchObject(invalid(/has ended/));
+      });
+
+      test("an update has the write concern of its read", async () => {
+        const accounts = await open();
+        const updateOne = vi.spyOn(accounts, "updateOne");
+        await (await read(accounts, newer, { writeConcern: { w: 1 } })).update({ $set: { balance: 1 } });
+        expect(updateOne.mock.lastCall?.[2]).toMatchObject({ writeConcern: { w: 1 } });
       });
 
       test("an update is rejected in another session than its read", async () => {
@@ -349,7 +365,7 @@ export async function describeMongodbGuard(
       test("works with a hook that makes queries lean, and rejects one that hides the id", async () => {
         const withHook = (options: object) =>
           modelAt(server.url, {}, {}, (schema) =>
-            schema.pre("findOneAndUpdate", function () {
+            schema.pre(["findOne", "findOneAndUpdate"], function () {
               this.setOptions(options);
             }),
           );
@@ -358,6 +374,25 @@ export async function describeMongodbGuard(
         await expect(read(await withHook({ select: "-_id" }), newer)).rejects.toMatchObject(
           invalid(/return "_id"/),
         );
+      });
+
+      test("a stale holder writes nothing, even through a hook that adds to every update", async () => {
+        const Account = await modelAt(server.url, {}, {}, (schema) =>
+          schema.pre(["updateOne", "findOneAndUpdate"], function () {
+            this.set({ owner: "Bo" });
+          }),
+        );
+        Account.base.set("sanitizeFilter", true);
+        const a = await read(Account, older);
+        await raw.updateOne({ _id: "7" }, { $set: { owner: "Ada", fence: newer.token } });
+
+        await expect(read(Account, older)).rejects.toMatchObject(STALE);
+        await expect(a.update({ $set: { balance: 1 } })).rejects.toMatchObject(STALE);
+        expect(await stored()).toMatchObject({ owner: "Ada", balance: 100 });
+      });
+
+      test("a filter on a field that the schema lacks matches nothing", async () => {
+        expect(await guardMongodb(await modelAt(server.url), newer, { id: "8" })).toBeNull();
       });
 
       test("validates an update on request", async () => {
@@ -374,6 +409,7 @@ export async function describeMongodbGuard(
           await (
             await read(Account, newer, { session: undefined })
           ).update({ $set: { balance: 1 } }, { session: undefined });
+          await expect(read(Account, older)).rejects.toMatchObject(STALE);
           throw new Error("declined");
         });
         await expect(aborted).rejects.toThrow("declined");

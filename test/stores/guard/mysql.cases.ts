@@ -118,6 +118,18 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       },
     );
 
+    test.for([{ nestTables: true }, { typeCast: false }, { charset: "binary" }])(
+      "recognizes a stale token with %j",
+      async (options) => {
+        const marks = mysqlMarks(await connect(options));
+        await marks.advance({ key: "settings", token: 2 });
+        await expect(marks.advance({ key: "settings", token: 1 })).rejects.toMatchObject({
+          code: "STALE_TOKEN",
+          highest: 2,
+        });
+      },
+    );
+
     test.runIf(isMariadb(name))(
       "after a read, snapshot isolation rejects with 1020, and the retry as stale",
       async () => {
