@@ -25,7 +25,7 @@ export function sharedLookup(
   options: LookupOptions,
   isWanted: () => boolean,
 ): ReturnType<Resolve> {
-  const id = `${host} ${options.family ?? 0}`;
+  const id = idOf(host, options);
   waitingFor(id).add(isWanted);
 
   let lookup = inFlight.get(id);
@@ -42,6 +42,15 @@ export function sharedLookup(
     inFlight.set(id, lookup);
   }
   return lookup;
+}
+
+/** True if a lookup of the name is in flight, or the last one has timed out. */
+export function mayBeSilent(host: string): boolean {
+  return silentNames.has(host) || inFlight.has(idOf(host, {}));
+}
+
+function idOf(host: string, { family = 0 }: LookupOptions): string {
+  return `${host} ${family}`;
 }
 
 function waitingFor(id: string): Set<() => boolean> {

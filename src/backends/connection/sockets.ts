@@ -15,6 +15,9 @@ export const STEP = { tls: "the TLS handshake", login: "the login", query: "the 
  */
 export const KEEP_ALIVE_MS = 15_000;
 
+/** The diagnostics channel on which Node publishes every socket that `net.connect` creates. */
+export const NEW_SOCKETS = "net.client.socket";
+
 export class Sockets {
   /** What the dial is waiting for once its sockets are connected. The adapter updates it. */
   step: () => string = () => STEP.login;

@@ -1,14 +1,16 @@
 /**
- * Makes an `Etcd3` client use a single gRPC channel, on a socket of ours.
+ * Makes an `Etcd3` client use a single gRPC channel, which lives as long as its link.
  *
- * gRPC can't cancel a TCP handshake, so a closed channel would keep the process alive for two minutes. It can't reset a
- * connection or share a lookup either. Neither etcd3 nor gRPC has an option for any of this, so this file uses their
- * internals. If gRPC's change, it opens its own sockets again, and locking still works.
+ * etcd3 has no option for that, so this file uses its internals. Of gRPC it only uses the public API, because
+ * applications get new versions of gRPC without asking for them.
  */
-import type { Socket, TcpNetConnectOpts } from "node:net";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import type { Socket } from "node:net";
 import { fieldOf } from "../shared/field-of.js";
 import type { Link } from "../connection/link.js";
-import { reaches } from "../connection/sockets.js";
+import { closedByServer, NEW_SOCKETS } from "../connection/sockets.js";
+import type { ServerNode } from "../../store/address.js";
 import type { EtcdLike } from "./client.js";
 
 /** etcd3's handle for one member. */
@@ -24,21 +26,24 @@ interface ServiceClient {
 }
 
 interface Channel {
-  /** 2 means that the TLS and HTTP/2 handshakes are done. */
-  getConnectivityState(tryToConnect: false): number;
+  getConnectivityState(tryToConnect: boolean): number;
+  /** Calls `onChange` once, when the channel leaves `state`. */
+  watchConnectivityState(state: number, deadline: number, onChange: () => void): void;
   close(): void;
 }
 
 export interface OwnChannel {
   isReady(): boolean;
-  /** The socket of the channel, once it is being opened. */
-  socket(): Socket | undefined;
+  /** From now on, the link ends when the channel loses its connection. Otherwise gRPC would reconnect unobserved. */
+  endLinkOnLoss(): void;
 }
 
+const CONNECTING = 1;
+/** The TLS and HTTP/2 handshakes are done. */
 const READY = 2;
 
-/** `client` must be new, and have exactly one host. */
-export function takeOverChannel(client: EtcdLike, link: Link): OwnChannel {
+/** Starts to connect. `client` must be new, and have `member` as its only host. */
+export function takeOverChannel(client: EtcdLike, link: Link, member: ServerNode): OwnChannel {
   const [host] = fieldOf(client, "pool", "hosts") as [Host];
   const channel = host.getServiceClient("KV").getChannel();
   // By default, each service has a connection of its own, and etcd3 closes all of them after many kinds of error.
@@ -46,12 +51,14 @@ export function takeOverChannel(client: EtcdLike, link: Link): OwnChannel {
   host.resetAllServices = () => undefined;
   link.onClose(() => channel.close());
   logInOnChannel(client, host);
+  connect(channel, (socket) => link.sockets.add(socket, member));
 
-  let socket: Socket | undefined;
-  const internals = fieldOf(channel, "internalChannel");
-  leaveLookupToSocket(internals);
-  openSocketsWith(internals, (target) => reaches((socket = link.sockets.open(target)), "connect"));
-  return { isReady: () => channel.getConnectivityState(false) === READY, socket: () => socket };
+  const isReady = (): boolean => channel.getConnectivityState(false) === READY;
+  const endLink = (): void => void link.end(closedByServer());
+  return {
+    isReady,
+    endLinkOnLoss: () => (isReady() ? channel.watchConnectivityState(READY, Infinity, endLink) : endLink()),
+  };
 }
 
 /** etcd3 would log in on yet another channel, which it never closes. */
@@ -66,24 +73,26 @@ function logInOnChannel(client: EtcdLike, host: Host): void {
   Reflect.set(Object(fieldOf(client, "pool", "authenticator")), "getCredentialsFromHost", logIn);
 }
 
-/** The name is passed on as if it were an address. */
-function leaveLookupToSocket(internals: unknown): void {
-  const resolver: object = Object(fieldOf(internals, "resolvingLoadBalancer", "innerResolver"));
-  Reflect.set(resolver, "lookup", async (host: string) => [
-    { host, port: Number(fieldOf(resolver, "port")) },
-  ]);
-}
+/**
+ * Connects the channel, and reports the sockets that gRPC opens for it. gRPC neither resets a connection nor sends TCP
+ * keepalives. Without the reset, an acquire that was abandoned during a partition would arrive afterwards, and block its
+ * key for a whole TTL.
+ *
+ * Node announces the sockets of the whole process, so the async context tells which are the channel's. No call is made in
+ * that context, so it runs none of the application's interceptors.
+ */
+function connect(channel: Channel, onSocket: (socket: Socket) => void): void {
+  const connecting = new AsyncLocalStorage<true>();
+  const listener = (message: unknown): void => {
+    // A socket is announced just before it starts to connect.
+    if (connecting.getStore()) process.nextTick(onSocket, (message as { readonly socket: Socket }).socket);
+  };
 
-function openSocketsWith(internals: unknown, connect: (target: TcpNetConnectOpts) => Promise<Socket>): void {
-  // gRPC knows how to reach a server through an HTTP proxy, and we don't.
-  if (fieldOf(internals, "options", "grpc.http_connect_target") !== undefined) return;
-
-  // The pool belongs to this channel alone; see `grpc.use_local_subchannel_pool`.
-  const pool: object = Object(fieldOf(internals, "subchannelPool"));
-  const create = fieldOf(pool, "getOrCreateSubchannel") as (...args: readonly unknown[]) => unknown;
-  Reflect.set(pool, "getOrCreateSubchannel", (...args: readonly unknown[]) => {
-    const subchannel = create.apply(pool, [...args]);
-    Reflect.set(Object(fieldOf(subchannel, "connector")), "tcpConnect", connect);
-    return subchannel;
+  subscribe(NEW_SOCKETS, listener);
+  connecting.run(true, () => channel.getConnectivityState(true));
+  channel.watchConnectivityState(CONNECTING, Infinity, () => {
+    unsubscribe(NEW_SOCKETS, listener);
+    // Before Node 24, an enabled AsyncLocalStorage slows down every promise in the process.
+    connecting.disable();
   });
 }

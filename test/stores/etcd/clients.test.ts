@@ -1,4 +1,6 @@
 /** Clients that users pass, and clusters. */
+import { once } from "node:events";
+import { connect } from "node:net";
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../tools/kit.ts";
@@ -51,6 +53,28 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
     await grant(sessions[1] ?? never(), "k", MORE);
     await sessions[1]?.close();
     await eventually("closed", async () => proxy.connections === 0);
+  });
+
+  test("closing ends the socket of a hung dial, but not one that the application opened meanwhile", async ({
+    server,
+    proxyTo,
+    client,
+    session,
+    after,
+  }) => {
+    const proxy = await proxyTo(await server("etcd-3.5"));
+    proxy.cut();
+    const opened = session(etcd(client(proxy)));
+    const asked = opened.status().catch(() => undefined);
+    await eventually("the dial", async () => proxy.dials > 0);
+    const theirs = connect(proxy.port, "127.0.0.1");
+    after(() => theirs.destroy());
+    await once(theirs, "connect");
+
+    await Promise.all([opened.close(), asked]);
+    expect(theirs.destroyed).toBe(false);
+    proxy.heal();
+    await eventually("only the application's is left", async () => proxy.connections === 1);
   });
 
   test("many counters share one lease, and so do locks that are taken together", async ({

@@ -6,6 +6,7 @@ import { freePort } from "../../tools/servers/free-port.ts";
 import { signsOfLife } from "../../tools/servers/signs-of-life.ts";
 import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.ts";
 import type { Kit } from "./kit.ts";
+import type { Store } from "./store.ts";
 
 /** Lost connections are noticed before the next request, while it is sent, or after it. */
 const NOTICED_AFTER_MS = [0, 1, 30];
@@ -19,7 +20,7 @@ async function crowd(session: BackendSession): Promise<void> {
   await Promise.all(Array.from({ length: 8 }, (_, i) => session.inspect(`crowd-${i}`)));
 }
 
-export function itSurvivesBrokenConnections(test: TestAPI<Kit>): void {
+export function itSurvivesBrokenConnections(test: TestAPI<Kit>, { repeatsRefusedDials }: Store): void {
   test("that was dropped is replaced by the second request at the latest", async ({
     behindProxy: { proxy, session },
   }) => {
@@ -47,7 +48,7 @@ export function itSurvivesBrokenConnections(test: TestAPI<Kit>): void {
     };
     // The first pauses are shorter.
     await dialsDuring(500);
-    expect(await dialsDuring(2_000)).toBeLessThanOrEqual(12);
+    expect(await dialsDuring(2_000)).toBeLessThanOrEqual(repeatsRefusedDials ? 2 * 12 : 12);
 
     proxy.targetPort = targetPort;
     await recovers(session);

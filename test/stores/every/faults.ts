@@ -12,7 +12,7 @@ import { type Store } from "./store.ts";
 export function itSurvivesFaults(store: Store): void {
   const test = testOf(store);
   if (store.only !== "the server") {
-    describe.concurrent("a connection", () => itSurvivesBrokenConnections(test));
+    describe.concurrent("a connection", () => itSurvivesBrokenConnections(test, store));
     describe.concurrent("a distant server", () =>
       itLocksOverSlowNetworks(test as never, {
         connect: (address, after) => store.connect({ ...address, place: LOCKER_PLACE }, after),

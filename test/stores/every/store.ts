@@ -67,6 +67,8 @@ export interface Store {
 
   /** False if the store has no client that could have one. Default true. */
   readonly hasConnectTimeout?: boolean;
+  /** True if the driver connects once more after a refused dial, although it has been closed. */
+  readonly repeatsRefusedDials?: true;
   /** False if requests in flight continue after `close()` until they time out. Default true. */
   readonly closesAtOnce?: boolean;
   /** False if the store has no server id, so that a duplicate is only noticed in the same namespace. Default true. */

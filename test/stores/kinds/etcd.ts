@@ -17,6 +17,7 @@ const newest: Store = {
   server: "etcd-3.5",
   runs: "conformance by day",
   closesAtOnce: false,
+  repeatsRefusedDials: true,
   // It shows no clock.
   clampsProposals: false,
   atOnce: 24,
