@@ -1,12 +1,14 @@
 /** Redis and Valkey, with every client. */
 import { Redis } from "ioredis";
 import { redis, type RedisBackendOptions } from "../../../src/backends/redis.js";
+import { startOneSentinel } from "../../tools/servers/redis-groups.ts";
 import { respCall } from "../../tools/servers/resp-call.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
 import { PASSWORDS, type Running, type Store } from "../every/store.ts";
 import { EVERY_CLIENT } from "../redis/every-client.ts";
 import { createClient } from "redis";
 import {
+  alias,
   LOGIN_TRIALS,
   NAME_TRIALS,
   other,
@@ -119,6 +121,15 @@ const withNodeRedis =
   ({ url }) =>
     redis(createClient({ url, ...settings }));
 
+const behindSentinel =
+  (ending: string, password?: string): Variant =>
+  async ({ port }, after) => {
+    const monitor = `sentinel monitor main 127.0.0.1 ${port} 2`;
+    const sentinel = await startOneSentinel([monitor], password === undefined ? {} : { password });
+    after(() => sentinel.stop());
+    return `redis+sentinel://127.0.0.1:${sentinel.port}${ending}`;
+  };
+
 export const optionTable: OptionTable = {
   adapter: redis,
   trials: {
@@ -129,6 +140,9 @@ export const optionTable: OptionTable = {
     keyPrefix: [other("keyPrefix=app:"), same("keyPrefix=q&prefix=l")],
     database: [same("database=0"), other("database=1"), other(({ url }) => `${url}/2`)],
     durable: [refused("durable=true")],
+    sentinelGroup: [alias(behindSentinel("/main")), other(behindSentinel("/main/5"))],
+    sentinelUser: [alias(behindSentinel("/main?sentinelUser=default&sentinelPassword=secret", "secret"))],
+    sentinelPassword: [alias(behindSentinel("/main?sentinelPassword=secret", "secret"))],
     "ioredis client": [
       same(withClient({})),
       same(withClient({ keyPrefix: "q" }, { prefix: "l" })),

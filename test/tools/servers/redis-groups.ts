@@ -1,7 +1,7 @@
 // Several servers that know of each other: a replica, a sentinel with what it watches, a cluster.
 import { respCall } from "./resp-call.ts";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { startConfigured, type RunningRedis } from "./running-redis.ts";
+import { quoted, startConfigured, type RunningRedis } from "./running-redis.ts";
 import { startRedis, type RedisOptions } from "./start-redis.ts";
 import { waitUntil } from "./wait-until.ts";
 
@@ -55,20 +55,14 @@ export async function startSentinel(options: { server?: ServerName } = {}): Prom
     parts.push(master);
     const replica = await startReplica(master);
     parts.push(replica);
-    const sentinel = await startConfigured({
-      server,
-      confLines: [
+    const sentinel = await startOneSentinel(
+      [
         `sentinel monitor ${masterName} 127.0.0.1 ${master.port} 1`,
         `sentinel down-after-milliseconds ${masterName} 1000`,
         `sentinel failover-timeout ${masterName} 5000`,
       ],
-      args: ["--sentinel"],
-      keepsData: true,
-      env: {},
-      port: undefined,
-      auth: undefined,
-      credentials: "",
-    });
+      { server },
+    );
     parts.push(sentinel);
     await waitUntil(
       { what: "sentinel knows the replica", timeoutMs: settleTimeoutMs, detail: sentinel.log },
@@ -82,6 +76,23 @@ export async function startSentinel(options: { server?: ServerName } = {}): Prom
       },
     );
     return { masterName, sentinel, master, replica, stop: () => stopAll(parts) };
+  });
+}
+
+/** A sentinel with these lines in its configuration. */
+export function startOneSentinel(
+  confLines: readonly string[],
+  { server = "redis-7", password }: Pick<RedisOptions, "server" | "password"> = {},
+): Promise<RunningRedis> {
+  return startConfigured({
+    server,
+    confLines: password === undefined ? confLines : [...confLines, `requirepass ${quoted(password)}`],
+    args: ["--sentinel"],
+    keepsData: true,
+    env: {},
+    port: undefined,
+    auth: password === undefined ? undefined : [password],
+    credentials: "",
   });
 }
 

@@ -1,0 +1,139 @@
+/** How the adapter reaches a Sentinel group: by its URL, and through Sentinels that nobody has listed. */
+import { networkInterfaces } from "node:os";
+import { inspect } from "node:util";
+import { Redis } from "ioredis";
+import { expect } from "vitest";
+import { redis } from "../../../src/backends/redis.js";
+import { loadConfig } from "../../../src/config/index.js";
+import type { Backend } from "../../../src/store/backend.js";
+import {
+  eventualFault,
+  eventually,
+  grant,
+  putInService,
+  starting,
+  test as plainTest,
+} from "../../tools/kit.ts";
+import { certificate } from "../../tools/servers/certificates.ts";
+import { freePort } from "../../tools/servers/free-port.ts";
+import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startOneSentinel } from "../../tools/servers/redis-groups.ts";
+import type { RunningRedis } from "../../tools/servers/redis-server.ts";
+
+const test = plainTest.extend<{
+  sentinel: typeof startOneSentinel;
+  backendAt: (url: string) => Promise<Backend>;
+}>({
+  sentinel: starting(startOneSentinel),
+  backendAt: async ({ after }, use) => {
+    await use(async (url) => {
+      const config = await loadConfig({ file: false, env: {}, backends: [url] });
+      after(() => config.close());
+      return config.options.backends[0] ?? expect.fail("no backend");
+    });
+  },
+});
+
+const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
+  all?.some(({ address }) => address === "::1"),
+);
+const [IP, URL_HOST] = hasIpv6 ? ["::1", "[::1]"] : ["127.0.0.1", "127.0.0.1"];
+
+const monitor = ({ port }: RunningRedis): readonly string[] => [`sentinel monitor main 127.0.0.1 ${port} 2`];
+
+/** The server demands a client certificate on this port. */
+const tlsOn = (port: number): readonly string[] => [
+  hasIpv6 ? "bind 127.0.0.1 ::1" : "bind 127.0.0.1",
+  `tls-port ${port}`,
+  `tls-cert-file ${certificate("server.pem")}`,
+  `tls-key-file ${certificate("server.key")}`,
+  `tls-ca-cert-file ${certificate("ca.pem")}`,
+];
+
+await describeWithServer("redis-7", "a Sentinel URL", () => {
+  test.concurrent("works with TLS, IPv6, a database, and a login each for the Sentinels and the primary", async ({
+    server,
+    sentinel,
+    backendAt,
+    session,
+  }) => {
+    const [primaryPort, sentinelPort] = [await freePort(), await freePort()];
+    const primary = await server({
+      aclLines: ["user default off", "user locks on >first ~* &* +@all"],
+      args: tlsOn(primaryPort).flatMap((line) => `--${line}`.split(" ")),
+    });
+    // This user may not ask for the other Sentinels.
+    const watcher = "user watcher on >second +sentinel|get-master-addr-by-name";
+    await sentinel([...tlsOn(sentinelPort), `sentinel monitor main ${IP} ${primaryPort} 2`, watcher], {
+      password: "another",
+    });
+
+    const tls = `tls.ca=${certificate("ca.pem")}&tls.cert=${certificate("server.pem")}&tls.key=${certificate("server.key")}`;
+    const query = `sentinelUser=watcher&sentinelPassword=second&tls.servername=locks.internal&${tls}`;
+    const hosts = `127.0.0.1:1,${URL_HOST}:${sentinelPort}`;
+    const opened = session(await backendAt(`rediss+sentinel://locks:first@${hosts}/main/3?${query}`));
+    await putInService(opened);
+    await grant(opened, "k");
+    expect(await primary.cli("INFO", "keyspace")).toMatch(/^# Keyspace\s+db3:\S+\s*$/);
+  });
+
+  test.concurrent("has the address of the application's client", async ({ backendAt }) => {
+    const client = new Redis({
+      sentinels: [{ host: "b" }, { host: "a" }],
+      name: "main",
+      db: 3,
+      lazyConnect: true,
+    });
+    expect((await backendAt("redis+sentinel://a,b/main/3")).address).toBe(redis(client).address);
+    expect((await backendAt("redis+sentinel://a,b/main")).address).not.toBe(redis(client).address);
+  });
+
+  test.concurrent("has another name than a second group called main", async ({ backendAt }) => {
+    expect((await backendAt("redis+sentinel://a,b/main")).name).toBe("a:26379/main");
+  });
+
+  test.concurrent("with a wrong sentinelPassword gets an error that names it, but doesn't show it", async ({
+    server,
+    sentinel,
+    backendAt,
+    session,
+  }) => {
+    const { port } = await sentinel(monitor(await server()), { password: "right" });
+    const backend = await backendAt(`redis+sentinel://127.0.0.1:${port}/main?sentinelPassword=hunter2`);
+    const opened = session(backend);
+    await eventualFault(() => opened.status(), "BACKEND_AUTH", /a Sentinel refused the login/);
+
+    const error: unknown = await opened.status().catch((fault: unknown) => fault);
+    expect(inspect(error)).toContain("sentinelPassword");
+    expect(inspect([error, backend], { depth: null })).not.toContain("hunter2");
+  });
+});
+
+await describeWithServer("redis-7", "a Sentinel that isn't listed", () => {
+  test.concurrent("is learned when it joins, and takes over when the listed one dies", async ({
+    server,
+    sentinel,
+    session,
+  }) => {
+    const [primary, promoted] = await Promise.all([server(), server()]);
+    const listed = await sentinel(monitor(primary));
+    const heardOf = new Set<string>();
+    const natMap = (address: string): null => (heardOf.add(address), null);
+    const sentinels = [{ host: "127.0.0.1", port: listed.port }];
+    const opened = session(redis(new Redis({ sentinels, name: "main", natMap, lazyConnect: true })));
+    await eventually("connected", () => opened.status());
+
+    const joined = await sentinel(monitor(primary));
+    await eventually("it is learned", async () => heardOf.has(`127.0.0.1:${joined.port}`));
+
+    await Promise.all([listed.kill(), primary.kill()]);
+    await joined.cli("SENTINEL", "REMOVE", "main");
+    await joined.cli("SENTINEL", "MONITOR", "main", "127.0.0.1", promoted.port, 2);
+    await eventually("connected again", () => opened.status());
+
+    opened.watch?.(() => undefined);
+    await eventually("the new connection for wake-ups finds it too", async () =>
+      String(await promoted.cli("PUBSUB", "CHANNELS")).includes("ql:i:"),
+    );
+  });
+});
