@@ -1,6 +1,7 @@
 // What an operator sees and does around restarts: the first minute on new servers, and a rolling restart of idle ones.
 import { expect } from "vitest";
 import { initServers } from "../tools/init-servers.ts";
+import { DOCUMENTED_ACL as aclLines } from "../tools/servers/documented-acl.ts";
 import { describeWithServer } from "../tools/servers/needs.ts";
 import { STOCK_PERSISTENCE } from "../tools/servers/start-redis.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
@@ -14,7 +15,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
     cli,
     redises,
   }) => {
-    const backends = backendsOf(await redises(3, { server }));
+    const backends = backendsOf(await redises(3, { server, aclLines }));
     const run = ["run", ...backends, "--key", "k", "--wait", "0", "--", "true"];
     const before = cli(["check", ...backends]);
     expect([await before.exited, before.stdout()]).toEqual([0, expect.stringContaining(ADVICE)]);
@@ -40,7 +41,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
   ] as const)(
     "vote again after the runbook's restart on an idle day, if they come back %s",
     async ([, data], { cli, redises }) => {
-      const servers = await redises(3, { server, args: STOCK_PERSISTENCE });
+      const servers = await redises(3, { server, args: STOCK_PERSISTENCE, aclLines });
       await initServers(servers, { maxValidityMs: 1_000 });
       const options = [...backendsOf(servers), "--max-validity", "1s"];
       const check = async (...more: readonly string[]): Promise<string> => {
@@ -71,7 +72,7 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
   ] as const)(
     "get no metadata record from a check with the wrong %s",
     async ([, query, options], { cli, redises }) => {
-      const servers = await redises(3, { server });
+      const servers = await redises(3, { server, aclLines });
       await initServers(servers);
       await servers[0]?.restart("lost");
 

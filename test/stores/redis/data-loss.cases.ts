@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
 import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
+import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.ts";
 import {
@@ -26,7 +27,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       client,
       session,
     }) => {
-      const redisServer = await server({ server: serverName });
+      const redisServer = await server({ server: serverName, aclLines });
       const proxy = await proxyTo(redisServer);
       const opened = session(redis(client(proxy)));
       const { identity } = await quarantined(opened);
@@ -55,7 +56,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       client,
       session,
     }) => {
-      const redisServer = await server({ server: serverName });
+      const redisServer = await server({ server: serverName, aclLines });
       const opened = session(redis(client(redisServer)), { quarantineMs: 60_000 });
       await putInService(opened);
       await grant(opened, "k", { ttlMs: 60_000 });
@@ -83,7 +84,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       server,
       inService,
     }) => {
-      const redisServer = await server({ server: serverName, appendOnly: "always" });
+      const redisServer = await server({ server: serverName, appendOnly: "always", aclLines });
       const session = await inService(redisServer);
       await grant(session, "k", { ttlMs: 1_900 });
       await grant(session, "free", { ttlMs: 1 });
@@ -98,7 +99,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       inService,
       after,
     }) => {
-      const redisServer = await server({ server: serverName, appendOnly: "always" });
+      const redisServer = await server({ server: serverName, appendOnly: "always", aclLines });
       // A session would replace the record as soon as it has reconnected.
       await (await inService(redisServer)).close();
       const store = redis(client(redisServer)).open(DEPLOYMENT);
@@ -123,7 +124,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       session,
       after,
     }) => {
-      const first = await server({ server: serverName });
+      const first = await server({ server: serverName, aclLines });
       const onFirst = session(redis(client(first)));
       await putInService(onFirst);
       const second = await startReplica(first);
@@ -146,7 +147,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       inService,
       after,
     }) => {
-      const first = await server({ server: serverName });
+      const first = await server({ server: serverName, aclLines });
       const session = await inService(first);
       const fence = await grant(session, "k");
       const second = await startReplica(first);
@@ -167,7 +168,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       inService,
       after,
     }) => {
-      const first = await server({ server: serverName });
+      const first = await server({ server: serverName, aclLines });
       const second = await startReplica(first);
       after(() => second.stop());
       const session = await inService(first);

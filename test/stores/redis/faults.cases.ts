@@ -129,7 +129,7 @@ export async function describeRefusals(name: ServerName): Promise<void> {
 
 /** The permissions for the wait queue and for wake-ups. */
 export const QUEUE = "&ql:i:* +subscribe +publish +zadd +zrem +zpopmin +zrange";
-export const LEAST = "on >secret ~ql:* +evalsha +eval +info +get +set +del +pttl +pexpire +time";
+export const LEAST = "on >secret ~ql:* +evalsha +eval +info +get +set +del +pttl +pexpire +time +scan";
 const COMMANDS = ["evalsha", "eval", "info", "get", "set", "del", "pttl", "pexpire", "time"];
 
 export async function describeMinimalAcl(name: ServerName): Promise<void> {

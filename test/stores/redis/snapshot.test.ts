@@ -4,6 +4,7 @@ import { redis } from "../../../src/backends/redis.js";
 import type { Locker } from "../../../src/index.js";
 import { initServers } from "../../tools/init-servers.ts";
 import { ALICE, DEPLOYMENT, eventually, grant, test } from "../../tools/kit.ts";
+import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
 import { SNAPSHOTS } from "./change-servers.cases.ts";
@@ -17,7 +18,7 @@ await describeWithServer("redis-7", "a restart from a snapshot", () => {
     session,
     locker,
   }) => {
-    const three = await servers(3, { args: SNAPSHOTS });
+    const three = await servers(3, { args: SNAPSHOTS, aclLines });
     const [first = expect.fail("no server"), second = expect.fail("no server")] = three;
     const backends = three.map((each) => redis(client(each)));
     await initServers(three, { maxValidityMs, clockSkewMs });
@@ -46,7 +47,7 @@ await describeWithServer("redis-7", "a restart from a snapshot", () => {
     client,
     locker,
   }) => {
-    const three = await servers(3, { args: STOCK_PERSISTENCE });
+    const three = await servers(3, { args: STOCK_PERSISTENCE, aclLines });
     const [first = expect.fail("no server")] = three;
     await initServers(three);
     const open = (): Locker => locker({ backends: three.map((each) => redis(client(each))), fanOut: "all" });
