@@ -30,7 +30,16 @@ export interface ListPage {
 export interface Finding {
   /** "problem": a locking guarantee doesn't hold. "warning": it may not hold, or the application is affected. "good": nothing to do. */
   readonly level: "good" | "warning" | "problem";
-  readonly topic: "version" | "role" | "durability" | "eviction" | "access" | "clock" | "storage" | "backup";
+  readonly topic:
+    | "version"
+    | "role"
+    | "durability"
+    | "eviction"
+    | "access"
+    | "clock"
+    | "storage"
+    | "backup"
+    | "replication";
   /** The server answers reads, but this problem keeps it from granting locks. */
   readonly rejectsWrites?: true;
   /** One sentence, without trailing punctuation. */

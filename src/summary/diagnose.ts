@@ -40,6 +40,7 @@ export const TOPICS = [
   "clock",
   "storage",
   "backup",
+  "replication",
   "connection",
   "state",
   "restart",

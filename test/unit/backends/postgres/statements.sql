@@ -38,21 +38,49 @@ SELECT current_setting('server_version'), (extract(epoch FROM clock_timestamp())
   FROM aclexplode(relacl) AS a WHERE a.privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
     AND a.grantee <> relowner AND pg_get_userbyid(a.grantee) <> current_user
     AND (a.grantee = 0 OR has_schema_privilege(a.grantee, relnamespace, 'USAGE')
-      AND a.grantee IN (SELECT d.grantee FROM pg_default_acl, aclexplode(defaclacl) AS d WHERE defaclobjtype = 'r'))), (SELECT count(*) FROM pg_class AS c WHERE c.relnamespace = found.relnamespace AND c.relkind = 'r' AND c.relname !~ '^quorum_lock')::text,
-  (SELECT json_object_agg(quote_ident(rolname), coalesce(
-      has_schema_privilege(role.oid, found.relnamespace, 'USAGE') AND has_table_privilege(role.oid, found.oid, 'SELECT'),
-      pg_has_role(role.oid, current_user, 'USAGE') OR NOT has_database_privilege(current_database(), 'CREATE')) ORDER BY rolname)::text
+      AND a.grantee IN (SELECT d.grantee FROM pg_default_acl, aclexplode(defaclacl) AS d WHERE defaclobjtype = 'r'
+        AND (defaclnamespace = relnamespace OR defaclnamespace = 0 AND (has_schema_privilege('public', relnamespace, 'USAGE')
+          OR a.grantee IN (SELECT s.grantee FROM pg_default_acl, aclexplode(defaclacl) AS s WHERE defaclobjtype = 'n')))))), (SELECT count(*) FROM pg_class AS c WHERE c.relnamespace = found.relnamespace AND c.relkind = 'r' AND c.relname !~ '^quorum_lock')::text,
+  json_build_object('schema', coalesce(found.nspname::text, CASE
+      WHEN coalesce((SELECT has_schema_privilege(own.oid, 'CREATE') FROM pg_namespace AS own WHERE own.nspname::text = ($2::text[])[1]),
+        has_database_privilege(current_database(), 'CREATE')) THEN ($2::text[])[1]
+      ELSE ($2::text[])[cardinality($2::text[])] END),
+    'readers', (SELECT json_object_agg(quote_ident(rolname),
+      CASE WHEN found.oid IS NOT NULL THEN has_schema_privilege(role.oid, found.relnamespace, 'USAGE') AND (has_table_privilege(role.oid, found.oid, 'SELECT'))
+      ELSE pg_has_role(role.oid, current_user, 'USAGE') OR NOT has_database_privilege(current_database(), 'CREATE') END ORDER BY rolname)
     FROM pg_roles AS role WHERE rolcanlogin AND rolname <> current_user
       AND has_database_privilege(role.oid, current_database(), 'CONNECT') AND NOT has_table_privilege(role.oid, 'pg_authid', 'SELECT')
       AND (role.oid IN (WITH tables AS MATERIALIZED (SELECT c.oid, c.relnamespace FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
         WHERE c.relkind IN ('r', 'p') AND c.relname !~ '^quorum_lock' AND c.relname::text <> $1 AND n.nspname !~ '^(pg_|information_schema$)'
-          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')),
-      usable AS MATERIALIZED (SELECT r.oid AS reader, n.oid AS namespace, n.nspowner = r.oid AND n.nspname <> 'public' AS is_own
+          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')), usable AS MATERIALIZED (SELECT r.oid AS role_id, n.oid AS namespace, n.nspowner = r.oid AND n.nspname <> 'public' AS is_own
         FROM pg_roles AS r, pg_namespace AS n WHERE r.rolcanlogin AND has_schema_privilege(r.oid, n.oid, 'USAGE'))
-      SELECT reader FROM usable JOIN tables ON tables.relnamespace = namespace GROUP BY reader, namespace, is_own
-      HAVING bool_and(has_table_privilege(reader, tables.oid, 'SELECT')) AND (NOT is_own OR count(*) = (SELECT count(*) FROM tables))) OR EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl) AS d
+      SELECT role_id FROM usable JOIN tables ON tables.relnamespace = namespace GROUP BY role_id, namespace, is_own
+      HAVING bool_and(has_table_privilege(role_id, tables.oid, 'SELECT')) AND (NOT is_own OR count(*) = (SELECT count(*) FROM tables))) OR EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl) AS d
       WHERE defaclobjtype = 'r' AND d.privilege_type = 'SELECT' AND d.grantee <> defaclrole
-        AND CASE d.grantee WHEN 0 THEN true ELSE pg_has_role(role.oid, d.grantee, 'USAGE') END)))
+        AND CASE d.grantee WHEN 0 THEN true ELSE pg_has_role(role.oid, d.grantee, 'USAGE') END))),
+    'writers', ARRAY(SELECT quote_ident(rolname) FROM pg_roles AS role WHERE rolcanlogin AND rolname <> current_user
+      AND has_database_privilege(role.oid, current_database(), 'CONNECT')
+      AND NOT CASE WHEN found.oid IS NOT NULL THEN has_schema_privilege(role.oid, found.relnamespace, 'USAGE') AND (has_table_privilege(role.oid, found.oid, 'INSERT') OR role.oid IN (SELECT grantee FROM aclexplode(found.relacl)))
+      ELSE pg_has_role(role.oid, current_user, 'USAGE') OR NOT has_database_privilege(current_database(), 'CREATE') END
+      AND (role.oid IN (WITH tables AS MATERIALIZED (SELECT c.oid, c.relnamespace FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
+        WHERE c.relkind IN ('r', 'p') AND c.relname !~ '^quorum_lock' AND c.relname::text <> $1 AND n.nspname !~ '^(pg_|information_schema$)'
+          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')), usable AS MATERIALIZED (SELECT r.oid AS role_id, n.oid AS namespace, n.nspowner = r.oid AND n.nspname <> 'public' AS is_own
+        FROM pg_roles AS r, pg_namespace AS n WHERE r.rolcanlogin AND has_schema_privilege(r.oid, n.oid, 'USAGE'))
+      SELECT role_id FROM usable JOIN tables ON tables.relnamespace = namespace GROUP BY role_id, namespace, is_own
+      HAVING bool_or(has_table_privilege(role_id, tables.oid, 'INSERT')) AND (NOT is_own OR count(*) = (SELECT count(*) FROM tables))) OR EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl) AS d
+      WHERE defaclobjtype = 'r' AND d.privilege_type = 'INSERT' AND d.grantee <> defaclrole
+        AND CASE d.grantee WHEN 0 THEN true ELSE pg_has_role(role.oid, d.grantee, 'USAGE') END))
+    ORDER BY rolname),
+    'publications', ARRAY(SELECT quote_ident(pubname) FROM pg_publication AS p WHERE puballtables OR EXISTS (
+      SELECT FROM pg_depend AS on_publication JOIN pg_depend AS on_schema USING (classid, objid)
+        JOIN pg_namespace AS n ON n.oid = on_schema.refobjid AND on_schema.refclassid = 'pg_namespace'::regclass
+      WHERE classid = to_regclass('pg_catalog.pg_publication_namespace') AND n.nspname::text = coalesce(found.nspname::text, CASE
+      WHEN coalesce((SELECT has_schema_privilege(own.oid, 'CREATE') FROM pg_namespace AS own WHERE own.nspname::text = ($2::text[])[1]),
+        has_database_privilege(current_database(), 'CREATE')) THEN ($2::text[])[1]
+      ELSE ($2::text[])[cardinality($2::text[])] END)
+        AND on_publication.refobjid = p.oid AND on_publication.refclassid = 'pg_publication'::regclass)
+    ORDER BY pubname),
+    'hasStoppedSubscriber', EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database() AND NOT active))::text
   FROM (SELECT) AS one LEFT JOIN (SELECT c.*, nspname FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
   WHERE relname::text = $1 AND nspname::text = ANY($2::text[]) AND relkind IN ('r', 'p')
   ORDER BY array_position($2::text[], nspname::text) LIMIT 1) AS found ON true;
