@@ -38,6 +38,7 @@ export interface OwnChannel {
   endLinkOnLoss(): void;
 }
 
+const IDLE = 0;
 const CONNECTING = 1;
 /** The TLS and HTTP/2 handshakes are done. */
 const READY = 2;
@@ -88,11 +89,18 @@ function connect(channel: Channel, onSocket: (socket: Socket) => void): void {
     if (connecting.getStore()) process.nextTick(onSocket, (message as { readonly socket: Socket }).socket);
   };
 
-  subscribe(NEW_SOCKETS, listener);
-  connecting.run(true, () => channel.getConnectivityState(true));
-  channel.watchConnectivityState(CONNECTING, Infinity, () => {
+  const listenWhileConnecting = (): void => {
+    const state = channel.getConnectivityState(false);
+    // During a slow lookup, the channel falls back to being idle.
+    if (state === CONNECTING || state === IDLE) {
+      return channel.watchConnectivityState(state, Infinity, listenWhileConnecting);
+    }
     unsubscribe(NEW_SOCKETS, listener);
     // Before Node 24, an enabled AsyncLocalStorage slows down every promise in the process.
     connecting.disable();
-  });
+  };
+
+  subscribe(NEW_SOCKETS, listener);
+  connecting.run(true, () => channel.getConnectivityState(true));
+  listenWhileConnecting();
 }
