@@ -346,7 +346,9 @@ export async function describeMongodbGuard(
         const Account = await modelAt(server.url, fields);
         const account = await guardMongodb(Account, newer, { _id: "7" });
 
-        const { cards, ...rest } = account?.document as unknown as { cards: object[] };
+        const { cards, ...rest } = (account ?? expect.fail("no document")).document as unknown as {
+          cards: object[];
+        };
         expect(rest).toEqual({
           _id: "7",
           balance: 100,
