@@ -29,6 +29,7 @@ import {
   SKIP_STARTUP_WAIT,
   specificRemedy,
   STOP_EVICTIONS,
+  RESTART_FOR_CLOCK,
 } from "../errors/remedies.js";
 
 export const TOPICS = [
@@ -156,8 +157,10 @@ function overviewOf(
   const votes = states.filter((state) => state === "voting").length;
 
   const clocks = examined
-    .flatMap(({ backend, clock }): readonly NamedClock[] =>
-      clock === undefined ? [] : [{ backend, ...clock }],
+    .flatMap(({ backend, clock, capabilities }): readonly NamedClock[] =>
+      clock === undefined
+        ? []
+        : [{ backend, ...clock, isReadAtStart: capabilities.readsClockAtStart === true }],
     )
     .toSorted((a, b) => a.offsetMs - b.offsetMs);
   // If this host disagrees with a single backend, there is no telling which clock is wrong.
@@ -223,7 +226,8 @@ function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Over
   findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
-  if (each.clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(each.clock, deployment));
+  const clock = overview.clocks.find(({ backend }) => backend === each.backend);
+  if (clock !== undefined && hostOffsetMs === 0) findings.push(...clockFindings(clock, deployment));
   findings.push(...testLockFindings(testLockError, reported, each.kind));
 
   return { ...each, server: reply?.server, state, findings: bySeverity(findings) };
@@ -238,7 +242,7 @@ function diagnoseDeployment(backends: readonly BackendReport[], overview: Overvi
   if (membership !== undefined) findings.push(...reconfigurationFindings(membership, examined));
   findings.push(...movedFindings(examined), ...ignoredQuorumFindings(overview));
   findings.push(...backends.flatMap(sameServerFindings));
-  if (hostOffsetMs !== 0) findings.push(hostClockFinding(hostOffsetMs, deployment));
+  if (hostOffsetMs !== 0) findings.push(hostClockFinding(hostOffsetMs, clocks, deployment));
   findings.push(...clockSpreadFindings(clocks, deployment));
 
   return findings;
@@ -454,28 +458,41 @@ const TIME_REMEDY = "run NTP (chrony, ntpd) on all hosts";
 
 interface NamedClock extends ClockOffset {
   readonly backend: string;
+  readonly isReadAtStart: boolean;
+}
+
+function clockRemedy({ isReadAtStart }: NamedClock): string {
+  return isReadAtStart ? RESTART_FOR_CLOCK : TIME_REMEDY;
 }
 
 function allowed({ clockSkewMs }: Deployment): string {
   return `the limit is ${formatMs(clockSkewMs)} (--clock-skew)`;
 }
 
-function clockFindings(
-  { offsetMs, uncertaintyMs }: ClockOffset,
-  deployment: Deployment,
-): readonly CheckFinding[] {
+function clockFindings(clock: NamedClock, deployment: Deployment): readonly CheckFinding[] {
+  const { offsetMs, uncertaintyMs } = clock;
   const atLeastMs = Math.abs(offsetMs) - uncertaintyMs;
   if (atLeastMs <= deployment.clockSkewMs / 2) return [];
 
   const direction = offsetMs < 0 ? "behind" : "ahead of";
   const text = `its clock is ${formatMs(Math.abs(offsetMs))} ${direction} this host's; ${allowed(deployment)}`;
-  return [(atLeastMs > deployment.clockSkewMs ? problem : warning)("clock", text, TIME_REMEDY)];
+  return [(atLeastMs > deployment.clockSkewMs ? problem : warning)("clock", text, clockRemedy(clock))];
 }
 
-function hostClockFinding(offsetMs: number, deployment: Deployment): CheckFinding {
+function hostClockFinding(
+  offsetMs: number,
+  clocks: readonly NamedClock[],
+  deployment: Deployment,
+): CheckFinding {
   const direction = offsetMs > 0 ? "behind" : "ahead of";
   const text = `this host's clock is at least ${formatMs(Math.abs(offsetMs))} ${direction} most backends; ${allowed(deployment)}`;
-  return problem("clock", text, `correct this host's clock; ${TIME_REMEDY}`);
+  // Servers that have started together, before NTP had set their clocks, agree with each other and are all wrong.
+  const stuck = clocks.filter(({ isReadAtStart }) => isReadAtStart).map(({ backend }) => backend);
+  const otherwise =
+    stuck.length === 0
+      ? ""
+      : `. If this host's clock is right, restart ${formatList(stuck)}, a minute apart, because they only read the time of day when they start`;
+  return problem("clock", text, `correct this host's clock; ${TIME_REMEDY}${otherwise}`);
 }
 
 /** Two clocks can each be close enough to this host's, and still be too far from each other. */
@@ -486,7 +503,10 @@ function clockSpreadFindings(clocks: readonly NamedClock[], deployment: Deployme
   if (apartMs - first.uncertaintyMs - last.uncertaintyMs <= deployment.clockSkewMs) return [];
 
   const text = `the clocks of ${first.backend} and ${last.backend} are ${formatMs(apartMs)} apart; ${allowed(deployment)}`;
-  return [problem("clock", text, TIME_REMEDY)];
+  const worse = Math.abs(first.offsetMs) > Math.abs(last.offsetMs) ? first : last;
+  return [
+    problem("clock", text, worse.isReadAtStart ? `${worse.backend}: ${RESTART_FOR_CLOCK}` : TIME_REMEDY),
+  ];
 }
 
 /** Reported once per server, for the first backend that points to it. */

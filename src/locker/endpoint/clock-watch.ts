@@ -1,4 +1,6 @@
 /** Warns about wrong wall clocks, using replies that the locker gets anyway. */
+import { formatList } from "../../errors/format.js";
+import { RESTART_FOR_CLOCK } from "../../errors/remedies.js";
 import { majority } from "../../protocol/quorum.js";
 import type { ClockReading, System } from "../../protocol/time.js";
 import { hostWrongByMs, wrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
@@ -10,6 +12,8 @@ const HOST = "this host";
 
 export class ClockWatch {
   readonly #names: readonly string[];
+  /** The backends whose clocks NTP can't correct. */
+  readonly #readAtStart: readonly string[];
   readonly #allowedMs: number;
   readonly #system: System;
   readonly #reporter: Reporter;
@@ -18,6 +22,9 @@ export class ClockWatch {
 
   constructor({ backends, deployment }: ResolvedOptions, system: System, reporter: Reporter) {
     this.#names = backends.map(({ name }) => name);
+    this.#readAtStart = backends.flatMap(({ name, capabilities }) =>
+      capabilities.readsClockAtStart === true ? name : [],
+    );
     this.#allowedMs = deployment.clockSkewMs;
     this.#system = system;
     this.#reporter = reporter;
@@ -65,7 +72,14 @@ export class ClockWatch {
   #report(whose: string, aheadMs: number, others: string): void {
     const seconds = (Math.abs(aheadMs) / 1000).toFixed(1);
     const side = aheadMs > 0 ? "ahead of" : "behind";
-    const message = `the clock of ${whose} is ${seconds} s ${side} ${others}; synchronize it with NTP (chrony, ntpd)`;
+    const message = `the clock of ${whose} is ${seconds} s ${side} ${others}; ${this.#remedyFor(whose)}`;
     this.#reporter.warnOnce({ code: "WRONG_CLOCK", message, backend: whose === HOST ? undefined : whose });
+  }
+
+  #remedyFor(whose: string): string {
+    const synchronize = "synchronize it with NTP (chrony, ntpd)";
+    if (this.#readAtStart.includes(whose)) return RESTART_FOR_CLOCK;
+    if (whose !== HOST || this.#readAtStart.length === 0) return synchronize;
+    return `${synchronize}. If it is right, restart ${formatList(this.#readAtStart)}, a minute apart, because they only read the time of day when they start`;
   }
 }

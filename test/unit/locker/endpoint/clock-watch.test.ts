@@ -38,3 +38,13 @@ it("a clock that is set while the locker runs", async () => {
     `the clock of b3 is 7200.0 s behind this host and most backends${ADVICE}`,
   ]);
 });
+
+it("a server that only reads the time of day at its start needs a restart", async () => {
+  const stage = createStage();
+  stage.aheadMs[2] = -HOUR;
+  for (const { capabilities } of stage.memoryBackends)
+    Object.assign(capabilities, { readsClockAtStart: true });
+  expect(await warningsOf(stage, stage.client())).toEqual([
+    expect.stringMatching(/^the clock of b3 .* so restart it/),
+  ]);
+});
