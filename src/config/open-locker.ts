@@ -1,4 +1,5 @@
 /** `openLocker`: a locker from the environment, which owns its clients. */
+import { outsideCaller } from "../async-context.js";
 import { openLockerOwning } from "../api/create-locker.js";
 import type { Locker } from "../api/locker.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
@@ -35,6 +36,9 @@ const OPTIONS = optionNames<OpenLockerOptions>({ ...LOAD_CONFIG_NAMES, logger: t
 export async function openLocker(options: OpenLockerOptions = {}): Promise<Locker> {
   rejectUnknownOptions(options, OPTIONS, "the options of openLocker()");
   const { logger, ...configOptions } = options;
-  const config = await loadConfig(configOptions);
-  return openLockerOwning({ ...config.options, logger }, () => config.close());
+  // Applications often open their locker in the first request that needs it.
+  return outsideCaller(async () => {
+    const config = await loadConfig(configOptions);
+    return openLockerOwning({ ...config.options, logger }, () => config.close());
+  });
 }

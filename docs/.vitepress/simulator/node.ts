@@ -34,6 +34,13 @@ export class AsyncLocalStorage {
   }
 }
 
+/** A browser has no async context to keep. */
+export class AsyncResource {
+  runInAsyncScope<T>(run: () => T): T {
+    return run();
+  }
+}
+
 /** No test fakes the clock of a simulated process. */
 export const calendarOf = <T>(system: T): T => system;
 export const onCalendar = (_system: unknown, atMs: number): number => atMs;

@@ -6,6 +6,7 @@
  * catch-up window closes, as with `startingDeadlineSeconds` of a Kubernetes CronJob. A run that has started may be
  * retried, by any host, until the next one is due.
  */
+import { currentContext } from "../../async-context.js";
 import { ClosedError, describeError } from "../../errors/errors.js";
 import { shortHash } from "../../locker/short-hash.js";
 import type { JobReport } from "../records/job-report.js";
@@ -108,6 +109,8 @@ export class Schedule implements ScheduledJob {
   readonly #options: ResolvedSchedule;
   readonly #view: JobView;
   readonly #localRuns = new LocalRuns();
+  /** That of the call to `schedule`. As with `setInterval`, the runs belong there, whichever job's poll has found them. */
+  readonly #asyncContext = currentContext();
   readonly #stopping = new AbortController();
   readonly #stopped: Interruption;
   /** The scheduled times that this host is trying to start, or is running. */
@@ -190,7 +193,9 @@ export class Schedule implements ScheduledJob {
     if (this.#isRefreshing || ageMs < Math.min(maxAgeMs, this.#syncIntervalMs())) return;
 
     this.#isRefreshing = true;
-    this.#inBackground(this.#refreshNow().finally(() => (this.#isRefreshing = false)));
+    this.#asyncContext.runInAsyncScope(() =>
+      this.#inBackground(this.#refreshNow().finally(() => (this.#isRefreshing = false))),
+    );
   }
 
   /**

@@ -1,4 +1,5 @@
 /** All scheduled jobs of one locker, and the background work that they share. */
+import { outsideCaller } from "../../async-context.js";
 import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
 import type { JobReport } from "../records/job-report.js";
 import { mayHaveRequest } from "../rules/run-request.js";
@@ -59,7 +60,8 @@ export class Scheduler {
       if (core.draining.interrupted()) throw new ClosedError();
       warnIfHostLocal(core, name);
 
-      const context = { ...this.#context, probe: this.#startPolling(), onStop: () => this.#remove(name) };
+      const probe = outsideCaller(() => this.#startPolling());
+      const context = { ...this.#context, probe, onStop: () => this.#remove(name) };
       const schedule = new Schedule(context, name, resolved);
       this.#schedules.set(name, schedule);
       return schedule;

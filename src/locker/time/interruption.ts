@@ -1,5 +1,6 @@
 /** Waits that can end early: at a deadline, on the caller's signal, or when the locker closes. */
 import { setMaxListeners } from "node:events";
+import { currentContext, type AsyncContext } from "../../async-context.js";
 import { AbortedError, ClosedError } from "../../errors/errors.js";
 import { after, elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
 
@@ -110,11 +111,15 @@ function interruptionOf(signal: AbortSignal): Interruption {
   return made;
 }
 
-/** A job passes its signal to everything that it awaits, and Node would warn of a leak at the eleventh listener. */
-export function createJobController(): AbortController {
+/** Its signal's listeners run in `context`, whoever aborts it. */
+export function createJobController(context: AsyncContext = currentContext()): AbortController {
   const controller = new AbortController();
+  // A job passes its signal to everything that it awaits, and Node would warn of a leak at the eleventh listener.
   setMaxListeners(0, controller.signal);
-  return controller;
+  return {
+    signal: controller.signal,
+    abort: (reason?: unknown) => context.runInAsyncScope(() => controller.abort(reason)),
+  };
 }
 
 /** A signal that aborts as soon as any of its sources does, or when `abort` is called. */

@@ -14,6 +14,7 @@
  * 5. A call that doesn't wait retries, and would run into its own previous attempt. It first waits for that attempt's
  *    releases (`#cleanUp` in `wait/acquire.ts`).
  */
+import type { AsyncContext } from "../../async-context.js";
 import type { BackendError } from "../../errors/errors.js";
 import type { Confirmation } from "../../protocol/extension.js";
 import { after, instant, type Instant, type System } from "../../protocol/time.js";
@@ -60,7 +61,7 @@ export interface Footprint {
   /** The incarnation that gave each of those confirmations. */
   readonly confirmedBy: (string | undefined)[];
   /** Set by the lease if the attempt wins. */
-  lease: { lose(reason: "revoked"): void } | undefined;
+  lease: { readonly asyncContext: AsyncContext; lose(reason: "revoked"): void } | undefined;
 }
 
 export function createFootprint(
