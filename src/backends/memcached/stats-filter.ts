@@ -6,7 +6,6 @@
 import { HEADER_BYTES } from "./protocol.js";
 
 const USED = [
-  "bytes",
   "cmd_flush",
   "evictions",
   "flush_enabled",
@@ -23,6 +22,7 @@ export type StatName = (typeof USED)[number];
 
 const USED_NAMES = USED.map((name) => Buffer.from(name));
 const STAT_OPCODE = 0x10;
+const LAST_DIGIT = "9".charCodeAt(0);
 /** Offsets in the header of a packet. */
 const AT = { opcode: 1, keyLength: 2, bodyLength: 8 } as const;
 
@@ -52,6 +52,8 @@ function isUnusedStat(bytes: Buffer, start: number): boolean {
   if (bytes[start + AT.opcode] !== STAT_OPCODE || keyLength === 0) return false;
 
   const keyStart = start + HEADER_BYTES;
+  // Only the health check asks for the statistics of size classes, whose names begin with a number.
+  if ((bytes[keyStart] ?? 0) <= LAST_DIGIT) return false;
   return !USED_NAMES.some(
     (name) => name.length === keyLength && name.every((byte, i) => byte === bytes[keyStart + i]),
   );

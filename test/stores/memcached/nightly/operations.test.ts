@@ -1,0 +1,70 @@
+/** What docs/adapters/memcached.md and docs/production.md tell the operator of memcached servers. */
+import { readFileSync } from "node:fs";
+import { expect, onTestFinished } from "vitest";
+import { openLocker } from "../../../../src/config/index.js";
+import type { Locker } from "../../../../src/index.js";
+import { test } from "../../../cli/running-cli.ts";
+import { root } from "../../../docs/package/installed.ts";
+import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { startMemcached } from "../../../tools/servers/start-memcached.ts";
+
+const NAME = "memcached-1.6.38";
+const AT_ONCE = 200;
+
+async function start(args: readonly string[]): Promise<{ readonly url: string; readonly locker: Locker }> {
+  const server = await startMemcached(NAME, { args });
+  onTestFinished(() => server.stop());
+  const locker = await openLocker({ file: false, env: {}, backends: [server.url] });
+  onTestFinished(async () => void (await locker.close()));
+  locker.on("warning", () => undefined);
+  await locker.admin.bootstrap();
+  return { url: server.url, locker };
+}
+
+async function storageLevel(locker: Locker): Promise<string | undefined> {
+  const [{ health } = {}] = await locker.admin.checkHealth();
+  return health?.kind === "reply"
+    ? health.reply.findings.find(({ topic }) => topic === "storage")?.level
+    : undefined;
+}
+
+await describeWithServer(NAME, "memcached with the documented settings", () => {
+  test("holds as many keys as its page says, warns before it is full, and is a problem when it is", async () => {
+    const page = readFileSync(`${root}docs/adapters/memcached.md`, "utf8");
+    const [, args = ""] = /^memcached (-.*)$/m.exec(page) ?? [];
+    const promised = Number(/about ([\d,]+) distinct keys/.exec(page)?.[1]?.replaceAll(",", ""));
+    const { locker } = await start(args.split(" "));
+
+    let keys = 0;
+    const levels = new Set<string | undefined>();
+    const isRejected = (): Promise<boolean> =>
+      locker
+        .withLock(`order:${10_000_000 + keys++}`, { waitMs: 0 }, () => false)
+        .catch((error: Error) => error.message.includes("out of memory"));
+    for (let isFull = false; !isFull;) {
+      if (keys % (50 * AT_ONCE) === 0) levels.add(await storageLevel(locker));
+      isFull = (await Promise.all(Array.from({ length: AT_ONCE }, isRejected))).includes(true);
+    }
+
+    expect([...levels].slice(0, 2)).toEqual(["good", "warning"]);
+    expect(await storageLevel(locker)).toBe("problem");
+    expect(keys / promised, `${keys} keys fit`).toBeGreaterThanOrEqual(1);
+    expect(keys / promised, `${keys} keys fit`).toBeLessThan(1.1);
+  }, 600_000);
+
+  test("the checklist's alert for jobs only fires for a job that has failed", async ({ cli }) => {
+    const checklist = readFileSync(`${root}docs/production.md`, "utf8");
+    const [, command = "", name = ""] = /`quorum-lock (jobs ([\w-]+))`[^\n]*for each/.exec(checklist) ?? [];
+    const { url, locker } = await start([]);
+    const alert = (): Promise<number> =>
+      cli(command.split(" "), { env: { QUORUM_LOCK_BACKENDS: url } }).exited;
+
+    let failure: Error | undefined;
+    const job = await locker.schedule(name, { cron: "0 0 29 2 *" }, () => failure && Promise.reject(failure));
+    await job.trigger();
+    expect(await alert()).toBe(0);
+    failure = new Error("the bank is down");
+    await expect(job.trigger()).rejects.toThrow(failure);
+    expect(await alert()).toBe(1);
+  });
+});
