@@ -52,7 +52,7 @@ export interface Admin {
   jobs(): Promise<readonly JobReport[]>;
   /**
    * Like {@link Admin.jobs}, but reads the jobs a few hundred at a time, so that only their names must all fit in memory.
-   * Can be iterated once.
+   * If the list may be incomplete, it yields the jobs that it has found before it rejects. Can be iterated once.
    */
   iterateJobs(): AsyncIterable<JobReport>;
   /**
@@ -139,7 +139,7 @@ export interface Admin {
   planServerChange(options?: ChangeServersOptions): Promise<ServerChangePlan>;
   /**
    * Puts new backends into service, like `quorum-lock init`: it ends the quarantine of all backends. Otherwise the first
-   * lock waits for about 32 seconds on Redis or memcached servers that have just started, and on any new backend with
+   * lock waits for about 32 seconds on Redis servers (38 on memcached) that have just started, and on any new backend with
    * `restartGuard: "strict"`. Rejects with `NO_QUORUM` if a backend doesn't respond.
    *
    * It is only safe while no lease is in use, as on a test's fresh containers. **Never call it when your application

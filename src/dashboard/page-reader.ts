@@ -2,6 +2,7 @@
 import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
 import { diagnose, type CheckReport } from "../summary/diagnose.js";
+import { findAllJobs, missingJobsText } from "../summary/find-jobs.js";
 import { findLocks } from "../summary/lock-summary.js";
 import { failureText } from "./failure-text.js";
 import { Feed } from "./feed.js";
@@ -45,12 +46,15 @@ export function createPageReader(locker: Locker): PageReader {
   }
 
   async function listJobs(): Promise<JobListing> {
-    const reports = await locker.admin.jobs();
+    const { reports, fault } = await findAllJobs(locker);
+    // The previous listing is worth more than an empty one.
+    if (fault !== undefined && reports.length === 0) throw fault;
+
     const offers = reports
       .filter(({ problems }) => problems.length > 0)
       .slice(0, MAX_OFFERS)
       .map(async ({ name }) => [name, await offerFor(locker, name)] as const);
-    return { reports, offers: new Map(await Promise.all(offers)) };
+    return { reports, offers: new Map(await Promise.all(offers)), gap: fault && missingJobsText(fault) };
   }
 
   async function readJob(name: string): Promise<JobDetails> {

@@ -46,6 +46,8 @@ export interface JobListing {
   readonly reports: readonly JobReport[];
   /** By job name. A job without an offer links to its own page instead. */
   readonly offers: ReadonlyMap<string, RunOffer>;
+  /** Why jobs may be missing. */
+  readonly gap?: string | undefined;
 }
 
 export interface JobDetails {
@@ -73,9 +75,10 @@ export function overviewPage(
   locks: Reading<FoundLocks>,
 ): string {
   const jobs = { ...listing, value: listing.value && summarizeJobs(listing.value.reports) };
+  const gap = listing.value?.gap;
   const statuses = {
     backends: statusOf(health, quorumStatus),
-    jobs: statusOf(jobs, jobsStatus),
+    jobs: statusOf(jobs, (all) => (gap === undefined ? jobsStatus(all) : incomplete(jobsStatus(all)))),
     locks: statusOf(locks, locksStatus),
   };
   const outage = health.value && outageText(health.value);
@@ -89,7 +92,7 @@ export function overviewPage(
       </nav>
       <div>${outage !== undefined && notice(statuses.backends, html`${outage}`)}</div>
       ${section("Backends", health, backendsTable)}
-      ${section("Jobs", jobs, (all) => jobsTable(context, all, listing.value?.offers))}
+      ${section("Jobs", jobs, (all) => jobsTable(context, all, listing.value))}
       ${section("Locks", locks, (found) => locksTable(context, found))}`,
   );
 }
@@ -173,6 +176,10 @@ function statusOf<T>({ value, failure, isStale }: Reading<T>, derive: (value: T)
   return isStale ? { text: `stale: ${derive(value).text}`, tone: "doubtful" } : derive(value);
 }
 
+function incomplete({ text, tone }: Status): Status {
+  return { text: `incomplete: ${text}`, tone: tone === "bad" ? tone : "doubtful" };
+}
+
 function tile(title: string, summary: Status): Html {
   const id = title.toLowerCase();
   return html`<a id="to-${id}" class="tile ${summary.tone}" href="#${id}"
@@ -242,15 +249,17 @@ function findingNote(finding: CheckFinding): Status {
   return { text: finding.remedy === undefined ? text : `${text}; ${printable(finding.remedy)}`, tone };
 }
 
-function jobsTable(context: PageContext, jobs: readonly JobSummary[], offers?: JobListing["offers"]): Html {
+function jobsTable(context: PageContext, jobs: readonly JobSummary[], listing: JobListing | undefined): Html {
   const titles = ["Name", "Status", "Recent runs", "Last run", "Host", "Next run"];
-  return pagedTable(context, {
+  const table = pagedTable(context, {
     what: "jobs",
     titles: context.isReadOnly ? titles : [...titles, ""],
     items: jobs,
     searchedIn: ({ report }) => [report.name, report.lastRun?.label],
-    row: (job) => jobRow(context, job, offers?.get(job.report.name)),
+    row: (job) => jobRow(context, job, listing?.offers.get(job.report.name)),
   });
+  return html`<div>${listing?.gap !== undefined && notice({ tone: "doubtful" }, printable(listing.gap))}</div>
+    ${table}`;
 }
 
 function jobRow(context: PageContext, job: JobSummary, offer: RunOffer | undefined): Html {

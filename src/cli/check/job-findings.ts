@@ -1,7 +1,8 @@
 /** What `check` says about jobs. A failing job is the application's problem, so it is only a warning. */
 import type { Locker } from "../../api/locker.js";
-import { BackendError, LASTING_FAULTS } from "../../errors/errors.js";
+import { LASTING_FAULTS } from "../../errors/errors.js";
 import type { JobReport } from "../../jobs/records/job-report.js";
+import { findJobs, missingJobsText } from "../../summary/find-jobs.js";
 import { jobRow, statusOfCounts } from "../../summary/job-summary.js";
 import type { CheckFinding, CheckReport } from "../../summary/diagnose.js";
 
@@ -13,14 +14,14 @@ export async function jobFindings(locker: Locker, report: CheckReport): Promise<
   const responding = report.backends.filter(({ state }) => state === "voting" || state === "quarantined");
   if (responding.length < report.quorum) return [];
 
-  try {
-    return await findingsAbout(locker.admin.iterateJobs());
-  } catch (error) {
-    if (!(error instanceof BackendError)) throw error;
-    // A store that can't list jobs, or a user who may only take locks, would get this warning forever.
-    if (LASTING_FAULTS.has(error.code)) return [];
-    return [{ level: "warning", topic: "jobs", text: `not checked: ${error.message}`, remedy: SEE_JOBS }];
-  }
+  const search = findJobs(locker);
+  const found = await findingsAbout(search);
+  const { fault } = search;
+  // A store that can't list jobs, or a user who may only take locks, would get this warning forever.
+  if (fault === undefined || (found.length === 0 && LASTING_FAULTS.has(fault.code))) return found;
+  if (LASTING_FAULTS.has(fault.code))
+    return found.map((each) => ({ ...each, text: `${each.text}; others may be missing` }));
+  return [...found, { level: "warning", topic: "jobs", text: missingJobsText(fault), remedy: SEE_JOBS }];
 }
 
 async function findingsAbout(reports: AsyncIterable<JobReport>): Promise<readonly CheckFinding[]> {

@@ -43,11 +43,14 @@ export function printJson<T>(from: T, fields: JsonFields<T>): void {
   print(JSON.stringify(toJson(from, fields), null, 2));
 }
 
-/** Prints `{ [name]: elements }` as `printJson` would, but one element at a time. After an error, the JSON is incomplete. */
+/** Prints `{ [name]: elements, ...flags }` as `printJson` would, but one element at a time. After an error, the JSON is incomplete. */
 export async function printJsonList<T>(
-  name: string,
-  elements: AsyncIterable<T>,
-  fields: JsonFields<T>,
+  {
+    name,
+    elements,
+    fields,
+  }: { readonly name: string; readonly elements: AsyncIterable<T>; readonly fields: JsonFields<T> },
+  flagsAfterwards: () => Readonly<Record<string, boolean>>,
 ): Promise<void> {
   const opening = `{\n  "${name}": [`;
   /** Held back until we know whether a comma follows. */
@@ -56,7 +59,8 @@ export async function printJsonList<T>(
     print(last === undefined ? opening : `${last},`);
     last = `    ${JSON.stringify(toJson(element, fields), null, 2).replaceAll("\n", "\n    ")}`;
   }
-  print(last === undefined ? `${opening}]\n}` : `${last}\n  ]\n}`);
+  const flags = Object.entries(flagsAfterwards()).map(([flag, value]) => `,\n  "${flag}": ${value}`);
+  print(`${last === undefined ? `${opening}]` : `${last}\n  ]`}${flags.join("")}\n}`);
 }
 
 export function toJson<T>(from: T, fields: JsonFields<T>): object {

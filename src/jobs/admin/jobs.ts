@@ -1,5 +1,10 @@
 /** The operator's view of jobs: list, pause, resume and forget them. */
-import { BackendError, InvalidOptionError, MissingPackageError } from "../../errors/errors.js";
+import {
+  BackendError,
+  InvalidOptionError,
+  LASTING_FAULTS,
+  MissingPackageError,
+} from "../../errors/errors.js";
 import { optionNames, checkInteger, rejectUnknownOptions } from "../../errors/validate.js";
 import { parseCron } from "../run/cron.js";
 import { jobNamesOn, observeJob, readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
@@ -28,16 +33,21 @@ import type { JobCore } from "../records/job-core.js";
 /** Enough to keep the job queue busy. */
 const JOBS_AT_ONCE = 512;
 
-/** All jobs, sorted by name. Rejects with a backend's error if too few backends respond or can list jobs. @internal */
+/**
+ * The jobs, sorted by name. If too few backends respond or can list jobs, it yields those that it finds, and then rejects
+ * with a backend's error. @internal
+ */
 export async function* listJobs(core: JobCore): AsyncGenerator<JobReport, void, undefined> {
-  const names = await jobNames(core);
+  const { names, gap } = await jobNames(core);
   for (let at = 0; at < names.length; at += JOBS_AT_ONCE) {
     const reports = await Promise.all(names.slice(at, at + JOBS_AT_ONCE).map((name) => reportOf(core, name)));
     yield* reports.filter((report) => report !== undefined);
   }
+  if (gap !== undefined) throw gap;
 }
 
-async function jobNames(core: JobCore): Promise<readonly string[]> {
+/** `gap` says why names may be missing. */
+async function jobNames(core: JobCore): Promise<{ readonly names: readonly string[]; readonly gap?: Error }> {
   const { membership } = core;
   await learnMembership(core);
 
@@ -45,17 +55,21 @@ async function jobNames(core: JobCore): Promise<readonly string[]> {
     membership.listedMembers().map((endpoint) => jobNamesOn(core, endpoint)),
   );
   const listed = listings.filter((listing) => listing.status === "fulfilled");
+  const names = [...new Set(listed.flatMap(({ value }) => value))].sort();
   // A job is on a quorum. These servers must overlap with every quorum, or the list could be incomplete.
-  if (listed.length <= membership.size - membership.quorum) {
-    const errors = listings.flatMap((listing): unknown[] =>
-      listing.status === "rejected" ? [listing.reason] : [],
-    );
-    const faults = errors.filter((error) => error instanceof BackendError);
-    if (faults.length < errors.length) throw errors.find((error) => !(error instanceof BackendError));
-    throw combined(faults) ?? noQuorumError(core);
-  }
+  if (listed.length > membership.size - membership.quorum) return { names };
 
-  return [...new Set(listed.flatMap(({ value }) => value))].sort();
+  const errors = listings.flatMap((listing): unknown[] =>
+    listing.status === "rejected" ? [listing.reason] : [],
+  );
+  const faults = errors.filter((error) => error instanceof BackendError);
+  if (faults.length < errors.length) throw errors.find((error) => !(error instanceof BackendError));
+  // The first fault sets the code. A server that is down is news, and one that can never list is not.
+  const isLasting = ({ code }: BackendError): number => Number(LASTING_FAULTS.has(code));
+  return {
+    names,
+    gap: combined(faults.toSorted((a, b) => isLasting(a) - isLasting(b))) ?? noQuorumError(core),
+  };
 }
 
 /** Resolves to undefined if there is no such job. Rejects with a backend's error if too few respond. @internal */
