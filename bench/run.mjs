@@ -23,6 +23,7 @@ import { guards } from "./cases/guards.mjs";
 import { jobs } from "./cases/jobs.mjs";
 import { leases } from "./cases/leases.mjs";
 import { manyJobs } from "./cases/many-jobs.mjs";
+import { mixedOperations, mixedQuorum } from "./cases/mixed.mjs";
 import { operations } from "./cases/operations.mjs";
 import { overload } from "./cases/overload.mjs";
 import { peers, peersOverNetwork } from "./cases/peers.mjs";
@@ -39,6 +40,8 @@ const CASES = {
   waiting,
   stores,
   storesOverNetwork,
+  mixedOperations,
+  mixedQuorum,
   overload,
   weather,
   clusters,
