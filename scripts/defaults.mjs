@@ -6,7 +6,7 @@ import { JOB_RETENTION_MS, MAX_LOOKBACK_MS } from "../dist/jobs/rules/job-retent
 import { MAX_RETRIES } from "../dist/jobs/run/run-options.js";
 import { CATCH_UP_MS_DEFAULT } from "../dist/jobs/schedule/schedule-options.js";
 import { DEFAULTS, defaultWaitMs, LIMITS } from "../dist/options/limits.js";
-import { resolveOptions } from "../dist/options/locker.js";
+import { deploymentOn, resolveOptions } from "../dist/options/locker.js";
 import { bootstrapPauseMs, needsBootstrapPause } from "../dist/protocol/bootstrap-pause.js";
 import { lateVoteMs, maxAttemptMs, voteWindowMs } from "../dist/protocol/deadlines.js";
 import { SLOTS } from "../dist/recipes/read-write.js";
@@ -16,18 +16,26 @@ const SETUPS = {
   "one durable backend, such as PostgreSQL": ["postgres://127.0.0.1:1/app"],
   "one Redis server": ["redis://127.0.0.1:1"],
   "three Redis servers": [1, 2, 3].map((port) => `redis://127.0.0.1:${port}`),
+  "Redis, etcd and memcached": ["redis://127.0.0.1:1", "etcd://127.0.0.1:2", "memcached://127.0.0.1:3"],
 };
+
+/** That of the backend whose clock is the coarsest. */
+function longestQuarantineMs(options) {
+  const longestMs = Math.max(
+    ...options.backends.map((backend) => deploymentOn(backend, options).quarantineMs),
+  );
+  return Math.round(longestMs / 1_000) * 1_000;
+}
 
 const TIMES = {
   "A crashed holder blocks its key for (`ttlMs`)": ({ ttlMs }) => ttlMs,
   "A call waits for up to (`waitMs`)": ({ ttlMs, deployment }) =>
     defaultWaitMs(ttlMs, deployment.maxValidityMs),
-  "A [quarantine](glossary.md#quarantine) lasts about": ({ deployment }) =>
-    Math.round(deployment.quarantineMs / 1_000) * 1_000,
+  "A [quarantine](glossary.md#quarantine) lasts up to": longestQuarantineMs,
   "The first lock on empty backends waits about": (options) =>
     hasPause(options) ? bootstrapPauseMs(options.deployment, options.clockBounds.driftPpm) : 0,
-  "If they have just started, and you haven't run `init`, about": (options) =>
-    hasPause(options) ? Math.round(options.deployment.quarantineMs / 1_000) * 1_000 : 0,
+  "If they have just started, and you haven't run `init`, up to": (options) =>
+    hasPause(options) ? longestQuarantineMs(options) : 0,
   "A [vote](glossary.md#vote) counts if it arrives within": ({ backends, ttlMs, deployment }) =>
     voteWindowMs(maxAttemptMs(deployment.maxValidityMs), lateVoteMs(backends, { ttlMs, isRenewed: true })),
 };

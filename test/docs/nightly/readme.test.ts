@@ -12,7 +12,10 @@ await describeWithServer("redis-7", "the README", () => {
   test("leads from a fresh clone to a guarded write under a quorum, and to jobs that run once", async () => {
     const { clone, project, shell } = await newcomer();
     const readme = await readmeFor(clone);
-    const blocks = [...readme.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code = ""]) => code);
+    // stores/several/mixed-quorum.test.ts runs the example of the mixed quorum.
+    const blocks = [...readme.matchAll(/^```\w+\n(.*?)^```$/gms)]
+      .map(([, code = ""]) => code)
+      .filter((code) => !code.includes("memjs"));
     const [inClone = "", install = "", servers, lock = "", schedule = "", backup, ...unread] = blocks;
     // A single word, such as `init`, names a subcommand, and must not reach the shell.
     const inline = [...readme.matchAll(/\b(?:run|server with) `([^`]* [^`]*)`/gi)].map(
