@@ -41,6 +41,7 @@ export const TOPICS = [
   "clock",
   "storage",
   "backup",
+  "replication",
   "connection",
   "state",
   "restart",
