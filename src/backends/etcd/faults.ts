@@ -30,7 +30,9 @@ export function faultOf(backend: string, error: unknown): BackendError {
 
   for (const [says, code, what] of REPLIES)
     if (says.test(message)) return fault(code, `${what} (${message})`);
-  if (NOT_SENT.test(message)) return notConnectedFault(backend, error);
+  // gRPC ends its message with this heading even if it has no note.
+  if (NOT_SENT.test(message))
+    return notConnectedFault(backend, error, message.replace(/\.? Resolution note: *$/, ""));
   if (/request timed out|leader changed|no leader/.test(message)) {
     return fault("BACKEND_TIMEOUT", `timed out ${MAY_STILL_EXECUTE}: ${message}`);
   }
