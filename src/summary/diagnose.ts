@@ -213,15 +213,14 @@ function reportsNoWrites({ health }: BackendHealth): boolean {
 }
 
 function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Overview): BackendReport {
-  const { examined, deployment, states, votes, quorum, startup, hostOffsetMs } = overview;
+  const { examined, deployment, states, votes, quorum, hostOffsetMs } = overview;
   const state = states[examined.indexOf(each)] as BackendClass;
-  const isInUse = states.includes("voting") || states.includes("quarantined");
   const testLockError = writeErrorOf(each, testLock);
   const reply = each.health.kind === "reply" ? each.health.reply : undefined;
   const reported = (reply?.findings ?? []).filter((finding) => isWorthShowing(finding, testLockError));
   const findings: CheckFinding[] = [];
 
-  findings.push(...namespaceFindings(each, overview), ...stateFindings(each, state, { isInUse, startup }));
+  findings.push(...namespaceFindings(each, overview), ...stateFindings(each, state, overview));
   // A leader election only stalls locking if the quorum depends on this backend.
   if (state === "voting" && votes <= quorum) findings.push(...electionFindings(each, deployment));
   findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each));
@@ -322,13 +321,14 @@ function isNotAMember({ status }: BackendHealth): boolean {
 function stateFindings(
   each: BackendHealth,
   state: BackendClass,
-  { isInUse, startup }: Pick<Overview, "startup"> & { readonly isInUse: boolean },
+  overview: Overview,
 ): readonly CheckFinding[] {
+  const isInUse = overview.states.includes("voting") || overview.states.includes("quarantined");
   switch (state) {
     case "voting":
       return [good("state", "voting")];
     case "quarantined":
-      return [quarantineFinding(each, startup)];
+      return [quarantineFinding(each, overview)];
     case "new":
       return [each.awaitsClient ? AWAITS_CLIENT : nonMemberFinding(each, isInUse)];
     case "refused":
@@ -346,7 +346,7 @@ const AWAITS_CLIENT = warning(
   "take any lock, or run quorum-lock check without --read-only; it votes again after its quarantine",
 );
 
-function quarantineFinding(each: BackendHealth, startup: StartupWait | undefined): CheckFinding {
+function quarantineFinding(each: BackendHealth, overview: Overview): CheckFinding {
   const { backend, status } = each;
   const reply = status.kind === "reply" && status.reply.kind === "quarantined" ? status.reply : undefined;
   if (isAfterEviction(reply?.identity.incarnation)) {
@@ -357,9 +357,8 @@ function quarantineFinding(each: BackendHealth, startup: StartupWait | undefined
   if (each.awaitsClient || reply?.hasNotStarted === true) return AWAITS_CLIENT;
 
   const text = `quarantined for ${formatMs(reply?.remainingMs ?? 0)}: it may have lost locks (restart, restore or first use)`;
-  // The summary has the advice for the startup wait.
-  const isStartup = startup?.backends.includes(backend) === true;
-  return warning("state", text, isStartup ? undefined : "wait; it resumes voting automatically");
+  const summaryAdvises = overview.startup?.backends.includes(backend) === true || awaitsUnreachable(overview);
+  return warning("state", text, summaryAdvises ? undefined : "wait; it resumes voting automatically");
 }
 
 function nonMemberFinding({ backend, isForeign, isMember }: BackendHealth, isInUse: boolean): CheckFinding {
@@ -545,6 +544,15 @@ function quorumFinding(overview: Overview): CheckFinding {
   if (startup !== undefined)
     return problem("quorum", `${counts}: ${startupText(startup)}`, SKIP_STARTUP_WAIT);
 
+  if (awaitsUnreachable(overview)) {
+    const text = `${counts}: the backends that respond are empty, and only vote once all of them have responded`;
+    return problem(
+      "quorum",
+      text,
+      "bring up the missing backends; if they are gone for good, run quorum-lock init",
+    );
+  }
+
   const isListIncomplete = states.length < size;
   const remedy = isListIncomplete
     ? `list all ${size} members; if some are permanently down, ${RECONFIGURE}`
@@ -554,6 +562,11 @@ function quorumFinding(overview: Overview): CheckFinding {
 
   const spare = votes === quorum ? "one more failure halts locking" : `${votes - quorum} more can fail`;
   return warning("quorum", `${counts}: ${spare}`, remedy);
+}
+
+function awaitsUnreachable({ membership, states }: Overview): boolean {
+  const hasEmpty = states.includes("new") || states.includes("quarantined");
+  return membership === undefined && hasEmpty && states.includes("unreachable");
 }
 
 function newDeploymentFinding({ examined, deployment }: Overview): CheckFinding {

@@ -68,7 +68,7 @@ describe("first contact with a new deployment", () => {
     const stage = createStage();
     const { locker, links, events } = stage.client({ waitMs: 1_000 });
     links[2]?.hang();
-    expect((await stage.error(locker.acquire("key"))).code).toBe("QUARANTINED");
+    expect((await stage.error(locker.acquire("key"))).code).toBe("NO_QUORUM");
     expect(events("backendBootstrapped")).toEqual([]);
     links[2]?.resume();
     await stage.wait(locker.acquire("key"));

@@ -304,3 +304,12 @@ it("doesn't just blame a restart if a new backend is too slow to be bootstrapped
   );
   expect(quarantined[0]?.message).toContain("if these backends are new, they are initialized as soon as");
 });
+
+it("doesn't count down to the end of a quarantine while new backends wait for one that is down", async () => {
+  const stage = createStage({ n: 3 });
+  const { locker, links } = stage.client({ waitMs: 5_000 });
+  links[1]?.kill();
+  const error = await stage.error(locker.acquire("job"));
+  expect(error).toMatchObject({ code: "NO_QUORUM", retryAfterMs: undefined });
+  expect(error.message).toContain("locking can't start without b2, because the other backends are empty");
+});
