@@ -1,0 +1,169 @@
+/**
+ * Fails each request in turn, as SQLite's tests do with I/O errors (https://sqlite.org/testing.html, section 3.2). A short
+ * scenario is played once for every request that it sends, and for each way to fail it.
+ */
+import { expect, test } from "vitest";
+import { violationsOf } from "./properties.ts";
+import { report } from "./report.ts";
+import type { Fault, Scenario, ServerPlan, Step, TimedFault } from "./scenario.ts";
+import { majoritiesOf, play } from "./world/play.ts";
+
+const SERVERS: readonly ServerPlan[] = [{ kind: "scripted" }, { kind: "durable" }, { kind: "scripted" }];
+
+/** Each strikes as the request is sent. */
+export const FAILURES = {
+  "the request is lost": { fault: "lost requests" },
+  "its reply is lost": { fault: "lost replies" },
+  "its host is cut off for a second": { fault: "lost requests", forMs: 1_000 },
+  "its host hears nothing for a second": { fault: "lost replies", forMs: 1_000 },
+  "its host is cut off for longer than a lease": { fault: "partition", forMs: 15_000 },
+  "its host is paused for longer than a lease": { fault: "pause", forMs: 15_000 },
+  "its host is killed": { fault: "kill" },
+} satisfies Record<string, Fault>;
+
+const a = { key: "a", keys: ["a"] };
+const rival: Step = { call: "acquire", keys: a.keys, host: 2, afterMs: 500, waitMs: 0 };
+const schedule: Step = { call: "schedule", host: 2, workMs: 100 };
+/** The third server never hears of this host's locks, so they depend on both others. */
+const onBareMajority: TimedFault = { fault: "lost requests", at: "call", servers: [2], forMs: 20_000 };
+const raise: Step = { call: "raiseToken", key: a.key, aheadMs: 3_600_000, host: 3 };
+
+export const OPERATIONS = {
+  "acquire and release": { steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
+  "extend to a longer TTL": {
+    steps: [{ call: "acquire", keys: a.keys, ttlMs: 400, workMs: 200, extendToMs: 30_000 }],
+  },
+  renew: { steps: [{ call: "withLock", keys: a.keys, ttlMs: 3_000, workMs: 1_500 }] },
+  "wait for a holder": {
+    steps: [
+      { call: "withLock", keys: a.keys, workMs: 100 },
+      { call: "withLock", keys: a.keys, host: 2, afterMs: 60 },
+    ],
+  },
+  "detach a long lock": {
+    steps: [{ call: "acquire", keys: a.keys, ttlMs: 60_000, workMs: 100, ending: "detach" }],
+  },
+  "several keys": { steps: [{ call: "withLock", keys: ["a", "b"], workMs: 100 }] },
+  semaphore: { steps: [{ call: "withPermit", workMs: 100 }] },
+  "read lock": { steps: [{ call: "withRead", workMs: 100 }] },
+  leader: { steps: [{ call: "runAsLeader", workMs: 100 }] },
+  raiseToken: { steps: [raise, { call: "acquire", keys: a.keys, afterMs: 200 }] },
+  forceRelease: {
+    steps: [
+      { call: "acquire", keys: a.keys, ttlMs: 5_000, ending: "abandon" },
+      { call: "forceRelease", key: a.key, host: 2, afterMs: 200 },
+    ],
+  },
+  "recovery from data loss": {
+    steps: [
+      {
+        call: "acquire",
+        keys: a.keys,
+        ttlMs: 12_000,
+        ending: "abandon",
+        faults: [
+          onBareMajority,
+          { fault: "kill", at: "end", delayMs: 100 },
+          { fault: "data loss", at: "end", servers: [0] },
+        ],
+      },
+      rival,
+      { ...rival, afterMs: 4_000 },
+    ],
+  },
+  runOnce: { steps: [{ call: "runOnce", workMs: 100 }] },
+  "a retry": { retries: 1, steps: [{ call: "runOnce", workMs: 100, failures: 1 }] },
+  "a run that ends during a drain": {
+    retries: 1,
+    steps: [{ call: "runOnce", workMs: 100, faults: [{ fault: "drain", at: "grant", forMs: 20_000 }] }],
+  },
+  "a handover": {
+    retries: 1,
+    steps: [{ call: "runOnce", workMs: 5_000, faults: [{ fault: "drain", at: "grant", forMs: 2_000 }] }],
+  },
+} satisfies Record<string, Omit<Scenario, "servers">>;
+
+/** These send more requests, or take longer. */
+export const LONG_OPERATIONS = {
+  "write lock": { steps: [{ call: "withWrite", workMs: 100 }] },
+  "the first lock on new servers": { members: 0, steps: [{ call: "acquire", keys: a.keys, workMs: 100 }] },
+  bootstrap: { members: 0, steps: [{ call: "bootstrap" }, { call: "acquire", keys: a.keys, afterMs: 200 }] },
+  quarantine: {
+    steps: [
+      { call: "withLock", keys: a.keys, workMs: 5_000, faults: [onBareMajority] },
+      { call: "quarantine", server: 0, host: 3, afterMs: 200 },
+      rival,
+    ],
+  },
+  "list and inspect": {
+    steps: [
+      { call: "withLock", keys: a.keys, workMs: 500 },
+      { call: "list", host: 2, afterMs: 100 },
+      { call: "inspect", key: a.key, host: 2 },
+    ],
+  },
+  schedule: { steps: [schedule] },
+  requestRun: { steps: [schedule, { call: "requestRun", afterMs: 1_000 }] },
+  "pause, resume and forget a job": {
+    steps: [
+      schedule,
+      { call: "pauseJob", afterMs: 11_000 },
+      { call: "resumeJob", afterMs: 500 },
+      { call: "forgetJob", afterMs: 500 },
+      { call: "jobs", afterMs: 500 },
+    ],
+  },
+} satisfies Record<string, Omit<Scenario, "servers">>;
+
+/** It lasts two quarantines, and sends a thousand requests. */
+export const RECONFIGURATION = {
+  changeServers: {
+    members: 1,
+    steps: [
+      { call: "runOnce" },
+      { call: "changeServers", host: 3, afterMs: 200 },
+      { ...rival, afterMs: 40_000 },
+    ],
+  },
+} satisfies Record<string, Omit<Scenario, "servers">>;
+
+export interface Thoroughness {
+  readonly failures: readonly (keyof typeof FAILURES)[];
+  /**
+   * Every play ends by using each majority in turn, but the first one may repair what the others would have missed.
+   * Default: the first majority changes from one request to the next.
+   */
+  readonly startsWithEachMajority?: boolean;
+  readonly servers?: readonly ServerPlan[];
+}
+
+export function itSurvivesEachFailedRequest(
+  operations: Readonly<Record<string, Omit<Scenario, "servers">>>,
+  { failures, startsWithEachMajority = false, servers = SERVERS }: Thoroughness,
+): void {
+  test.for(Object.entries(operations))("%s", async ([, operation]) => {
+    const undisturbed = await check({ servers, ...operation });
+    expect(undisturbed.calls.filter(({ outcome }) => outcome === "ok")).not.toEqual([]);
+
+    for (let number = 1; number <= undisturbed.requests; number++) {
+      const firstMajorities = startsWithEachMajority ? [...majoritiesOf(servers.length).keys()] : [number];
+      for (const failure of failures) {
+        for (const firstMajority of firstMajorities)
+          await check({
+            servers,
+            ...operation,
+            firstMajority,
+            atRequest: { number, fault: FAILURES[failure] },
+          });
+      }
+    }
+  });
+}
+
+async function check(scenario: Scenario): ReturnType<typeof play> {
+  const history = await play(scenario);
+  const [violation] = violationsOf(history);
+  if (violation !== undefined)
+    throw new Error(report(history, `Not true: ${violation.property}. ${violation.what}`));
+  return history;
+}

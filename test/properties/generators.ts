@@ -1,0 +1,153 @@
+/** The scenarios that fast-check draws. Each optional part shrinks to nothing, and each duration to the shortest. */
+import { fc } from "../tools/fast-check.ts";
+import {
+  HOST_FAULTS,
+  MOMENTS,
+  NETWORK_FAULTS,
+  SERVER_FAULTS,
+  type Call,
+  type Fault,
+  type Scenario,
+  type Step,
+  type TimedFault,
+} from "./scenario.ts";
+import { DRIFT_PPM } from "./world/world.ts";
+
+const HOSTS = 3;
+
+/** In half of all cases, the value is left out. */
+function maybe<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> {
+  return fc.option(arbitrary, { nil: undefined, freq: 2 });
+}
+
+/** Every order of magnitude is equally likely. */
+function duration(minMs: number, maxMs: number): fc.Arbitrary<number> {
+  const grades = 40;
+  return fc.nat(grades).map((grade) => Math.round(minMs * (maxMs / minMs) ** (grade / grades)));
+}
+
+const key = fc.constantFrom("a", "a", "b");
+const keys = fc.constantFrom(["a"], ["a"], ["a"], ["b"], ["a", "b"], ["b", "c", "a"]);
+const lockOptions = {
+  ttlMs: maybe(duration(200, 90_000)),
+  waitMs: maybe(fc.constantFrom(0, 300, 5_000)),
+  workMs: duration(10, 30_000),
+};
+
+const acquire = fc.record({
+  call: fc.constant("acquire"),
+  keys,
+  ...lockOptions,
+  extendToMs: maybe(duration(2_000, 30_000)),
+  ending: maybe(fc.constantFrom("detach", "abandon")),
+});
+const withLock = fc.record({
+  call: fc.constant("withLock"),
+  keys,
+  ...lockOptions,
+  twist: maybe(fc.constantFrom("reenters", "throws", "times out", "aborts the wait")),
+});
+const recipe = fc.record({
+  call: fc.constantFrom("withPermit", "withPermit", "withRead", "withWrite", "runAsLeader"),
+  ...lockOptions,
+});
+const job = fc.record({
+  call: fc.constantFrom("runOnce", "runOnce", "schedule"),
+  workMs: duration(10, 20_000),
+  failures: fc.constantFrom(undefined, undefined, 1, 3),
+});
+const raiseToken = fc.record({ call: fc.constant("raiseToken"), key, aheadMs: duration(60_000, 86_400_000) });
+const lockCommand = fc.oneof(
+  fc.record({ call: fc.constantFrom("inspect", "forceRelease"), key }),
+  fc.record({ call: fc.constant("quarantine"), server: fc.constant(0) }),
+  fc.record({ call: fc.constant("list") }),
+);
+const jobCommand = fc.record({
+  call: fc.constantFrom("jobs", "requestRun", "requestRun", "pauseJob", "resumeJob", "forgetJob"),
+});
+
+/** Calls that can get in each other's way. */
+export const CALLS = {
+  locks: weighted([6, acquire], [3, withLock], [2, raiseToken], [1, lockCommand]),
+  recipes: weighted([6, recipe], [1, withLock]),
+  jobs: weighted([6, job], [1, jobCommand]),
+} satisfies Record<string, fc.Arbitrary<Call>>;
+
+function weighted(...choices: readonly (readonly [number, fc.Arbitrary<Call>])[]): fc.Arbitrary<Call> {
+  return fc.oneof(...choices.map(([weight, arbitrary]) => ({ weight, arbitrary })));
+}
+
+export function scenarios(calls: fc.Arbitrary<Call>): fc.Arbitrary<Scenario> {
+  const sizes = [
+    { weight: 2, arbitrary: scenariosOn(1, calls, anyFault(1)) },
+    { weight: 6, arbitrary: scenariosOn(3, calls, anyFault(3)) },
+    { weight: 2, arbitrary: scenariosOn(3, calls, faultOn([0])) },
+    { weight: 1, arbitrary: scenariosOn(5, calls, fc.oneof(anyFault(5), faultOn([1, 3]))) },
+  ];
+  return fc.oneof(...sizes);
+}
+
+function scenariosOn(
+  count: number,
+  calls: fc.Arbitrary<Call>,
+  fault: fc.Arbitrary<Fault>,
+): fc.Arbitrary<Scenario> {
+  const server = fc.record({
+    kind: fc.constantFrom("scripted", "compare-and-swap", "durable"),
+    driftPpm: maybe(fc.constantFrom(DRIFT_PPM, -DRIFT_PPM)),
+  });
+  const timing = fc.record({
+    at: fc.constantFrom(...MOMENTS),
+    request: maybe(fc.integer({ min: 1, max: 12 })),
+    delayMs: fc.oneof(fc.constant(undefined), maybe(duration(1, 10_000))),
+  });
+  const timedFault = fc.tuple(fault, timing).map(([what, when]): TimedFault => ({ ...what, ...when }));
+  const context = fc.record({
+    host: fc.integer({ min: 1, max: HOSTS }),
+    afterMs: maybe(duration(1, 40_000)),
+    faults: fc.array(timedFault, { maxLength: 3 }),
+  });
+  const step = fc.tuple(calls, context).map(([call, rest]): Step => ({ ...call, ...rest }));
+
+  return fc.record({
+    steps: fc.array(step, { minLength: 1, maxLength: 4 }),
+    servers: fc.array(server, { minLength: count, maxLength: count }),
+    retries: maybe(fc.constantFrom(1, 2)),
+    guard: fc.constantFrom(
+      undefined,
+      "http",
+      "http with keyOf",
+      "http with keyOf for other paths",
+      "http with remote marks",
+    ),
+    firstMajority: fc.nat(9),
+    seed: fc.nat(999),
+  });
+}
+
+const forMs = duration(3, 120_000);
+
+function anyFault(count: number): fc.Arbitrary<Fault> {
+  const all = Array.from({ length: count }, (_, index) => index);
+  const onHost = fc.record({ fault: fc.constantFrom(...HOST_FAULTS), forMs });
+  return fc.oneof(
+    { weight: 3, arbitrary: faultOn(all, { mayHitAll: true }) },
+    { weight: 1, arbitrary: onHost },
+  );
+}
+
+/** A fault of some of these servers, or of the way there. */
+function faultOn(among: number[], { mayHitAll = false } = {}): fc.Arbitrary<Fault> {
+  const some = fc.subarray(among, { minLength: 1 });
+  const servers = mayHitAll ? fc.option(some, { nil: undefined, freq: 3 }) : some;
+  return fc.oneof(
+    fc.record({ fault: fc.constantFrom(...SERVER_FAULTS), servers, forMs }),
+    fc.record({ fault: fc.constantFrom(...NETWORK_FAULTS), servers, forMs }),
+    fc.record({
+      fault: fc.constantFrom("lost requests", "lost replies"),
+      servers,
+      forMs: maybe(forMs),
+      key: maybe(key),
+    }),
+  );
+}

@@ -1,0 +1,3 @@
+import { itHoldsInRandomScenarios } from "./random.cases.ts";
+
+itHoldsInRandomScenarios("jobs", 150);

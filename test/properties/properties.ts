@@ -1,0 +1,203 @@
+/** What must be true of every history. Each property returns a description of each violation. */
+import { majority } from "../../src/protocol/quorum.ts";
+import { holdText, isCalm, type Attempt, type CallRecord, type History, type Hold } from "./history.ts";
+import { HOST_FAULTS, PERIOD_MS, PERMITS, type Fault, type Step } from "./scenario.ts";
+import { SCHEDULED_JOB } from "./world/calls.ts";
+import { timeText } from "./world/world.ts";
+
+export const PROPERTIES = {
+  /** Two leases on a key are never valid at once, and no majority of the servers would allow it. Only readers share a key. */
+  "a lock has one holder"(history) {
+    const { holds, unprotected } = history;
+    const overlaps = pairsOf(holds).filter(
+      ([first, second]) =>
+        first.key === second.key &&
+        (first.token !== undefined || second.token !== undefined) &&
+        second.fromMs < Math.min(first.untilMs, second.untilMs) &&
+        !wasForceReleased(history, first.key),
+    );
+    const permits = new Set(holds.map(({ key }) => key).filter((key) => key.startsWith("pool#")));
+    return [
+      ...overlaps.map(([first, second]) => `${holdText(second)} began during ${holdText(first)}`),
+      ...(permits.size > PERMITS ? [`the semaphore has ${permits.size} permits`] : []),
+      ...unprotected,
+    ];
+  },
+
+  /** A later lease has a higher token than every earlier one on its key, and than every `raiseToken`. */
+  "tokens increase"(history) {
+    // After data loss, only the clocks keep tokens in order, so tokens that were ahead of the clocks can fall (assumption A4).
+    const isAheadOfClocks = (key: string): boolean =>
+      made(history, "raiseToken", key) || struck(history, "clock jump");
+    const holds = history.holds.filter(
+      ({ key, token }) => token !== undefined && !(struck(history, "data loss") && isAheadOfClocks(key)),
+    );
+    // A forced release can free a key while its winner has yet to hear of its grant.
+    const isLater = (second: Hold, first: Hold): boolean =>
+      second.call.atMs > first.fromMs ||
+      (second.untilMs > second.fromMs && !wasForceReleased(history, first.key));
+
+    const fallen = pairsOf(holds).filter(
+      ([first, second]) =>
+        first.key === second.key && isLater(second, first) && Number(second.token) <= Number(first.token),
+    );
+    const belowRaise = holds.filter(({ key, token, call }) =>
+      history.raises.some(
+        (raise) => raise.key === key && raise.atMs < call.atMs && Number(token) <= raise.token,
+      ),
+    );
+    return [
+      ...fallen.map(([first, second]) => `${holdText(second)} came after ${holdText(first)}`),
+      ...belowRaise.map((hold) => `${holdText(hold)} is below the raised token`),
+    ];
+  },
+
+  /** The guard rejects a write exactly if it has accepted one with a higher token. */
+  "no stale write is accepted"({ writes }) {
+    const highest = new Map<string, number>();
+    return writes.flatMap(({ key, token, isAccepted }) => {
+      const mark = highest.get(key) ?? 0;
+      if (isAccepted) highest.set(key, Math.max(mark, token));
+      if (isAccepted === token >= mark) return [];
+      return `a write to ${key} with token ${token} was ${isAccepted ? "accepted" : "rejected"} after token ${mark}`;
+    });
+  },
+
+  /**
+   * No call hangs. Once the faults are over, every host can lock, and so can each majority on its own. While only a
+   * minority of the servers fails, no call notices, no renewed lease is lost, and no run is skipped.
+   */
+  "a majority is enough to make progress"(history) {
+    const { calls, holds, dueRuns } = history;
+    const isUnharmed = onlyAMinorityFailed(history);
+    // A short TTL may not outlast the wait for a server that hangs.
+    const isUnhurried = ({ step }: CallRecord): boolean =>
+      isUnharmed && isWork(step) && !("ttlMs" in step && step.ttlMs !== undefined);
+    const failed = calls.filter((call) => {
+      if (call.isProbe || call.outcome === "hangs") return call.outcome !== "ok";
+      return isUnhurried(call) && (call.outcome === "NO_QUORUM" || call.outcome === "QUARANTINED");
+    });
+    const lost = holds.filter(({ wasLost, call }) => wasLost === true && isUnhurried(call));
+    const skipped = dueRuns.filter(
+      (run) => isUnharmed && run.job !== SCHEDULED_JOB && attemptsOf(history, run).length === 0,
+    );
+    return [
+      ...failed.map(({ host, step, outcome }) => `${host.name}'s ${step.call} has the outcome ${outcome}`),
+      ...lost.map((hold) => `${holdText(hold)} was lost`),
+      ...skipped.map(({ job, scheduledMs }) => `${job} for ${timeText(scheduledMs)} never started`),
+    ];
+  },
+
+  /** A few seconds after its host can reach the servers again, a released lock is on none of them. Nor is that of a failed attempt. */
+  "a released lock is soon gone": ({ leftovers }) => leftovers,
+
+  /** When a lease ends, its signal aborts, and a call such as `withLock` rejects. */
+  "a holder is told of its loss": ({ silentLosses }) => silentLosses,
+
+  /** Without retries, a run starts at most once. With them, it isn't repeated after a success that its host had the time to record. */
+  "a run is not repeated"(history) {
+    const { retries = 0 } = history.scenario;
+    const mayBeForgotten = struck(history, "data loss") && !onlyAMinorityFailed(history);
+    const repeated = history.attempts.filter((attempt) => {
+      const all = attemptsOf(history, attempt);
+      const earlier = all.slice(0, all.indexOf(attempt));
+      if (retries === 0) return earlier.length > 0;
+      if (mayBeForgotten) return false;
+      const counted = earlier.filter(({ end }) => end?.how !== "handed over");
+      return counted.length > retries || earlier.some((each) => couldRecordSuccess(history, each));
+    });
+
+    const manual = history.attempts.filter(
+      ({ job, scheduledMs }) => job === SCHEDULED_JOB && scheduledMs % PERIOD_MS !== 0,
+    );
+    const requests = history.calls.filter(({ step }) => step.call === "requestRun");
+    return [
+      ...repeated.map(
+        ({ job, scheduledMs, hold }) => `${hold.call.host.name} repeated ${job} for ${timeText(scheduledMs)}`,
+      ),
+      ...(manual.length > requests.length
+        ? [`${requests.length} requests started ${manual.length} runs`]
+        : []),
+    ];
+  },
+
+  /** A run that was due either starts, or a host says that it hasn't. Only a host that ends just after its claim can't. */
+  "a run is not skipped silently"(history) {
+    const { dueRuns, skipReports, scenario } = history;
+    if (made(history, "pauseJob") || made(history, "forgetJob")) return [];
+    if ((scenario.retries ?? 0) === 0 && (struck(history, "kill") || struck(history, "drain"))) return [];
+
+    return dueRuns
+      .filter((run) => attemptsOf(history, run).length === 0)
+      .filter(
+        ({ job, scheduledMs }) =>
+          !skipReports.some((report) => report.job === job && report.atMs >= scheduledMs),
+      )
+      .map(({ job, scheduledMs }) => `${job} for ${timeText(scheduledMs)} never started, and nobody said so`);
+  },
+
+  /** Every error has a code, none is internal, and a closed locker leaves no timer behind. */
+  "nothing unexpected happens": ({ surprises }) => surprises,
+} satisfies Record<string, (history: History) => readonly string[]>;
+
+export type Property = keyof typeof PROPERTIES;
+
+export function violationsOf(
+  history: History,
+): readonly { readonly property: Property; readonly what: string }[] {
+  return (Object.keys(PROPERTIES) as Property[]).flatMap((property) =>
+    PROPERTIES[property](history).map((what) => ({ property, what })),
+  );
+}
+
+/** Every pair, in the order of the list. */
+function pairsOf<T>(list: readonly T[]): readonly (readonly [T, T])[] {
+  return list.flatMap((first, index) => list.slice(index + 1).map((second) => [first, second] as const));
+}
+
+function struck({ faults }: History, kind: Fault["fault"]): boolean {
+  return faults.some(({ fault }) => fault === kind);
+}
+
+function made({ calls }: History, name: Step["call"], key?: string): boolean {
+  return calls.some(({ step }) => step.call === name && (!("key" in step) || step.key === key));
+}
+
+function wasForceReleased(history: History, key: string): boolean {
+  return made(history, "forceRelease", key);
+}
+
+/** False for the operator's commands, some of which need every server. */
+function isWork({ call }: Step): boolean {
+  return /^(acquire|with|run|schedule)/.test(call);
+}
+
+/** True if a majority of the servers and all hosts were left alone, by the faults and by the operator. */
+function onlyAMinorityFailed(history: History): boolean {
+  const { faults, scenario } = history;
+  const hit = new Set(faults.flatMap(({ servers }) => servers));
+  return (
+    scenario.members === undefined &&
+    scenario.servers.length - hit.size >= majority(scenario.servers.length) &&
+    HOST_FAULTS.every((fault) => !struck(history, fault)) &&
+    !history.calls.some(({ step }) => step.call === "quarantine" || step.call === "forceRelease")
+  );
+}
+
+function attemptsOf({ attempts }: History, run: Pick<Attempt, "job" | "scheduledMs">): readonly Attempt[] {
+  return attempts.filter(({ job, scheduledMs }) => job === run.job && scheduledMs === run.scheduledMs);
+}
+
+/** After a fault, a host needs this long to record a result. */
+const RECORD_MS = 3_000;
+
+/** True if the attempt succeeded, and there was a calm moment before its lease or its host ended. */
+function couldRecordSuccess(history: History, { end, hold }: Attempt): boolean {
+  if (end?.how !== "succeeded") return false;
+  const deadlineMs = Math.min(end.atMs + end.leaseLeftMs, hold.call.host.endsAtMs);
+  const starts = [end.atMs, ...history.faults.map(({ untilMs }) => untilMs + 1)];
+  return starts.some(
+    (fromMs) =>
+      fromMs >= end.atMs && fromMs + RECORD_MS < deadlineMs && isCalm(history, fromMs, fromMs + RECORD_MS),
+  );
+}

@@ -1,0 +1,33 @@
+/** fast-check draws scenarios, and shrinks the first one that violates a property. */
+import { test } from "vitest";
+import { fc } from "../tools/fast-check.ts";
+import { CALLS, scenarios } from "./generators.ts";
+import { PROPERTIES, violationsOf, type Property } from "./properties.ts";
+import { report } from "./report.ts";
+import type { Scenario } from "./scenario.ts";
+import { play } from "./world/play.ts";
+
+export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: number): void {
+  // With one seed, all properties get the same scenarios, and each is only played once.
+  const { seed = Date.now() } = fc.readConfigureGlobal();
+  const violated = new Map<string, readonly Property[]>();
+  const holds = async (property: Property, scenario: Scenario): Promise<boolean> => {
+    const text = JSON.stringify(scenario);
+    const known = violated.get(text) ?? violationsOf(await play(scenario)).map((each) => each.property);
+    violated.set(text, known);
+    return !known.includes(property);
+  };
+
+  test.for(Object.keys(PROPERTIES) as Property[])("%s", async (property) => {
+    const { failed, counterexample, errorInstance } = await fc.check(
+      fc.asyncProperty(scenarios(CALLS[calls]), (scenario) => holds(property, scenario)),
+      // Without a bias, which would favor the smallest and the largest values.
+      { numRuns, seed, unbiased: true },
+    );
+    if (!failed) return;
+    if (counterexample === null) throw errorInstance;
+
+    const history = await play(counterexample[0]);
+    throw new Error(report(history, PROPERTIES[property](history)[0] ?? "the failure didn't repeat"));
+  });
+}

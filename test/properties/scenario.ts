@@ -1,0 +1,101 @@
+/** A scenario is plain data: the servers, what the hosts call, and what goes wrong meanwhile. It always gives the same history. */
+
+export interface Scenario {
+  readonly servers: readonly ServerPlan[];
+  /** How many of the servers are members at first. Default: all. With 0, they have never been used. */
+  readonly members?: number | undefined;
+  readonly steps: readonly Step[];
+  /** The `retries` of every job. Default 0. */
+  readonly retries?: number | undefined;
+  /** What protects the resource that the holders write to. Default: `guardInProcess`. */
+  readonly guard?: Guard | undefined;
+  /** Decides the hosts' clocks and each message's delay. Default 0. */
+  readonly seed?: number | undefined;
+  /** In the end, each majority of the servers is used on its own. This one goes first. Default 0. */
+  readonly firstMajority?: number | undefined;
+  /** A fault that strikes as the nth request of the scenario is sent, whichever host sends it. */
+  readonly atRequest?: { readonly number: number; readonly fault: Fault } | undefined;
+}
+
+export interface ServerPlan {
+  /** Like Redis, like memcached, or like PostgreSQL. */
+  readonly kind: "scripted" | "compare-and-swap" | "durable";
+  readonly driftPpm?: number | undefined;
+}
+
+export type Guard = "http" | "http with keyOf" | "http with keyOf for other paths" | "http with remote marks";
+
+/** One host makes one call, `afterMs` after the previous step began. */
+export type Step = Call & {
+  readonly host?: number | undefined;
+  readonly afterMs?: number | undefined;
+  readonly faults?: readonly TimedFault[] | undefined;
+};
+
+interface LockOptions {
+  readonly ttlMs?: number | undefined;
+  /** With 0, the call is a `tryAcquire` or a `tryWithLock`. */
+  readonly waitMs?: number | undefined;
+  readonly workMs?: number | undefined;
+}
+
+export type Call =
+  | (LockOptions & {
+      readonly call: "acquire";
+      readonly keys: readonly string[];
+      /** Halfway through the work, the lease is extended to this TTL. */
+      readonly extendToMs?: number | undefined;
+      /** Default: it is released. A detached lock is released by another host, after as much work again. */
+      readonly ending?: "detach" | "abandon" | undefined;
+    })
+  | (LockOptions & {
+      readonly call: "withLock";
+      readonly keys: readonly string[];
+      readonly twist?: "reenters" | "throws" | "times out" | "aborts the wait" | undefined;
+    })
+  | (LockOptions & { readonly call: "withPermit" | "withRead" | "withWrite" | "runAsLeader" })
+  | {
+      readonly call: "runOnce" | "schedule";
+      readonly workMs?: number | undefined;
+      /** How many attempts of each run throw. */
+      readonly failures?: number | undefined;
+    }
+  | { readonly call: "raiseToken"; readonly key: string; readonly aheadMs: number }
+  | { readonly call: "forceRelease" | "inspect"; readonly key: string }
+  | { readonly call: "quarantine"; readonly server: number }
+  | { readonly call: "list" | "jobs" | "requestRun" | "pauseJob" | "resumeJob" | "forgetJob" }
+  | { readonly call: "bootstrap" | "changeServers" };
+
+/** These hit the servers, for all hosts. */
+export const SERVER_FAULTS = ["crash", "data loss", "freeze"] as const;
+/** These hit the network between one host and the servers. A partition delivers its messages when it ends. */
+export const NETWORK_FAULTS = ["lost requests", "lost replies", "partition", "silence"] as const;
+/** These hit the host. A drain is `close({ drainMs })`, after which the process exits. A clock jump is forward by `forMs`. */
+export const HOST_FAULTS = ["pause", "suspend", "kill", "drain", "clock jump"] as const;
+
+export interface Fault {
+  readonly fault: (typeof SERVER_FAULTS | typeof NETWORK_FAULTS | typeof HOST_FAULTS)[number];
+  /** Default 0, with which only the next request or reply is lost. */
+  readonly forMs?: number | undefined;
+  /** Default: all. */
+  readonly servers?: readonly number[] | undefined;
+  /** Only requests for this key are lost. */
+  readonly key?: string | undefined;
+}
+
+/** The moments of a call: it is made, it gets its lock, its work is half done, and its work is done. */
+export const MOMENTS = ["call", "grant", "halfway", "end"] as const;
+export type Moment = (typeof MOMENTS)[number];
+
+/** A fault is timed by the call that it disturbs. Faults at random times would nearly always miss the moments that matter. */
+export interface TimedFault extends Fault {
+  readonly at: Moment;
+  /** It strikes as the host sends its nth request after that moment. Default 0: at once. */
+  readonly request?: number | undefined;
+  /** A further delay. */
+  readonly delayMs?: number | undefined;
+}
+
+export const PERMITS = 2;
+/** The job of `schedule` is due this often. */
+export const PERIOD_MS = 30_000;

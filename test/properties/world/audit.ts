@@ -1,0 +1,110 @@
+/**
+ * Looks at the servers behind the hosts' backs. A bug rarely gives a lock two holders, because that also takes a silent
+ * holder and a rival that asks the right servers at the right time. The audit assumes the worst of both.
+ */
+import { ownerHash } from "../../../src/locker/report/events.ts";
+import { majority } from "../../../src/protocol/quorum.ts";
+import type { BackendSession, Deployment } from "../../../src/store/backend.ts";
+import { holdText, isCalm, type Hold } from "../history.ts";
+import { CONNECTION_MS, timeText, type World } from "./world.ts";
+
+/** How long a host may take to release its locks once nothing is in its way. */
+export const SOON_MS = 8_000;
+const INTERVAL_MS = 500;
+const ROUNDING_MS = 1;
+
+export class Audit {
+  readonly #world: World;
+  readonly #deployment: Deployment;
+
+  constructor(world: World, deployment: Deployment) {
+    this.#world = world;
+    this.#deployment = deployment;
+  }
+
+  /** While the lease is valid, every majority must include a server that would refuse its key until the lease ends. */
+  watch(hold: Hold): void {
+    const { kernel, history, servers } = this.#world;
+    const { members = servers.length } = history.scenario;
+    // During a reconfiguration, only the servers know which majorities count. Real rivals cover that.
+    if (hold.ownerHash === undefined || (members > 0 && members < servers.length)) return;
+
+    const check = async (): Promise<void> => {
+      if (hold.untilMs <= kernel.nowMs || wasForced(this.#world, hold.key)) return;
+      const refusesMs = await Promise.all(servers.map(({ index }) => this.#refusesForMs(index, hold)));
+      const leftMs = hold.untilMs - kernel.nowMs;
+      const willing = servers.filter(({ index }) => (refusesMs[index] ?? 0) + ROUNDING_MS < leftMs);
+      if (willing.length < majority(servers.length))
+        return void kernel.plan(kernel.nowMs + INTERVAL_MS, check);
+
+      const freeAtMs = kernel.nowMs + Math.max(...willing.map(({ index }) => refusesMs[index] ?? 0));
+      const names = willing.map(({ name }) => name).join(" and ");
+      history.unprotected.push(
+        `${holdText(hold)} is valid until ${timeText(hold.untilMs)}, but ${names} would grant its key from ${timeText(freeAtMs)}`,
+      );
+    };
+    void check();
+  }
+
+  /** Soon after `atMs`, no running host may have locks on the servers that it doesn't want. */
+  lookForLeftovers(atMs: number): void {
+    const { kernel, history, servers } = this.#world;
+    kernel.plan(atMs + SOON_MS, async () => {
+      if (!isCalm(history, atMs + ROUNDING_MS, kernel.nowMs)) return;
+      for (const { index, name } of servers.filter((server) => !this.#mayHaveHadStragglers(server.index))) {
+        const session = this.#session(index);
+        for (const key of (await session.list({ prefix: "", cursor: undefined, pageSize: 100 })).keys) {
+          const { lock } = await session.inspect(key);
+          if (lock === undefined || !this.#isUnwanted(lock.owner, atMs)) continue;
+          history.leftovers.push(
+            `${name} still has ${lock.owner}'s lock on ${key} at ${timeText(kernel.nowMs)}`,
+          );
+        }
+      }
+    });
+  }
+
+  /** On a pool of connections, an acquire that its host has long given up can arrive after its release. Its lock then has to expire. */
+  #mayHaveHadStragglers(index: number): boolean {
+    const { scenario, faults } = this.#world.history;
+    const partitions = faults.filter(
+      ({ fault, servers }) => fault === "partition" && servers.includes(index),
+    );
+    return (
+      scenario.servers[index]?.kind === "durable" &&
+      partitions.some(({ fromMs, untilMs }) => untilMs - fromMs >= CONNECTION_MS)
+    );
+  }
+
+  #isUnwanted(owner: string, sinceMs: number): boolean {
+    const { history, hosts } = this.#world;
+    const hash = ownerHash(owner);
+    const hold = history.holds.find((each) => each.ownerHash === hash);
+    const host = hold?.call.continuesOn ?? hosts.find(({ name }) => owner.startsWith(`${name}-`));
+    if (host?.endsAtMs !== Infinity) return false;
+    if (hold !== undefined) return (hold.releasedAtMs ?? Infinity) <= sinceMs;
+
+    // It belongs to an attempt that failed, or to a recipe.
+    const calls = history.calls.filter((call) => call.host === host);
+    return calls.every(({ step, endedAtMs = Infinity }) => step.call !== "schedule" && endedAtMs <= sinceMs);
+  }
+
+  /** In true time. A server that has lost its metadata record starts a quarantine when it is next used. */
+  async #refusesForMs(index: number, { key, ownerHash: holder }: Hold): Promise<number> {
+    const session = this.#session(index);
+    const [status, { lock }] = await Promise.all([session.peek(), session.inspect(key)]);
+    if (status.kind === "unused") return Infinity;
+
+    const lockedMs = lock !== undefined && ownerHash(lock.owner) === holder ? lock.remainingMs : 0;
+    const ownMs = Math.max(lockedMs, status.kind === "quarantined" ? status.remainingMs : 0);
+    return ownMs / (1 + (this.#world.history.scenario.servers[index]?.driftPpm ?? 0) / 1e6);
+  }
+
+  #session(index: number): BackendSession {
+    return this.#world.servers[index]?.inspector(this.#deployment) as BackendSession;
+  }
+}
+
+function wasForced({ history }: World, key: string): boolean {
+  return history.calls.some(({ step }) => step.call === "forceRelease" && step.key === key);
+}

@@ -1,0 +1,398 @@
+/** The application: it makes the calls of a scenario through the public API, and records what it sees. */
+import {
+  QuorumLockError,
+  ShutdownError,
+  type Lease,
+  type MultiLease,
+  type ReadLease,
+  type ScheduledJob,
+  type ScheduledRun,
+} from "../../../src/index.ts";
+import { START_MS } from "../../simulation/process.ts";
+import { holdText, type Attempt, type CallRecord, type Hold } from "../history.ts";
+import { PERIOD_MS, PERMITS, type Step } from "../scenario.ts";
+import type { Audit } from "./audit.ts";
+import type { Faults } from "./faults.ts";
+import type { Resource } from "./resource.ts";
+import { BEGIN_MS, timeText, type Host, type World } from "./world.ts";
+
+export const ONCE_JOB = "invoices";
+export const SCHEDULED_JOB = "report";
+/** Every `runOnce` is for the run that was due just before the first step. */
+const ONCE_AT_MS = BEGIN_MS - 1_000;
+/** A candidate campaigns for this long. */
+const CAMPAIGN_MS = 40_000;
+/** A holder reads `remainingMs` this often. */
+const GLANCE_MS = 400;
+const MAX_VALIDITY_MS = 30_000;
+const JOB_ERROR = new Error("the job failed");
+
+export interface Surroundings {
+  readonly world: World;
+  readonly faults: Faults;
+  readonly audit: Audit;
+  readonly write: Resource;
+  /** They keep running until the scenario has recovered. */
+  readonly schedules: { readonly job: ScheduledJob; readonly host: Host; readonly fromMs: number }[];
+}
+
+type StepOf<Name extends Step["call"]> = Step & { readonly call: Name };
+type AnyLease = Lease | MultiLease | ReadLease;
+
+export class RunningCall {
+  readonly record: CallRecord;
+  readonly #around: Surroundings;
+  readonly #world: World;
+  readonly #host: Host;
+
+  constructor(around: Surroundings, host: Host, step: Step, { isProbe = false } = {}) {
+    this.#around = around;
+    this.#world = around.world;
+    this.#host = host;
+    this.record = { step, host, atMs: around.world.nowMs, isProbe };
+    around.world.history.calls.push(this.record);
+    void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { record } = this;
+    const { host: _host, afterMs: _afterMs, faults: _faults, call, ...options } = record.step;
+    const text = `${call} ${JSON.stringify(options).replaceAll('"', "")}`;
+    if (!record.isProbe) this.#log(text);
+    this.#around.faults.reach("call", record.step, this.#host);
+    await this.#sleep(0);
+
+    try {
+      await this.#call(record.step);
+      record.outcome = "ok";
+    } catch (error) {
+      if (error instanceof QuorumLockError) record.outcome = error.code;
+      else if (error === JOB_ERROR) record.outcome = "JOB_ERROR";
+      else this.#world.history.surprises.push(`${call} threw ${(record.outcome = String(error))}`);
+      this.#log(`${record.isProbe ? text : call} rejects with ${record.outcome}`);
+    }
+    record.endedAtMs = this.#world.nowMs;
+    this.#around.audit.lookForLeftovers(record.endedAtMs);
+  }
+
+  #call(step: Step): Promise<unknown> {
+    const { locker } = this.#host;
+    const { admin } = locker;
+    switch (step.call) {
+      case "acquire":
+        return this.#acquire(step);
+      case "withLock":
+        return this.#withLock(step);
+      case "withPermit":
+        return this.#scoped(step, (options, job) =>
+          locker.semaphore("pool", { permits: PERMITS }).withPermit(options, job),
+        );
+      case "withRead":
+        return this.#scoped(step, (options, job) => locker.readWriteLock("catalog").withRead(options, job));
+      case "withWrite":
+        return this.#scoped(step, (options, job) => locker.readWriteLock("catalog").withWrite(options, job));
+      case "runAsLeader":
+        return locker.runAsLeader(
+          "a",
+          { ttlMs: step.ttlMs, signal: this.#abortsAfter(CAMPAIGN_MS) },
+          async (lease) => {
+            await this.#job(lease, step.workMs);
+            await lease.release();
+          },
+        );
+      case "runOnce":
+        return this.#runOnce(step);
+      case "schedule":
+        return this.#schedule(step);
+      case "raiseToken":
+        return this.#raiseToken(step);
+      case "forceRelease":
+      case "inspect":
+        return admin[step.call](step.key);
+      case "quarantine":
+        return admin.quarantine(`b${step.server + 1}`);
+      case "list":
+        return drain(admin.list());
+      case "requestRun":
+        return admin.requestRun(SCHEDULED_JOB, { scheduledAt: "now" });
+      case "pauseJob":
+      case "resumeJob":
+      case "forgetJob":
+        return admin[step.call](SCHEDULED_JOB);
+      case "jobs":
+      case "bootstrap":
+      case "changeServers":
+        return admin[step.call]();
+    }
+  }
+
+  async #acquire({ keys, ttlMs, waitMs, workMs = 0, extendToMs, ending }: StepOf<"acquire">): Promise<void> {
+    const { locker } = this.#host;
+    // The overloads for one key and for several differ only in their types.
+    const key = (keys.length === 1 ? keys[0] : keys) as string;
+    const lease = await (waitMs === 0
+      ? locker.tryAcquire(key, { ttlMs })
+      : locker.acquire(key, { ttlMs, waitMs }));
+    if (lease === undefined) return this.#log("finds the lock held");
+
+    const holds = this.#hold(lease);
+    await this.#work(holds, workMs, async () => {
+      if (extendToMs === undefined) return;
+      const outcome = await lease.extend({ ttlMs: extendToMs }).then(() => "ok", codeOf);
+      this.#glance(lease, holds);
+      this.#log(`extends to ${extendToMs} ms: ${outcome}`);
+    });
+
+    // A lease without a TTL would be renewed forever.
+    if (ending === "abandon" && ttlMs !== undefined) return;
+    if (ending === "detach" && ttlMs !== undefined && keys.length === 1) {
+      const text = await lease.detach().catch(() => undefined);
+      if (text !== undefined) return this.#releaseDetached(text, holds[0] as Hold, { ttlMs, workMs });
+    }
+    this.#letGo(holds);
+    const outcome = await lease.release();
+    if (!this.record.isProbe) this.#log(`releases: ${outcome}`);
+  }
+
+  async #releaseDetached(
+    text: string,
+    hold: Hold,
+    { ttlMs, workMs }: Record<"ttlMs" | "workMs", number>,
+  ): Promise<void> {
+    const world = this.#world;
+    this.#log("detaches");
+    // Nobody restores it, so its TTL is only a promise if no data is lost.
+    const mayLoseData = JSON.stringify(world.history.scenario).includes("data loss");
+    if (ttlMs > MAX_VALIDITY_MS && !mayLoseData)
+      hold.untilMs = Math.max(hold.untilMs, this.record.atMs + 0.98 * ttlMs);
+
+    const other = world.host("queue");
+    this.record.continuesOn = other;
+    await world.sleep(other, workMs);
+    this.#letGo([hold]);
+    world.log(other.name, `releases the detached lock: ${await other.locker.releaseDetached(text)}`);
+  }
+
+  #withLock(step: StepOf<"withLock">): Promise<unknown> {
+    const { locker } = this.#host;
+    const { keys, twist, workMs = 0 } = step;
+    const key = (keys.length === 1 ? keys[0] : keys) as string;
+    const more = {
+      reentrant: twist === "reenters" && keys.length === 1,
+      timeoutMs: twist === "times out" ? Math.ceil(workMs / 2) + 1 : undefined,
+      signal: twist === "aborts the wait" ? this.#abortsAfter(workMs) : undefined,
+    };
+
+    return this.#scoped(step, ({ ttlMs, waitMs }, work) => {
+      const job = async (lease: Lease): Promise<void> => {
+        if (more.reentrant) await locker.withLock(key, { reentrant: true }, () => undefined);
+        await work(lease);
+        if (twist === "throws") throw JOB_ERROR;
+      };
+      return waitMs === 0
+        ? locker.tryWithLock(key, { ttlMs, ...more }, job)
+        : locker.withLock(key, { ttlMs, waitMs, ...more }, job);
+    });
+  }
+
+  /** Makes a call that runs a job under a lock. It may only resolve if the lease has outlasted the job. */
+  async #scoped(
+    { ttlMs, waitMs, workMs }: StepOf<"withLock" | "withPermit" | "withRead" | "withWrite" | "runAsLeader">,
+    call: (
+      options: { readonly ttlMs: number | undefined; readonly waitMs: number | undefined },
+      job: (lease: AnyLease) => Promise<void>,
+    ) => Promise<unknown>,
+  ): Promise<void> {
+    let holds: readonly Hold[] = [];
+    await call({ ttlMs, waitMs }, async (lease) => void (holds = await this.#job(lease, workMs)));
+    for (const hold of holds.filter(({ wasLost }) => wasLost))
+      this.#world.history.silentLosses.push(`the call resolved, although ${holdText(hold)} was lost`);
+  }
+
+  async #runOnce(step: StepOf<"runOnce" | "schedule">): Promise<void> {
+    const { history } = this.#world;
+    const report = (): void => void history.skipReports.push({ job: ONCE_JOB, atMs: this.#world.nowMs });
+    history.dueRuns.push({ job: ONCE_JOB, scheduledMs: ONCE_AT_MS });
+
+    const options = { ...this.#runOptions(), scheduledAt: new Date(START_MS + ONCE_AT_MS) };
+    const outcome = await this.#host.locker.runOnce(ONCE_JOB, options, (run) =>
+      this.#attempt(ONCE_JOB, run, step),
+    );
+    if (outcome.ran) return;
+    if (outcome.reason !== "already-ran") report();
+    if (outcome.reason !== "already-ran" || !this.record.isProbe)
+      this.#log(`skips the run: ${outcome.reason}`);
+  }
+
+  async #schedule(step: StepOf<"runOnce" | "schedule">): Promise<void> {
+    const host = this.#host;
+    const { schedules } = this.#around;
+    const earlier = this.#world.history.calls.find(
+      (each) => each.host === host && each.step.call === "schedule",
+    );
+    if (earlier !== this.record) return;
+
+    const options = { ...this.#runOptions(), cron: `*/${PERIOD_MS / 1000} * * * * *` };
+    const job = await host.locker.schedule(SCHEDULED_JOB, options, (run) =>
+      this.#attempt(SCHEDULED_JOB, run, step),
+    );
+    schedules.push({ job, host, fromMs: this.#world.nowMs });
+  }
+
+  /** Without retries, a run in doubt is skipped, so that no run may ever start twice. */
+  #runOptions(): { readonly retries: number; readonly ifUnknown: "run" | "skip" } {
+    const { retries = 0 } = this.#world.history.scenario;
+    return { retries, ifUnknown: retries === 0 ? "skip" : "run" };
+  }
+
+  async #attempt(
+    job: string,
+    run: ScheduledRun,
+    { workMs = 0, failures = 0 }: StepOf<"runOnce" | "schedule">,
+  ): Promise<void> {
+    const { lease, signal } = run;
+    const scheduledMs = run.scheduledAt.getTime() - START_MS;
+    this.#log(`starts attempt ${run.attempt} of ${job} for ${timeText(scheduledMs)}`);
+    const holds = this.#hold(lease);
+    const attempt: Attempt = { job, scheduledMs, hold: holds[0] as Hold };
+    this.#world.history.attempts.push(attempt);
+
+    await this.#work(holds, workMs, undefined, signal);
+    const leaseLeftMs = lease.remainingMs;
+    const fails = run.attempt <= failures;
+    const how =
+      signal.reason instanceof ShutdownError
+        ? "handed over"
+        : fails || signal.aborted
+          ? "failed"
+          : "succeeded";
+    attempt.end = { how, atMs: this.#world.nowMs, leaseLeftMs };
+    this.#log(`the attempt has ${how === "handed over" ? "been handed over" : how}`);
+    this.#letGo(holds);
+    // The lock is only released once the result has been recorded.
+    attempt.hold.releasedAtMs = Infinity;
+    if (fails) throw JOB_ERROR;
+  }
+
+  async #raiseToken({ key, aheadMs }: StepOf<"raiseToken">): Promise<void> {
+    const token = (START_MS + BEGIN_MS + aheadMs) * 1000;
+    await this.#host.locker.admin.raiseToken(key, token);
+    this.#world.history.raises.push({ key, token, atMs: this.#world.nowMs });
+  }
+
+  async #job(lease: AnyLease, workMs = 0): Promise<readonly Hold[]> {
+    const holds = this.#hold(lease);
+    await this.#work(holds, workMs);
+    this.#glance(lease, holds);
+    this.#letGo(holds);
+    return holds;
+  }
+
+  /** A careless holder, which writes at the start and at the end whether or not it still has the lock. */
+  async #work(
+    holds: readonly Hold[],
+    workMs: number,
+    halfway?: () => Promise<void>,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { faults, write } = this.#around;
+    const writeAll = (): void =>
+      holds.forEach(({ key, token }) => token !== undefined && write({ key, token }));
+
+    writeAll();
+    faults.reach("grant", this.record.step, this.#host);
+    await this.#sleep(workMs / 2, signal);
+    faults.reach("halfway", this.record.step, this.#host);
+    await this.#sleep(0);
+    await halfway?.();
+    await this.#sleep(workMs / 2, signal);
+    faults.reach("end", this.record.step, this.#host);
+    await this.#sleep(0);
+    writeAll();
+  }
+
+  /** Records a new lease, and keeps an eye on it until it ends. */
+  #hold(lease: AnyLease): readonly Hold[] {
+    const { nowMs, history } = this.#world;
+    const holds = partsOf(lease).map((part) => ({
+      ...part,
+      call: this.record,
+      fromMs: nowMs,
+      untilMs: nowMs,
+    }));
+    history.holds.push(...holds);
+    this.#glance(lease, holds);
+    for (const hold of holds) {
+      if (!this.record.isProbe)
+        this.#log(`holds ${hold.key}${hold.token === undefined ? "" : ` with token ${hold.token}`}`);
+      this.#around.audit.watch(hold);
+    }
+
+    const keepGlancing = async (): Promise<void> => {
+      do await this.#sleep(GLANCE_MS);
+      while (this.#glance(lease, holds));
+    };
+    void keepGlancing();
+    return holds;
+  }
+
+  /** Notes what the lease promises now. Returns false once it has ended. */
+  #glance(lease: AnyLease, holds: readonly Hold[]): boolean {
+    const { nowMs, history } = this.#world;
+    const { process } = this.#host;
+    const [first] = holds as readonly [Hold];
+    if (first.releasedAtMs !== undefined || this.record.continuesOn !== undefined || first.wasLost === true)
+      return false;
+
+    // Reading `remainingMs` makes the lease notice its own expiry, so the signal is read first.
+    const wasTold = lease.signal.aborted;
+    const leftMs = lease.remainingMs / (process.probe(nowMs + 1) - process.probe(nowMs));
+    for (const hold of holds) hold.untilMs = Math.max(hold.untilMs, leftMs > 0 ? nowMs + leftMs : 0);
+    if (leftMs > 0) return true;
+
+    for (const hold of holds) hold.wasLost = true;
+    this.#log(`loses ${holds.map(({ key }) => key).join(", ")}`);
+    const wasAwake = process.disturbedUntilMs() < nowMs - GLANCE_MS;
+    if (!(wasAwake ? wasTold : lease.signal.aborted))
+      history.silentLosses.push(`the signal of ${holdText(first)} didn't abort`);
+    return false;
+  }
+
+  #letGo(holds: readonly Hold[]): void {
+    const { nowMs } = this.#world;
+    for (const hold of holds)
+      Object.assign(hold, { releasedAtMs: nowMs, untilMs: Math.min(hold.untilMs, nowMs) });
+  }
+
+  #abortsAfter(ms: number): AbortSignal {
+    const controller = new AbortController();
+    void this.#sleep(ms).then(() => controller.abort());
+    return controller.signal;
+  }
+
+  #sleep(ms: number, signal?: AbortSignal): Promise<void> {
+    return this.#world.sleep(this.#host, ms, signal);
+  }
+
+  #log(what: string): void {
+    this.#world.log(this.#host.name, what);
+  }
+}
+
+function partsOf(lease: AnyLease): readonly Pick<Hold, "key" | "token" | "ownerHash">[] {
+  if ("keys" in lease)
+    return lease.toJSON().leases.map(({ key, token, ownerHash }) => ({ key, token, ownerHash }));
+  if ("extend" in lease) return [{ key: lease.key, token: lease.token, ownerHash: lease.toJSON().ownerHash }];
+  return [
+    { key: lease.key, token: "token" in lease ? Number(lease.token) : undefined, ownerHash: undefined },
+  ];
+}
+
+function codeOf(error: unknown): string {
+  if (error instanceof QuorumLockError) return error.code;
+  throw error;
+}
+
+async function drain(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of items);
+}

@@ -1,0 +1,153 @@
+/** The servers and hosts of one scenario: production lockers and memory backends, on the simulator's clocks and network. */
+import { createLocker, type Locker } from "../../../src/index.ts";
+import { resolveOptions } from "../../../src/options/locker.ts";
+import type { Deployment } from "../../../src/store/backend.ts";
+import { createKernel, type Dice, type Kernel } from "../../simulation/kernel.ts";
+import { createPath, type Loss, type Path } from "../../simulation/network.ts";
+import { createSimProcess, LABEL, type SimProcess } from "../../simulation/process.ts";
+import { createServer, type Server } from "../../simulation/server.ts";
+import { emptyHistory, type History, type HostRecord } from "../history.ts";
+import type { Scenario, ServerPlan } from "../scenario.ts";
+
+/** Lockers have the default settings, and clocks are as wrong as those allow. */
+export const DRIFT_PPM = 5_000;
+const MAX_OFFSET_MS = 450;
+/** The first step comes this long after the deployment was founded. */
+export const BEGIN_MS = 600_000 + 20_000;
+/** A driver gives up on a silent connection after this time. */
+export const CONNECTION_MS = 5_000;
+
+export interface Host extends HostRecord {
+  readonly process: SimProcess;
+  readonly paths: readonly Path[];
+  readonly locker: Locker;
+}
+
+export interface Request {
+  readonly host: Host;
+  readonly server: number;
+  readonly operation: string;
+  readonly args: readonly unknown[];
+}
+
+export class World {
+  readonly kernel: Kernel;
+  readonly history: History;
+  readonly servers: readonly Server[];
+  readonly hosts: Host[] = [];
+  /** Sees each request as it is sent, and may lose it. */
+  onRequest: (request: Request) => Loss | undefined = () => undefined;
+  readonly #dice: Dice;
+  readonly #current = new Map<string, Host>();
+
+  constructor(scenario: Scenario) {
+    this.kernel = createKernel(scenario.seed ?? 0);
+    this.history = emptyHistory(scenario);
+    this.#dice = this.kernel.dice();
+
+    let incarnations = 0;
+    this.servers = scenario.servers.map(({ kind, driftPpm = 0 }, index) =>
+      createServer(this.kernel, {
+        index,
+        clocks: { ratePpm: driftPpm, wallOffsetMs: this.#offsetMs() },
+        leap: { chance: 0, leapMs: 0 },
+        nature: { grainMs: 0, durable: kind === "durable" },
+        incarnation: () => `incarnation-${++incarnations}`,
+      }),
+    );
+  }
+
+  get nowMs(): number {
+    return this.kernel.nowMs;
+  }
+
+  /** The settings that every locker gives to the servers. */
+  deployment(): Deployment {
+    const process = createSimProcess(this.kernel, "founder", { ratePpm: 0, wallOffsetMs: 0 });
+    const backends = this.servers.map((server) => this.#path(process, server).connect("founder"));
+    return resolveOptions({ backends }).deployment;
+  }
+
+  /** The process that runs on a host. If the last one was killed or is draining, this starts another. */
+  host(name: string): Host {
+    const current = this.#current.get(name);
+    if (current?.endsAtMs === Infinity) return current;
+
+    const host = this.#start(current === undefined ? name : `${current.name}'`);
+    this.#current.set(name, host);
+    this.hosts.push(host);
+    return host;
+  }
+
+  /** Waits as code on that host would: for longer if it is paused, and forever if it is killed. */
+  sleep({ process }: Host, ms: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        if (process.hasCrashed()) return;
+        if (process.runsAgainAtMs() > this.nowMs) this.kernel.plan(process.runsAgainAtMs(), wake);
+        else resolve();
+      };
+      this.kernel.plan(this.nowMs + ms, wake);
+      if (signal?.aborted === true) resolve();
+      signal?.addEventListener("abort", () => resolve());
+    });
+  }
+
+  log(who: string, what: string): void {
+    this.history.log.push(`${timeText(this.nowMs).padStart(10)}  ${who.padEnd(5)} ${what}`);
+  }
+
+  #start(name: string): Host {
+    const ratePpm = this.#dice.pick([-DRIFT_PPM, 0, DRIFT_PPM]);
+    const process = createSimProcess(this.kernel, name, { ratePpm, wallOffsetMs: this.#offsetMs() });
+    const paths = this.servers.map((server) =>
+      this.#path(process, server, (operation, args) =>
+        this.onRequest({ host, server: server.index, operation, args }),
+      ),
+    );
+    const backends = paths.map((path) => path.connect(name));
+    const locker = createLocker({ backends, system: process.system, label: LABEL });
+    const host: Host = { name, process, paths, locker, endsAtMs: Infinity };
+
+    const { skipReports, surprises } = this.history;
+    locker.on("jobSkipped", ({ job, reason }) => {
+      if (reason !== "already-ran") skipReports.push({ job, atMs: this.nowMs });
+    });
+    locker.on("warning", ({ code, message, job }) => {
+      if (code === "INTERNAL_ERROR") surprises.push(message);
+      if (job === undefined) return;
+      this.log(name, `warns with ${code}`);
+      if (code !== "JOB_FAILED") skipReports.push({ job, atMs: this.nowMs });
+    });
+    return host;
+  }
+
+  #path(
+    process: SimProcess,
+    server: Server,
+    loses?: (operation: string, args: readonly unknown[]) => Loss | undefined,
+  ): Path {
+    const { kind } = this.history.scenario.servers[server.index] as ServerPlan;
+    return createPath(this.kernel, {
+      process,
+      server,
+      maxHopMs: this.#dice.pick([1, 2, 20]),
+      inOrder: kind !== "durable",
+      calls: kind !== "compare-and-swap",
+      plain: kind === "compare-and-swap" ? 0 : 1,
+      adversity: {},
+      resent: false,
+      connectionMs: CONNECTION_MS,
+      ...(loses && { loses }),
+    });
+  }
+
+  #offsetMs(): number {
+    return this.#dice.whole(-MAX_OFFSET_MS, MAX_OFFSET_MS);
+  }
+}
+
+/** In seconds since the first step. */
+export function timeText(atMs: number): string {
+  return `${((atMs - BEGIN_MS) / 1000).toFixed(3)} s`;
+}
