@@ -268,3 +268,20 @@ it('the start pause is no excuse for a longer wait under "strict", where nobody 
   const { locker } = stage.client({ restartGuard: "strict", waitMs: 300 });
   expect(await stage.lasting(locker.acquire("key").catch(() => undefined))).toBeLessThan(500);
 });
+
+it("with skipUnreachable, leaves a member in quarantine, since the missing one may have a lock that it has lost", async () => {
+  const stage = createStage();
+  const holder = await startedClient(stage);
+  holder.links[1]?.kill();
+  await stage.wait(holder.locker.acquire("job", { ttlMs: 20_000 }));
+  holder.process.stall(20_000);
+  stage.memoryBackends[0]?.restart("lost");
+
+  const { locker, links } = stage.client();
+  // This gives the restarted server its membership back.
+  await stage.wait(locker.acquire("other"));
+  links[2]?.kill();
+  const { initialized } = await stage.wait(locker.admin.bootstrap({ skipUnreachable: true }));
+  expect((await stage.error(locker.acquire("job", { waitMs: 1_000 }))).code).toBe("QUARANTINED");
+  expect(initialized).toEqual([]);
+});
