@@ -14,6 +14,8 @@ const SERVERS: readonly ServerPlan[] = [{ kind: "scripted" }, { kind: "durable" 
 export const FAILURES = {
   "the request is lost": { fault: "lost requests" },
   "its reply is lost": { fault: "lost replies" },
+  "it fails, and so do its repeats": { fault: "lost requests", isAimed: true, forMs: 1_000 },
+  "its server loses its data": { fault: "data loss", isAimed: true },
   "its host is cut off for a second": { fault: "lost requests", forMs: 1_000 },
   "its host hears nothing for a second": { fault: "lost replies", forMs: 1_000 },
   "its host is cut off for longer than a lease": { fault: "partition", forMs: 15_000 },
@@ -67,8 +69,7 @@ export const OPERATIONS = {
           { fault: "data loss", at: "end", servers: [0] },
         ],
       },
-      rival,
-      { ...rival, afterMs: 4_000 },
+      { call: "withLock", keys: ["b"], host: 2, afterMs: 500, workMs: 6_000 },
     ],
   },
   runOnce: { steps: [{ call: "runOnce", workMs: 100 }] },

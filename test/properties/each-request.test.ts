@@ -1,5 +1,5 @@
 import { itSurvivesEachFailedRequest, OPERATIONS } from "./each-request.cases.ts";
 
 itSurvivesEachFailedRequest(OPERATIONS, {
-  failures: ["the request is lost", "its reply is lost", "its host is cut off for a second"],
+  failures: ["it fails, and so do its repeats", "its reply is lost", "its host is cut off for a second"],
 });

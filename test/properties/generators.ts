@@ -130,8 +130,14 @@ const forMs = duration(3, 120_000);
 function anyFault(count: number): fc.Arbitrary<Fault> {
   const all = Array.from({ length: count }, (_, index) => index);
   const onHost = fc.record({ fault: fc.constantFrom(...HOST_FAULTS), forMs });
+  const aimed = fc.record({
+    fault: fc.constantFrom("lost requests", "lost replies", "crash", "data loss"),
+    isAimed: fc.constant(true),
+    forMs,
+  });
   return fc.oneof(
     { weight: 3, arbitrary: faultOn(all, { mayHitAll: true }) },
+    { weight: 1, arbitrary: aimed },
     { weight: 1, arbitrary: onHost },
   );
 }

@@ -81,6 +81,8 @@ export interface Fault {
   readonly servers?: readonly number[] | undefined;
   /** Only requests for this key are lost. */
   readonly key?: string | undefined;
+  /** If a request sets it off, it only hits that request's server and key. */
+  readonly isAimed?: boolean | undefined;
 }
 
 /** The moments of a call: it is made, it gets its lock, its work is half done, and its work is done. */

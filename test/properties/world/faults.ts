@@ -14,7 +14,8 @@ interface Leak extends StruckFault {
 interface Fuse {
   readonly host: Host;
   left: number;
-  readonly strike: () => void;
+  readonly fault: Fault;
+  readonly delayMs: number;
 }
 
 export class Faults {
@@ -34,16 +35,13 @@ export class Faults {
 
   /** A call has reached one of its moments. */
   reach(moment: Moment, { faults = [] }: Step, host: Host): void {
-    const { kernel } = this.#world;
     for (const fault of faults) {
       if (fault.at !== moment || this.#used.has(fault)) continue;
       this.#used.add(fault);
 
       const { request = 0, delayMs = 0 } = fault;
-      const now = (): void => this.#strike(fault, host);
-      const strike = delayMs === 0 ? now : () => void kernel.plan(kernel.nowMs + delayMs, now);
-      if (request === 0) strike();
-      else this.#fuses.add({ host, left: request, strike });
+      if (request === 0) this.#strikeAfter(delayMs, fault, host);
+      else this.#fuses.add({ host, left: request, fault, delayMs });
     }
   }
 
@@ -63,16 +61,20 @@ export class Faults {
   #onRequest({ host, server, operation, args }: Request): Loss | undefined {
     const { history, nowMs } = this.#world;
     const { atRequest } = history.scenario;
-    if (!this.#isOver && ++history.requests === atRequest?.number) this.#strike(atRequest.fault, host);
+    const key = keyOf(args);
+    const aimed = (fault: Fault): Fault =>
+      fault.isAimed === true ? { ...fault, key, servers: [server] } : fault;
+
+    if (!this.#isOver && ++history.requests === atRequest?.number) this.#strike(aimed(atRequest.fault), host);
     for (const fuse of this.#fuses) {
       if (fuse.host !== host || --fuse.left > 0) continue;
       this.#fuses.delete(fuse);
-      fuse.strike();
+      this.#strikeAfter(fuse.delayMs, aimed(fuse.fault), host);
     }
 
     for (const leak of this.#leaks) {
       if (leak.host !== host || !leak.servers.includes(server)) continue;
-      if (leak.key !== undefined && leak.key !== keyOf(args)) continue;
+      if (leak.key !== undefined && leak.key !== key) continue;
       const isOnce = leak.untilMs === leak.fromMs;
       if (isOnce || nowMs > leak.untilMs) this.#leaks.delete(leak);
       if (isOnce && !this.#isOver) {
@@ -82,6 +84,12 @@ export class Faults {
       if (isOnce ? !this.#isOver : nowMs <= leak.untilMs) return leak.loss;
     }
     return undefined;
+  }
+
+  #strikeAfter(delayMs: number, fault: Fault, host: Host): void {
+    const { kernel } = this.#world;
+    if (delayMs === 0) this.#strike(fault, host);
+    else kernel.plan(kernel.nowMs + delayMs, () => this.#strike(fault, host));
   }
 
   #strike(planned: Fault, host: Host): void {
@@ -140,8 +148,7 @@ export class Faults {
         host.endsAtMs = world.nowMs;
         return host.process.crash();
       case "drain":
-        host.endsAtMs = Math.min(host.endsAtMs, world.nowMs + forMs);
-        return void world.sleep(host, 0).then(() => exit(world, host, forMs));
+        return void exit(world, host, forMs);
     }
   }
 
@@ -153,11 +160,14 @@ export class Faults {
 
 /** Closes the locker, and ends the process. */
 export async function exit(world: World, host: Host, drainMs: number): Promise<void> {
+  host.endsAtMs = Math.min(host.endsAtMs, host.process.runsAgainAtMs() + drainMs);
+  await world.sleep(host, 0);
   await host.locker.close({ drainMs });
-  host.endsAtMs = Math.min(host.endsAtMs, world.nowMs);
   host.process.crash();
 }
 
-function keyOf([first]: readonly unknown[]): unknown {
-  return typeof first === "object" && first !== null && "key" in first ? first.key : first;
+/** Undefined for a request that concerns no key. A new metadata record counts as its own key. */
+function keyOf([first]: readonly unknown[]): string | undefined {
+  if (typeof first === "string") return first;
+  return typeof first === "object" && first !== null && "key" in first ? String(first.key) : undefined;
 }

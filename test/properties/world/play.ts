@@ -3,7 +3,7 @@ import { parseCron } from "../../../src/jobs/run/cron.ts";
 import { majority } from "../../../src/protocol/quorum.ts";
 import { drive, type Running } from "../../simulation/drain.ts";
 import { found } from "../../simulation/found.ts";
-import type { CallRecord, History } from "../history.ts";
+import { isCalm, type CallRecord, type History } from "../history.ts";
 import { PERIOD_MS, type Scenario, type Step } from "../scenario.ts";
 import { Audit, SOON_MS } from "./audit.ts";
 import { RunningCall, SCHEDULED_JOB, type Surroundings } from "./calls.ts";
@@ -109,6 +109,12 @@ class Play {
     const untilMs = this.#world.nowMs;
     yield* this.#wait(2 * PERIOD_MS);
     for (const { fromMs } of schedules.filter(({ host }) => host.endsAtMs === Infinity)) {
+      // Hosts count missed runs from the job's record, which is written within its first seconds.
+      if (
+        !isCalm(history, fromMs, fromMs + 2_000) &&
+        history.faults.some(({ fault }) => fault === "pause" || fault === "suspend")
+      )
+        continue;
       const firstMs = Math.ceil((fromMs + 1_000) / PERIOD_MS) * PERIOD_MS;
       for (let scheduledMs = firstMs; scheduledMs < untilMs; scheduledMs += PERIOD_MS)
         history.dueRuns.push({ job: SCHEDULED_JOB, scheduledMs });
