@@ -43,9 +43,19 @@ export const OPERATIONS = {
     ],
   },
   "detach a long lock": {
-    steps: [{ call: "acquire", keys: a.keys, ttlMs: 60_000, workMs: 100, ending: "detach" }],
+    steps: [
+      { call: "acquire", keys: a.keys, ttlMs: 60_000, workMs: 1_000, ending: "detach" },
+      { ...rival, afterMs: 2_200, workMs: 1_500 },
+    ],
   },
   "several keys": { steps: [{ call: "withLock", keys: ["a", "b"], workMs: 100 }] },
+  "several keys, of which one is held": {
+    steps: [
+      { call: "withLock", keys: ["b"], workMs: 150 },
+      { call: "withLock", keys: ["a", "b"], host: 2, afterMs: 60, ttlMs: 800, workMs: 100 },
+    ],
+  },
+  "a nested call": { steps: [{ call: "withLock", keys: a.keys, workMs: 100, twist: "reenters" }] },
   semaphore: { steps: [{ call: "withPermit", workMs: 100 }] },
   "read lock": { steps: [{ call: "withRead", workMs: 100 }] },
   leader: { steps: [{ call: "runAsLeader", workMs: 100 }] },
@@ -101,6 +111,19 @@ export const LONG_OPERATIONS = {
       { call: "withLock", keys: a.keys, workMs: 500 },
       { call: "list", host: 2, afterMs: 100 },
       { call: "inspect", key: a.key, host: 2 },
+    ],
+  },
+  "a host dies, and another takes its run over": {
+    retries: 1,
+    steps: [
+      { call: "runOnce", workMs: 100, faults: [{ fault: "kill", at: "halfway" }] },
+      { call: "runOnce", host: 2, afterMs: 11_000, workMs: 100 },
+    ],
+  },
+  "two hosts start one run": {
+    steps: [
+      { call: "runOnce", workMs: 100 },
+      { call: "runOnce", host: 2, workMs: 100 },
     ],
   },
   schedule: { steps: [schedule] },

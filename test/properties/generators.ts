@@ -27,7 +27,7 @@ function duration(minMs: number, maxMs: number): fc.Arbitrary<number> {
 }
 
 const key = fc.constantFrom("a", "a", "b");
-const keys = fc.constantFrom(["a"], ["a"], ["a"], ["b"], ["a", "b"], ["b", "c", "a"]);
+const keys = fc.constantFrom(["a"], ["a"], ["a"], ["b"], ["a", "b"], ["b", "a"], ["b", "c", "a"]);
 const lockOptions = {
   ttlMs: maybe(duration(200, 90_000)),
   waitMs: maybe(fc.constantFrom(0, 300, 5_000)),
@@ -84,13 +84,13 @@ export function scenarios(calls: fc.Arbitrary<Call>): fc.Arbitrary<Scenario> {
     { weight: 2, arbitrary: scenariosOn(3, calls, faultOn([0])) },
     { weight: 1, arbitrary: scenariosOn(5, calls, fc.oneof(anyFault(5), faultOn([1, 3]))) },
   ];
-  return fc.oneof(...sizes);
+  return fc.oneof(...sizes, { weight: 1, arbitrary: scenariosOn(3, calls, undefined) });
 }
 
 function scenariosOn(
   count: number,
   calls: fc.Arbitrary<Call>,
-  fault: fc.Arbitrary<Fault>,
+  fault: fc.Arbitrary<Fault> | undefined,
 ): fc.Arbitrary<Scenario> {
   const server = fc.record({
     kind: fc.constantFrom("scripted", "compare-and-swap", "durable"),
@@ -101,16 +101,21 @@ function scenariosOn(
     request: maybe(fc.integer({ min: 1, max: 12 })),
     delayMs: fc.oneof(fc.constant(undefined), maybe(duration(1, 10_000))),
   });
-  const timedFault = fc.tuple(fault, timing).map(([what, when]): TimedFault => ({ ...what, ...when }));
+  const faults =
+    fault &&
+    fc.array(
+      fc.tuple(fault, timing).map(([what, when]): TimedFault => ({ ...what, ...when })),
+      { maxLength: 3 },
+    );
   const context = fc.record({
     host: fc.integer({ min: 1, max: HOSTS }),
     afterMs: maybe(duration(1, 40_000)),
-    faults: fc.array(timedFault, { maxLength: 3 }),
+    faults: faults ?? fc.constant(undefined),
   });
   const step = fc.tuple(calls, context).map(([call, rest]): Step => ({ ...call, ...rest }));
 
   return fc.record({
-    steps: fc.array(step, { minLength: 1, maxLength: 4 }),
+    steps: fc.array(step, { minLength: 1, maxLength: 5 }),
     servers: fc.array(server, { minLength: count, maxLength: count }),
     retries: maybe(fc.constantFrom(1, 2)),
     guard: fc.constantFrom(

@@ -81,7 +81,14 @@ export const PROPERTIES = {
     const skipped = dueRuns.filter(
       (run) => isUnharmed && run.job !== SCHEDULED_JOB && attemptsOf(history, run).length === 0,
     );
+    const refused = calls.filter(
+      (call) => call.outcome === "LOCK_HELD" && history.faults.length === 0 && foundNoHolder(history, call),
+    );
     return [
+      ...refused.map(
+        ({ host, step }) =>
+          `${host.name}'s ${step.call} was refused, although nobody held its lock at the end of its wait`,
+      ),
       ...failed.map(({ host, step, outcome }) => `${host.name}'s ${step.call} has the outcome ${outcome}`),
       ...lost.map((hold) => `${holdText(hold)} was lost`),
       ...skipped.map(({ job, scheduledMs }) => `${job} for ${timeText(scheduledMs)} never started`),
@@ -165,6 +172,15 @@ function made({ calls }: History, name: Step["call"], key?: string): boolean {
 
 function wasForceReleased(history: History, key: string): boolean {
   return made(history, "forceRelease", key);
+}
+
+/** True if no lease was valid during the last second of the call. */
+function foundNoHolder({ holds }: History, { endedAtMs = 0, atMs }: CallRecord): boolean {
+  const isBlocking = ({ fromMs, untilMs, releasedAtMs, wasLost }: Hold): boolean =>
+    // A long lock outlasts the lease that its holder has abandoned.
+    fromMs <= endedAtMs + 1_000 &&
+    (releasedAtMs === undefined || wasLost === true || untilMs > endedAtMs - 1_000);
+  return endedAtMs - atMs > 1_000 && !holds.some(isBlocking);
 }
 
 /** False for the operator's commands, some of which need every server. */

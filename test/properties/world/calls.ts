@@ -147,7 +147,11 @@ export class RunningCall {
     if (ending === "abandon" && ttlMs !== undefined) return;
     if (ending === "detach" && ttlMs !== undefined && keys.length === 1) {
       const text = await lease.detach().catch(() => undefined);
-      if (text !== undefined) return this.#releaseDetached(text, holds[0] as Hold, { ttlMs, workMs });
+      if (text !== undefined) {
+        // As `await using` would. It must do nothing.
+        await lease.release();
+        return this.#releaseDetached(text, holds[0] as Hold, { ttlMs, workMs });
+      }
     }
     this.#letGo(holds);
     const outcome = await lease.release();
@@ -171,6 +175,9 @@ export class RunningCall {
     await world.sleep(other, workMs);
     this.#letGo([hold]);
     world.log(other.name, `releases the detached lock: ${await other.locker.releaseDetached(text)}`);
+    // A queue may deliver its message twice.
+    await world.sleep(other, workMs);
+    await other.locker.releaseDetached(text);
   }
 
   #withLock(step: StepOf<"withLock">): Promise<unknown> {
@@ -321,7 +328,9 @@ export class RunningCall {
       untilMs: nowMs,
     }));
     history.holds.push(...holds);
-    this.#glance(lease, holds);
+    const wasAwake = this.#host.process.disturbedUntilMs() < nowMs;
+    if (!this.#glance(lease, holds) && wasAwake)
+      history.silentLosses.push(`${holdText(holds[0] as Hold)} had ended before it was handed out`);
     for (const hold of holds) {
       if (!this.record.isProbe)
         this.#log(`holds ${hold.key}${hold.token === undefined ? "" : ` with token ${hold.token}`}`);
