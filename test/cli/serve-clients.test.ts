@@ -15,7 +15,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
+import { createServer, type Socket } from "node:net";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -109,37 +109,36 @@ const test = cliTest.extend<{ sidecar: Sidecar }>({
 });
 
 interface StaleSidecar {
-  readonly fallSilent: () => void;
   readonly address: string;
+  /** Resolves once the client has connected, with a function that sends it one line. */
+  readonly connected: Promise<(untilMs: number) => void>;
   /** Resolves when the client has disconnected, with all that it has sent. */
   readonly request: Promise<string>;
 }
 
-/** Serves one client, and keeps sending the same `untilMs`, so that no line extends the lock. */
-async function staleSidecar(folder: string, untilMs: number): Promise<StaleSidecar> {
+/**
+ * Serves one client, and only sends the lines that the test asks for. A timer could send one just after the client has
+ * left. That write would fail with EPIPE and destroy the socket, with the client's last words unread.
+ */
+async function staleSidecar(folder: string): Promise<StaleSidecar> {
   const address = join(folder, "stale");
   const server = createServer().listen(address);
-  let isSilent = false;
-  const request = new Promise<string>((resolve) => {
-    server.once("connection", (socket) => {
-      server.close();
-      let received = "";
-      socket.setEncoding("utf8").on("data", (text: string) => (received += text));
-      // Writing to a client that has left would destroy the socket before its last words are read.
-      const sendLine = (): void => {
-        if (socket.writable && !isSilent) socket.write(`${JSON.stringify({ token: "1", untilMs })}\n`);
-      };
-      const timer = setInterval(() => setImmediate(sendLine), 100);
-      socket.write("HTTP/1.1 200 OK\r\n\r\n");
-      socket.on("error", () => undefined);
-      socket.once("close", () => {
-        clearInterval(timer);
-        resolve(received);
-      });
-    });
+  const accepted = once(server, "connection").then(([socket]) => socket as Socket);
+  const request = accepted.then(async (socket) => {
+    server.close();
+    let received = "";
+    socket.setEncoding("utf8").on("data", (text: string) => (received += text));
+    // A client that leaves without reading all lines resets the connection.
+    socket.on("error", () => undefined);
+    await new Promise((resolve) => socket.once("close", resolve));
+    return received;
+  });
+  const connected = accepted.then((socket) => {
+    socket.write("HTTP/1.1 200 OK\r\n\r\n");
+    return (untilMs: number) => void socket.write(`${JSON.stringify({ token: "1", untilMs })}\n`);
   });
   await once(server, "listening");
-  return { address, request, fallSilent: () => void (isSilent = true) };
+  return { address, connected, request };
 }
 
 /** The previous minute, with an offset whose "+" must be URL-encoded. */
@@ -256,16 +255,30 @@ for (const { name, isInstalled, prepare } of CLIENTS) {
     });
 
     test("doesn't start the job if the lock has expired when it is granted", async ({ folder }) => {
-      const { address, request } = await staleSidecar(folder, 1);
-      expect(await start(address, "k").nextLine()).toBe("unavailable");
+      const { address, connected, request } = await staleSidecar(folder);
+      const driver = start(address, "k");
+      const sendLine = await connected;
+      const connectedAtMs = performance.now();
+      await until("the expiry", async () => performance.now() > connectedAtMs + 10);
+      sendLine(1);
+      expect(await driver.nextLine()).toBe("unavailable");
       expect(await request).toContain("failed: the lock had expired when it was granted");
     });
 
     test("loses the lock although expired lines keep arriving, and reports a failure", async ({ folder }) => {
-      const { address, request, fallSilent } = await staleSidecar(folder, 3_000);
-      const holder = await hold(address, "k");
-      await until("the expiry", async () => (await holder.send("check")) === "lost");
-      fallSilent();
+      const { address, connected, request } = await staleSidecar(folder);
+      const startedAtMs = performance.now();
+      const holder = start(address, "k");
+      const sendLine = await connected;
+      // The client counts from its request, which a busy host may have left unanswered for seconds.
+      const untilMs = Math.ceil(performance.now() - startedAtMs) + 3_000;
+      sendLine(untilMs);
+      expect(await holder.nextLine()).toBe("locked 1");
+
+      await until("the expiry", async () => {
+        sendLine(untilMs);
+        return (await holder.send("check")) === "lost";
+      });
       expect(await holder.send("succeed")).toBe("lost");
       expect(await request).toContain("failed: the lock was lost");
     });
