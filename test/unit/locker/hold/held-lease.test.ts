@@ -37,6 +37,17 @@ describe("the loss signal", () => {
     },
   );
 
+  it("comes once if the holder reads an expired lease before any timer has noticed", async () => {
+    const { stage, locker, process } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 500 }));
+    const reasons: string[] = [];
+    locker.on("lost", ({ reason }) => reasons.push(reason));
+    process.stall(600);
+    await stage.time.advance(550);
+    expect(lease.remainingMs).toBe(0);
+    expect(reasons).toEqual(["expired"]);
+  });
+
   it("comes for many leases of one locker, each at its own expiry", async () => {
     const { stage, locker } = await startedStage();
     for (let i = 0; i < 60; i++) {
