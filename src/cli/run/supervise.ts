@@ -81,6 +81,7 @@ export class Supervisor implements WatchdogEvents {
   #exitCode: number | undefined;
   #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
+  #giveUpAt: SharedInstant | undefined;
   #interruptedAt: SharedInstant | undefined;
   #lost: LossReason | undefined;
   /** The last failed renewal. Cleared by a successful one. */
@@ -181,10 +182,14 @@ export class Supervisor implements WatchdogEvents {
     if (cause !== undefined) this.#terminate(cause);
 
     const killAt = this.#termination?.killAt;
-    if (killAt !== undefined && msUntil(killAt) <= 0) signalAll(this.#group, "SIGKILL");
+    if (killAt !== undefined && msUntil(killAt) <= 0) {
+      signalAll(this.#group, "SIGKILL");
+      // Not counted from `killAt`, which is long past if this process was stopped or the host was suspended.
+      this.#giveUpAt ??= instantIn(GIVE_UP_AFTER_MS);
+    }
 
     if (!this.#hasLiveProcesses()) return this.#finish({ allGone: true });
-    if (killAt !== undefined && msUntil(killAt) < -GIVE_UP_AFTER_MS) return this.#finish({ allGone: false });
+    if (this.#giveUpAt !== undefined && msUntil(this.#giveUpAt) < 0) return this.#finish({ allGone: false });
     this.#scheduleCheck(killAt ?? this.#deadline.terminateAt);
   }
 

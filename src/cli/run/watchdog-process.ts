@@ -28,6 +28,7 @@ let orders: Orders | undefined;
 let initialOrders = process.env["WATCHDOG_INITIAL_ORDERS"];
 /** Set once the command is being terminated, whether by this process or by quorum-lock. */
 let killAt: SharedInstant | undefined;
+let giveUpAt: SharedInstant | undefined;
 let isAlone = false;
 let timer: NodeJS.Timeout | undefined;
 
@@ -72,11 +73,15 @@ function check(): void {
     terminateAll(orders.group);
   }
 
-  if (killAt !== undefined && msUntil(killAt) <= 0) signalAll(orders.group, "SIGKILL");
+  if (killAt !== undefined && msUntil(killAt) <= 0) {
+    signalAll(orders.group, "SIGKILL");
+    // Not counted from `killAt`, which is long past if the host was suspended.
+    giveUpAt ??= instantIn(GIVE_UP_AFTER_MS);
+  }
   if (killAt !== undefined) {
     const left = livingGroups(orders.group);
     if (left.length === 0) return leave(orders.exitMessage);
-    if (msUntil(killAt) < -GIVE_UP_AFTER_MS) {
+    if (giveUpAt !== undefined && msUntil(giveUpAt) < 0) {
       return leave(`process groups ${left.join(", ")} could not be killed`);
     }
   }
