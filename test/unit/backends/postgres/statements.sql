@@ -95,7 +95,7 @@ WITH seen AS MATERIALIZED (
   WHERE EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
 ), granted AS (
   INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until)
-  SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond' + $8::float8 * interval '1 millisecond'
+  SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', greatest(clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond' + $8::float8 * interval '1 millisecond', 'epoch'::timestamptz + clamped::float8 * interval '1 microsecond' + $8::float8 * interval '1 millisecond')
   FROM (SELECT *, least(greatest(proposal, now - $7::bigint), now + $7::bigint) AS clamped FROM seen) AS seen,
     (SELECT set_config('lock_timeout', '50', true)) AS bounded
   WHERE is_taken IS NOT TRUE AND NOT has_waiters ORDER BY asked_key
@@ -151,7 +151,7 @@ WITH seen AS MATERIALIZED (
   WHERE EXISTS (SELECT FROM "quorum_lock"."locks" WHERE key = '' AND owner = $1)
 ), granted AS (
   INSERT INTO "quorum_lock"."locks" AS l (key, owner, fence, counter, expires_at, retain_until)
-  SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond' + $8::float8 * interval '1 millisecond'
+  SELECT asked_key, asker, clamped, clamped, clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond', greatest(clock_timestamp() + ttl_ms::float8 * interval '1 millisecond' + interval '1 microsecond' + $8::float8 * interval '1 millisecond', 'epoch'::timestamptz + clamped::float8 * interval '1 microsecond' + $8::float8 * interval '1 millisecond')
   FROM (SELECT *, least(greatest(proposal, now - $7::bigint), now + $7::bigint) AS clamped FROM seen) AS seen,
     (SELECT set_config('lock_timeout', '50', true)) AS bounded
   WHERE is_taken IS NOT TRUE AND NOT has_waiters ORDER BY asked_key
