@@ -9,6 +9,8 @@ export interface ConditionBug extends Edit {
   readonly needs: readonly [file: string, name: string];
 }
 
+const BESIDE_MODEL = ["conformance", "gets the same answers to random operations as the model"] as const;
+
 /** By names such as "Redis: a swap ignores the incarnation". */
 export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
   ...bugsIn("Redis", "src/backends/redis/lua", {
@@ -188,6 +190,45 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       find: "lockMs > aheadMs and lockMs or aheadMs",
       put: "lockMs",
       needs: ["conformance", "a counter that is ahead of the clock is kept for longer than the"],
+    },
+    "an extension keeps a counter only for as long as its own token needs": {
+      find: "math.max(counter or 0, token))",
+      put: "token + 0)",
+      needs: BESIDE_MODEL,
+    },
+    "a job record's expiry is taken for its TTL": {
+      find: "call('SET', recordKey, record, 'PX', msUntil(expiresAt))",
+      put: "call('SET', recordKey, record, 'PX', expiresAt)",
+      needs: BESIDE_MODEL,
+    },
+  }),
+
+  ...bugsIn("PostgreSQL", "src/backends/postgres/statements", {
+    "an extension keeps a counter only for as long as its own token needs": {
+      find: '"greatest(l.counter, token)", "$7"',
+      put: '"token", "$7"',
+      needs: BESIDE_MODEL,
+    },
+  }),
+  ...bugsIn("etcd", "src/backends/etcd/store", {
+    "a counter's lease ignores that the counter is ahead of the clock": {
+      find: "Math.max(aheadMs, (next.lock?.expiresAt ?? 0) - NOW.atLeastMs)",
+      put: "(next.lock?.expiresAt ?? 0) - NOW.atLeastMs",
+      needs: BESIDE_MODEL,
+    },
+  }),
+  ...bugsIn("memcached", "src/backends/memcached/store", {
+    "a job record is kept for a month at most": {
+      find: "expirationAt(retainUntil, seen);",
+      put: "Math.min(2_592_000, expirationAt(retainUntil, seen));",
+      needs: BESIDE_MODEL,
+    },
+  }),
+  ...bugsIn("memcached", "src/backends/memcached/protocol", {
+    "a TTL of more than 30 days is sent as it is": {
+      find: "seconds <= MAX_RELATIVE_SECONDS",
+      put: "true",
+      needs: BESIDE_MODEL,
     },
   }),
 

@@ -13,5 +13,6 @@ it.each([
 ])("a backend differs from the model if it %s", async (what) => {
   const fault = FAULTS[what] ?? expect.fail("no such fault");
   const setUp = () => virtualSetup(brokenBackend(fault));
-  await expect(expectAnswersOfModel({ setUp, runs: 500, seed: 1 })).rejects.toThrow("the model says");
+  const comparing = expectAnswersOfModel({ setUp, runs: 500, seed: 1, endOnFailure: true });
+  await expect(comparing).rejects.toThrow("the model says");
 });

@@ -7,6 +7,7 @@ import type { ServerName } from "../../../scripts/servers.mjs";
 import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
+import type { Expiries, RecordKind } from "../../conformance/expiries.ts";
 import type { Kit } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
@@ -48,6 +49,10 @@ export interface Store {
   readonly make?: (server: Running, place: string) => Promise<unknown>;
   /** Deletes a namespace and its metadata record. Default: restart the server without its data. */
   readonly wipe?: (server: Running, place: string) => Promise<unknown>;
+  /** For the comparison with the model. Missing if the tests can't see when the server will delete a record. */
+  readonly expiries?: Omit<Expiries, "leftMs"> & {
+    leftMs(address: Address, kind: RecordKind, name: string): ReturnType<Expiries["leftMs"]>;
+  };
   /** True if a restart starts a quarantine although the server has kept its data. */
   readonly distrustsRestarts?: true;
   /** Makes the server evict a key's record, but not the metadata record. Missing if the store wouldn't notice that. */

@@ -1,5 +1,6 @@
 /** DynamoDB, on the emulator dynalite. */
 import { dynamodb } from "../../../src/backends/dynamodb.js";
+import { msUntil } from "../../conformance/expiries.ts";
 import { clientOf, createTable, emptyTable, startDynamodb } from "../../tools/servers/start-dynamodb.ts";
 import type { Running, Store } from "../every/store.ts";
 import { LOGIN_TRIALS, NAME_TRIALS, other, refused, same, type OptionTable } from "../every/option-table.ts";
@@ -29,6 +30,17 @@ export const stores: readonly Store[] = [
     },
     make: (server, place) => withClient(server, (client) => createTable(client, place)),
     wipe: (server, place) => withClient(server, (client) => emptyTable(client, place)),
+    expiries: {
+      async leftMs({ port, place }, kind, name) {
+        const client = clientOf({ port });
+        const Key = { key: { S: `${kind === "job" ? "job" : "key"} ${name}` } };
+        const { Item } = await client.getItem({ TableName: place, Key, ConsistentRead: true });
+        client.destroy();
+        return Item === undefined ? 0 : msUntil(Number(Item["retainUntil"]?.N ?? Infinity) * 1_000);
+      },
+      // Time to Live counts whole seconds.
+      surplusMs: () => 1_000,
+    },
     example: {
       packages: ["@aws-sdk/client-dynamodb"],
       addresses: /region: "eu-central-1"/g,

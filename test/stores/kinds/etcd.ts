@@ -37,6 +37,26 @@ const newest: Store = {
     await client.delete().prefix(`${place}/`);
     client.close();
   },
+  expiries: {
+    async leftMs({ port, place }, kind, name) {
+      const ask = async (path: string, body: object): Promise<unknown> =>
+        (
+          await fetch(`http://127.0.0.1:${port}/v3/${path}`, { method: "POST", body: JSON.stringify(body) })
+        ).json();
+      const key = btoa(`${place}/${kind === "job" ? "j" : "f"}/${name}`);
+      const { kvs: [found] = [] } = (await ask("kv/range", { key })) as { kvs?: { lease?: string }[] };
+      if (found?.lease === undefined) return found === undefined ? 0 : Infinity;
+      const { TTL } = (await ask("lease/timetolive", { ID: found.lease })) as { TTL: string };
+      return Number(TTL) * 1_000;
+    },
+    // A lock moves to a new lease, which lasts for whole seconds.
+    roundsRewritesMs: 1_000,
+    // Records share leases, and a counter that is more than a day ahead of the clock gets none.
+    surplusMs(kind, wantedMs, { tokenRetentionMs }) {
+      if (kind === "job") return wantedMs * 0.05;
+      return wantedMs > 86_400_000 ? Infinity : tokenRetentionMs * 0.1;
+    },
+  },
   async login(_, after) {
     // All users of a server need a password, or none.
     const { port, stop } = await startEtcd("etcd-3.5", { args: ["--bcrypt-cost", "4"] });

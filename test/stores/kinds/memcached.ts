@@ -30,6 +30,16 @@ const newest: Store = {
   // Its default, which the harness would otherwise replace by --disable-evictions.
   args: ["--memory-limit=64"],
   evict,
+  expiries: {
+    async leftMs({ port, place }, kind, name) {
+      const key = kind === "job" ? `${place}:job:${name}` : itemKeyOf(place, name);
+      const reply = await textCall({ port, timeoutMs: 30_000, end: "\r\n" }, `mg ${key} t\r\n`);
+      const seconds = Number(/^HD t(-?\d+)/.exec(reply)?.[1] ?? 0);
+      return seconds === -1 ? Infinity : seconds * 1_000;
+    },
+    // An item outlasts its record by three seconds, and is rounded up to a second.
+    surplusMs: () => 4_000,
+  },
   connect({ host, port, place, connectTimeoutMs }, after) {
     // The least safe settings that memjs allows. The adapter's own connection must not inherit them.
     const client = Client.create(`${host}:${port}`, {

@@ -3,6 +3,8 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
+import { jobRowKey } from "../../../src/backends/shared/sql-server.js";
+import { msUntil } from "../../conformance/expiries.ts";
 import { startPostgres } from "../../tools/servers/start-sql.ts";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
 import { PASSWORDS, type After, type Running, type Store } from "../every/store.ts";
@@ -20,10 +22,10 @@ import {
 const MANY_CONNECTIONS = ["-c", "max_connections=200"];
 const ADMIN = { host: "127.0.0.1", user: "postgres", database: "postgres" };
 
-async function query({ port }: Pick<Running, "port">, text: string): Promise<void> {
+async function query({ port }: Pick<Running, "port">, text: string, values: unknown[] = []) {
   const client = new pg.Client({ ...ADMIN, port });
   await client.connect();
-  await client.query(text).finally(() => client.end());
+  return client.query<Record<string, unknown>>(text, values).finally(() => client.end());
 }
 
 async function login({ port, dir }: Running, after: After): ReturnType<NonNullable<Store["login"]>> {
@@ -77,6 +79,14 @@ const direct: Store = {
   },
   urlEndings: ["", "?schema=app", "?options=-c%20search_path%3Dapp"],
   wipe: (server, place) => query(server, `DROP TABLE IF EXISTS quorum_lock."${place}"`),
+  expiries: {
+    async leftMs(address, kind, name) {
+      if (kind === "counter") return undefined;
+      const select = `SELECT extract(epoch FROM retain_until) * 1000 AS ms FROM quorum_lock."${address.place}"`;
+      const { rows } = await query(address, `${select} WHERE key = $1`, [jobRowKey(name)]);
+      return msUntil(rows[0]?.["ms"]);
+    },
+  },
   login,
   example: {
     packages: ["pg"],

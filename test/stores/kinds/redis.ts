@@ -21,6 +21,16 @@ import {
 
 type ClientName = keyof typeof EVERY_CLIENT;
 
+const expiries: NonNullable<Store["expiries"]> = {
+  async leftMs({ port, place }, kind, name) {
+    const key = kind === "job" ? `${place}:{:}:${name}:j` : `${place}:{:${name}}:f`;
+    const ms = Number(await respCall({ port, timeoutMs: 30_000 }, ["PTTL", key]));
+    return ms === -1 ? Infinity : Math.max(0, ms);
+  },
+  // The fast path gives a counter the same TTL under every lock that is not a long lock.
+  surplusMs: (kind, _, { maxValidityMs }) => (kind === "counter" ? maxValidityMs : 0),
+};
+
 function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
   const make = EVERY_CLIENT[client];
   return {
@@ -36,6 +46,7 @@ function storeWith(client: ClientName, more: Omit<Store, "connect">): Store {
       after(() => theirs.disconnect());
       return redis(theirs);
     },
+    expiries,
     urlEndings: ["", "/3", "?db=4"],
     async login({ port }, after) {
       const admin = (...args: readonly string[]): Promise<unknown> =>

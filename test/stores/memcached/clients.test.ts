@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
 import { SameBackendError } from "../../../src/errors/errors.js";
 import { initServers } from "../../tools/init-servers.ts";
-import { ALICE, grant, putInService } from "../../tools/kit.ts";
+import { grant } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { textCall } from "../../tools/servers/text-call.ts";
 import { test, TTL_MS } from "./kit.ts";
@@ -81,27 +81,5 @@ await describeWithServer(NAME, "a client of the user's own", () => {
     expect(await say(running, "get ql:k:plain/key:1\r\n", "END\r\n")).toContain('"key":"plain/key:1"');
     for (const key of ["with space", "é", "x".repeat(512), "line\nbreak"]) await grant(session, key, MORE);
     expect(await say(running, "get ql:k:with\r\n", "END\r\n")).toBe("END\r\n");
-  });
-
-  test("items are kept for the retention time, also for more than 30 days", async ({
-    server,
-    client,
-    session,
-  }) => {
-    const running = await server(NAME);
-    const day = 24 * 3_600;
-    for (const days of [1, 29, 31, 400]) {
-      const opened = session(memcached(client(running), { prefix: `for${days}` }), {
-        tokenRetentionMs: days * day * 1_000,
-      });
-      await putInService(opened);
-      const fence = await grant(opened, "k", MORE);
-      await opened.release("k", ALICE);
-      expect((await opened.inspect("k")).counter, `after ${days} days`).toBe(fence);
-      const [, left] = /^HD t(\d+)/.exec(await say(running, `mg for${days}:k:k t\r\n`, "\r\n")) ?? [];
-      expect(Number(left)).toBeGreaterThanOrEqual(days * day);
-      // A release counts the retention from the time at which its lock would have expired.
-      expect(Number(left)).toBeLessThan(days * day + MORE.ttlMs / 1_000 + 10);
-    }
   });
 });

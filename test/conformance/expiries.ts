@@ -1,0 +1,176 @@
+/**
+ * Decides whether a store keeps locks, counters and job records for as long as the model does.
+ *
+ * A real server executes a request at some moment between the request and the reply. The model executes it at the
+ * first of these moments, so their times may differ by the measured round trips, and by what the store declares.
+ */
+import type { MemoryClock } from "../../src/backends/memory.js";
+import type { BackendSession, Deployment, KeyRecord } from "../../src/store/backend.js";
+import type { ConformanceContext } from "../../src/testing/conformance.js";
+import { text } from "../../src/testing/conformance/check.js";
+
+export type RecordKind = "counter" | "job";
+
+/** When a server will delete its records. No reply shows that, so the tests ask the server itself. */
+export interface Expiries {
+  /** Infinity for a record that is never deleted, and 0 for a missing one. Undefined if `inspect` shows the same value. */
+  leftMs(kind: RecordKind, name: string): Promise<number | undefined> | undefined;
+  /** How much longer than `wantedMs` the store may keep a record. Default 0. */
+  readonly surplusMs?: (kind: RecordKind, wantedMs: number, deployment: Deployment) => number;
+  /** For a store that rounds a lock's remaining time again whenever it rewrites the lock: by how much. Default 0. */
+  readonly roundsRewritesMs?: number;
+}
+
+/** The times in a reply or a record. */
+export interface Times {
+  readonly key?: string | undefined;
+  readonly remainingMs?: number | undefined;
+  readonly lockedMs?: number | undefined;
+  readonly counterLeftMs?: number | undefined;
+}
+
+interface WantedCounter {
+  readonly key: string;
+  readonly leftMs: number;
+  readonly isLocked: boolean;
+}
+
+/** Stores round their clocks and their expiries to whole milliseconds, and so does `Date.now`. */
+const ROUNDING_MS = 3;
+/** The SQL stores write the year 9999 for "never". */
+const NEVER_MS = Date.UTC(9999, 0);
+
+/** For {@link Expiries.leftMs}, from a stored time of day. Null means never, and undefined a missing record. */
+export function msUntil(stored: unknown): number {
+  if (stored === undefined) return 0;
+  return stored === null || Number(stored) >= NEVER_MS ? Infinity : Number(stored) - Date.now();
+}
+
+export class ExpiryJudge {
+  /** True for a store without a clock. Only {@link ExpiryJudge.checkStored} sees when its counters expire. */
+  hidesCounterTimes = false;
+  /** In real time, it stands still at the moment when the last request was sent. */
+  readonly modelClock: MemoryClock = {
+    nowMs: () => this.#asked.monotonicMs,
+    wallMicros: () => BigInt(this.#asked.wallMs) * 1_000n,
+  };
+  readonly #context: ConformanceContext;
+  readonly #isExact: boolean;
+  readonly #expiries: Expiries | undefined;
+  /**
+   * By key. The model starts a counter's retention at the release. A store may count it from the lock's expiry instead
+   * (`held-locks.ts`), which is later by at most this much.
+   */
+  readonly #longestLocksMs = new Map<string, number>();
+  /** By the model. */
+  readonly #countersUntilMs = new Map<string, number>();
+  /** By key: how many requests its current lock has seen. */
+  readonly #rewrites = new Map<string, number>();
+  readonly #jobsUntilMs = new Map<string, number>();
+  #asked: { readonly monotonicMs: number; readonly wallMs: number };
+  #lastReplyMs = 0;
+  #slowestReplyMs = 0;
+
+  /** `isExact`: the store lives in virtual time. */
+  constructor(
+    context: ConformanceContext,
+    of: { readonly isExact: boolean; readonly expiries: Expiries | undefined },
+  ) {
+    this.#context = context;
+    this.#isExact = of.isExact;
+    this.#expiries = of.expiries;
+    this.#asked = { monotonicMs: context.nowMs(), wallMs: Date.now() };
+  }
+
+  /** Resolves to the reply, and to how long it took. */
+  async timed<Reply>(ask: () => Promise<Reply>): Promise<readonly [Reply, number]> {
+    const askedMs = this.#context.nowMs();
+    this.#asked = { monotonicMs: askedMs, wallMs: Date.now() };
+    const reply = await ask();
+    this.#lastReplyMs = this.#context.nowMs() - askedMs;
+    this.#slowestReplyMs = Math.max(this.#slowestReplyMs, this.#lastReplyMs);
+    return [reply, this.#lastReplyMs];
+  }
+
+  /** Whether the store's answer to the last request is that of the model. The answer to an `inspect` has a `key`. */
+  agree(is: Times, should: Times): boolean {
+    const untimed = { remainingMs: undefined, lockedMs: undefined, counterLeftMs: undefined };
+    if (text({ ...is, ...untimed }) !== text({ ...should, ...untimed })) return false;
+    if (!this.#fits(is.remainingMs, should.remainingMs) || !this.#fits(is.lockedMs, should.lockedMs))
+      return false;
+
+    const { key, remainingMs, counterLeftMs } = should;
+    if (key === undefined || counterLeftMs === undefined) return true;
+    this.#longestLocksMs.set(key, Math.max(this.#longestLocksMs.get(key) ?? 0, remainingMs ?? 0));
+    this.#rewrites.set(key, remainingMs === undefined ? 0 : (this.#rewrites.get(key) ?? 0) + 1);
+    this.#countersUntilMs.set(key, this.#asked.monotonicMs + counterLeftMs);
+    this.hidesCounterTimes = is.counterLeftMs === undefined;
+    const wanted = { key, leftMs: counterLeftMs, isLocked: remainingMs !== undefined };
+    return is.counterLeftMs === undefined || this.#counterFits(is.counterLeftMs, wanted);
+  }
+
+  /** True while the model has dropped a counter that the store may still have. Either answer is right then. */
+  mayOutlastModel(key: string, { counter }: KeyRecord): boolean {
+    const untilMs = (this.#countersUntilMs.get(key) ?? -Infinity) + (this.#longestLocksMs.get(key) ?? 0);
+    return counter === 0n && this.#context.nowMs() <= untilMs + ROUNDING_MS;
+  }
+
+  /** Writes a job record that is to be kept for `keepMs`, or for good. */
+  async writeJob({ jobTexts }: BackendSession, name: string, keepMs: number | undefined): Promise<void> {
+    if (this.#expiries === undefined) return;
+    this.#jobsUntilMs.set(name, this.#context.nowMs() + (keepMs ?? Infinity));
+    await this.timed(async () => {
+      // A store may answer "conflict" once, while it creates the place for job records.
+      for (let tries = 0; tries < 2; tries++) {
+        const seen = await jobTexts.read(name, { mayLockForMs: undefined });
+        const retainUntil = keepMs === undefined ? undefined : seen.now.atMostMs + keepMs;
+        if ((await jobTexts.swap(name, `for ${keepMs}`, seen, retainUntil)) !== "conflict") return;
+      }
+      throw new Error(`the write of job ${name} conflicts, although nobody else writes it`);
+    });
+  }
+
+  /** Throws unless the server will delete the counters and the job records with these names when the model does. */
+  async checkStored(keys: readonly string[], model: BackendSession): Promise<void> {
+    const leftMsOf = async (kind: RecordKind, name: string): Promise<number | undefined> =>
+      (await this.timed(async () => this.#expiries?.leftMs(kind, name)))[0];
+    const difference = (what: string, isMs: number, shouldMs: number): Error =>
+      new Error(`the server keeps ${what} for ${isMs} ms; the model says ${shouldMs} ms`);
+
+    for (const key of keys.filter((each) => this.#countersUntilMs.has(each))) {
+      const isMs = await leftMsOf("counter", key);
+      const { lock, counterLeftMs: leftMs = 0 } = await model.inspect(key);
+      if (isMs !== undefined && !this.#counterFits(isMs, { key, leftMs, isLocked: lock !== undefined }))
+        throw difference(`the counter of ${key}`, isMs, leftMs);
+    }
+    for (const [name, untilMs] of [...this.#jobsUntilMs].filter(([each]) => keys.includes(each))) {
+      const isMs = (await leftMsOf("job", name)) ?? 0;
+      const leftMs = untilMs - this.#asked.monotonicMs;
+      if (!this.#fits(isMs, leftMs, this.#surplusMs("job", leftMs)))
+        throw difference(`job ${name}`, isMs, leftMs);
+    }
+  }
+
+  #counterFits(isMs: number, { key, leftMs, isLocked }: WantedCounter): boolean {
+    const afterReleaseMs = isLocked ? 0 : (this.#longestLocksMs.get(key) ?? 0);
+    // Even in virtual time, a counter that is ahead of the clock has an expiry with a fraction.
+    return this.#fits(isMs, leftMs, 1 + afterReleaseMs + this.#surplusMs("counter", leftMs));
+  }
+
+  #surplusMs(kind: RecordKind, wantedMs: number): number {
+    return this.#expiries?.surplusMs?.(kind, wantedMs, this.#context.deployment) ?? 0;
+  }
+
+  #fits(isMs: number | undefined, shouldMs: number | undefined, surplusMs = 0): boolean {
+    if (isMs === undefined || shouldMs === undefined || shouldMs === Infinity) return isMs === shouldMs;
+    if (this.#isExact) return shouldMs - Math.min(1, surplusMs) <= isMs && isMs <= shouldMs + surplusMs;
+
+    // With a coarse clock, a store reports the least time that may be left, so `lateByMs` applies in both directions.
+    const { earlyByMs, lateByMs } = this.#context.capabilities;
+    const roundingMs =
+      ROUNDING_MS + (this.#expiries?.roundsRewritesMs ?? 0) * Math.max(0, ...this.#rewrites.values());
+    const minMs = shouldMs - this.#lastReplyMs - earlyByMs - lateByMs - roundingMs;
+    const maxMs = shouldMs + this.#slowestReplyMs + surplusMs + lateByMs + roundingMs;
+    return minMs <= isMs && isMs <= maxMs;
+  }
+}
