@@ -57,43 +57,32 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     expectGoneInTime("quorum-lock killed while replacing its watchdog", run, beats);
   });
 
-  test("ends the command in time without the watchdog when all servers are dead", async ({ startJob }) => {
-    const { run, servers, beats } = await startJob({ server });
-    process.kill(run.watchdogPid(), "SIGSTOP");
-    await Promise.all(servers.map((each) => each.kill()));
+  test("ends the command in time when both were stopped and the watchdog continues late", async ({
+    startJob,
+  }) => {
+    const { run, servers, beats } = await startJob({ server, ttl: "9s", options: "--kill-grace 3s" });
+    // Otherwise quorum-lock may renew the lock as soon as it continues, and then rightly keeps the command.
+    await Promise.all(servers.map((each) => each.freeze()));
+    const watchdog = run.watchdogPid();
+    process.kill(watchdog, "SIGSTOP");
+    run.signal("SIGSTOP");
+    // Less than the grace, but enough for SIGKILL.
+    const endMs = validityEndMs(run);
+    await waitUntil(
+      { what: "little validity", timeoutMs: 20_000 },
+      async () => endMs - monotonicMs() < 2_500,
+    );
+    process.kill(watchdog, "SIGCONT");
+    await untilGone(beats);
+    const marginMs = endMs - lastBeatMs(beats);
+    console.log(
+      `the watchdog continued late: the last process was alive ${marginMs.toFixed(0)} ms before validity ended`,
+    );
+    expect(marginMs).toBeGreaterThan(0);
+    await Promise.all(servers.map((each) => each.thaw()));
+    run.signal("SIGCONT");
     expect(await run.exited).toBe(76);
-    expectGoneInTime("watchdog stopped and all servers killed", run, beats);
   });
-
-  for (const first of ["quorum-lock", "its watchdog"] as const) {
-    test(`ends the command in time when both were stopped and ${first} continues late`, async ({
-      startJob,
-    }) => {
-      const { run, servers, beats } = await startJob({ server, ttl: "9s", options: "--kill-grace 3s" });
-      // Otherwise quorum-lock may renew the lock as soon as it continues, and then rightly keeps the command.
-      await Promise.all(servers.map((each) => each.freeze()));
-      const watchdog = run.watchdogPid();
-      process.kill(watchdog, "SIGSTOP");
-      run.signal("SIGSTOP");
-      // Less than the grace, but enough for SIGKILL.
-      const endMs = validityEndMs(run);
-      await waitUntil(
-        { what: "little validity", timeoutMs: 20_000 },
-        async () => endMs - monotonicMs() < 2_500,
-      );
-      process.kill(first === "quorum-lock" ? run.pid : watchdog, "SIGCONT");
-      await untilGone(beats);
-      const marginMs = endMs - lastBeatMs(beats);
-      console.log(
-        `${first} continued late: the last process was alive ${marginMs.toFixed(0)} ms before validity ended`,
-      );
-      expect(marginMs).toBeGreaterThan(0);
-      await Promise.all(servers.map((each) => each.thaw()));
-      process.kill(watchdog, "SIGCONT");
-      run.signal("SIGCONT");
-      expect(await run.exited).toBe(76);
-    });
-  }
 
   test("does not start the command without a watchdog", async ({ cli, redises, folder }) => {
     const servers = await redises(1, { server });

@@ -1,0 +1,3 @@
+import { itKeepsItsPromises } from "../properties.cases.ts";
+
+itKeepsItsPromises(5_000);
