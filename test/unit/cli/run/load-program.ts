@@ -33,7 +33,7 @@ const compiled = new Map<string, Function>();
 const shared = new Map<string, object>();
 
 /** `entry` is a path from the project root, without the extension. The result runs that module, and returns its exports. */
-export async function loadProgram<Exports>(entry: string): Promise<(around: Surroundings) => Exports> {
+export async function loadProgram(entry: string): Promise<(around: Surroundings) => object> {
   await prepare(entry);
 
   return ({ globals, modules }) => {
@@ -48,7 +48,7 @@ export async function loadProgram<Exports>(entry: string): Promise<(around: Surr
       compiled.get(name)?.(exports, require, ...GLOBALS.map((each) => globals[each]));
       return exports;
     };
-    return load(entry) as Exports;
+    return load(entry);
   };
 }
 

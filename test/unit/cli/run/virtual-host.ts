@@ -39,6 +39,8 @@ export class HostProcess extends EventEmitter {
     this.group = group;
     this.isForeign = isForeign;
     this.system = time.process();
+    // Each of its pipes listens for its exit.
+    this.setMaxListeners(0);
     this.#time = time;
   }
 

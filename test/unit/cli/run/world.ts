@@ -47,7 +47,7 @@ export interface History {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-const startRun = await loadProgram<{ readonly run: Run }>("src/cli/commands/run");
+const startRun = await loadProgram("src/cli/commands/run");
 const startWatchdog = await loadProgram("src/cli/run/watchdog-process");
 const RUN = COMMANDS.filter(({ name }) => name === "run")[0] as (typeof COMMANDS)[number];
 
@@ -143,7 +143,7 @@ class World {
         },
         "src/cli/output/terminal": { printError: (line: string) => this.#print(line) },
       },
-    });
+    }) as { readonly run: Run };
 
     const options = optionsOf(this.#scenario);
     this.#note(`quorum-lock run ${options}`);
