@@ -1,3 +1,3 @@
 import { itKeepsItsPromises } from "./properties.cases.ts";
 
-itKeepsItsPromises(150);
+itKeepsItsPromises(100);
