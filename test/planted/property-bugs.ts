@@ -1,1 +1,69 @@
-export const PROPERTY_BUGS = [];
+/** At least one bug for each property in `test/properties`. `nightly/property-rules.test.ts` expects that property to find it. */
+import type { Property } from "../properties/properties.ts";
+import type { Edit } from "./edit.ts";
+
+export interface PropertyBug extends Edit {
+  readonly violates: Property;
+  /** A file in `test/properties`, and for `each-request` the operation. */
+  readonly foundBy: readonly [file: string, operation?: string];
+}
+
+export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
+  "a quarantine ends early although a witness's lock couldn't be read": {
+    file: "src/locker/recovery/end-quarantine",
+    find: 'if (record.kind === "fault" || leftMs.size >= MAX_LOCKS) return undefined;',
+    put: 'if (record.kind === "fault") continue;',
+    violates: "a lock has one holder",
+    foundBy: ["each-request", "recovery from data loss"],
+  },
+  "a stopping leader releases the lock before its function returns": {
+    file: "src/recipes/leader",
+    find: "const [outcome] = await",
+    put: 'signal?.addEventListener("abort", () => void lease.release()); const [outcome] = await',
+    violates: "a lock has one holder",
+    foundBy: ["each-request", "a leader is asked to stop"],
+  },
+  "a raised counter is not written": {
+    file: "src/admin/repair",
+    find: "session.raiseCounter(key, token",
+    put: "session.raiseCounter(`${key} `, token",
+    violates: "tokens increase",
+    foundBy: ["each-request", "raiseToken"],
+  },
+  "the HTTP guard ignores the mark if keyOf names no key": {
+    file: "src/guard/http",
+    find: "if (expected !== undefined && expected !== read.key) {",
+    put: "if (expected === undefined) return pass(request, read); if (expected !== read.key) {",
+    violates: "no stale write is accepted",
+    foundBy: ["locks"],
+  },
+  "a quorum is one server more than a majority": {
+    file: "src/protocol/quorum",
+    find: "Math.floor(n / 2) + 1",
+    put: "Math.min(n, Math.floor(n / 2) + 2)",
+    violates: "a majority is enough to make progress",
+    foundBy: ["each-request", "acquire and release"],
+  },
+  "a release is only retried for the TTL of the acquire": {
+    file: "src/locker/vote/extend",
+    find: "footprint.longestTtlMs = Math.max(footprint.longestTtlMs, ttlMs);",
+    put: "",
+    violates: "a released lock is soon gone",
+    foundBy: ["each-request", "extend to a longer TTL"],
+  },
+  "a success is not written again during a drain": {
+    file: "src/jobs/run/run-tracker",
+    find: "this.#writeUntil(untilAt, core.closing,",
+    put: "this.#writeUntil(untilAt, core.draining,",
+    violates: "a run is not repeated",
+    foundBy: ["each-request", "a run that ends during a drain"],
+  },
+  "no warning about a job is emitted": {
+    file: "src/jobs/schedule/schedule",
+    find: "warnAboutJob(this.#core, this.name, { code, what, error });",
+    put: "",
+    violates: "a run is not skipped silently",
+    foundBy: ["jobs"],
+  },
+  "@LOSS@": 0,
+};

@@ -13,6 +13,7 @@ import { LATE_BUGS } from "./late-bugs.ts";
 import { MAINTENANCE_BUGS } from "./maintenance-bugs.ts";
 import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
 import { OVERLOAD_BUGS } from "./overload-bugs.ts";
+import { PROPERTY_BUGS } from "./property-bugs.ts";
 import { RESTART_BUGS } from "./restart-bugs.ts";
 import { RETENTION_BUGS } from "./retention-bugs.ts";
 import { RUN_BUGS } from "./run-bugs.ts";
@@ -40,10 +41,12 @@ export const ALL_BUGS: readonly PlantedBug[] = [
     name,
     edits,
   })),
-  ...Object.entries({ ...OVERLOAD_BUGS, ...CONDITION_BUGS, ...RUN_BUGS }).map(([name, edit]) => ({
-    name,
-    edits: [edit],
-  })),
+  ...Object.entries({ ...OVERLOAD_BUGS, ...CONDITION_BUGS, ...RUN_BUGS, ...PROPERTY_BUGS }).map(
+    ([name, edit]) => ({
+      name,
+      edits: [edit],
+    }),
+  ),
   ...RETENTION_BUGS.map(({ rule, edit }) => ({ name: rule, edits: [edit] })),
   ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },

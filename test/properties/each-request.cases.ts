@@ -58,7 +58,7 @@ export const OPERATIONS = {
   "a nested call": { steps: [{ call: "withLock", keys: a.keys, workMs: 100, twist: "reenters" }] },
   semaphore: { steps: [{ call: "withPermit", workMs: 100 }] },
   "read lock": { steps: [{ call: "withRead", workMs: 100 }] },
-  leader: { steps: [{ call: "runAsLeader", workMs: 100 }] },
+  "a leader is asked to stop": { steps: [{ call: "runAsLeader", waitMs: 300, workMs: 1_000 }] },
   raiseToken: { steps: [raise, { call: "acquire", keys: a.keys, afterMs: 200 }] },
   forceRelease: {
     steps: [
@@ -187,7 +187,6 @@ export function itSurvivesEachFailedRequest(
 async function check(scenario: Scenario): ReturnType<typeof play> {
   const history = await play(scenario);
   const [violation] = violationsOf(history);
-  if (violation !== undefined)
-    throw new Error(report(history, `Not true: ${violation.property}. ${violation.what}`));
+  if (violation !== undefined) throw new Error(report(history, violation.property, violation.what));
   return history;
 }

@@ -28,6 +28,8 @@ export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: num
     if (counterexample === null) throw errorInstance;
 
     const history = await play(counterexample[0]);
-    throw new Error(report(history, PROPERTIES[property](history)[0] ?? "the failure didn't repeat"));
+    throw new Error(
+      report(history, property, PROPERTIES[property](history)[0] ?? "the failure didn't repeat"),
+    );
   });
 }

@@ -1,4 +1,4 @@
-/** Clients that share something: holders of permits, one leader, or readers and writers. */
+/** Clients that share something: holders of permits, or readers and writers. */
 import { QuorumLockError, type Locker, type Semaphore } from "../../src/index.js";
 import type { Surroundings } from "./client.js";
 import type { HoldRecord, WaitRecord } from "./history.js";
@@ -8,7 +8,6 @@ import type { SimProcess } from "./process.js";
 /** The kind of lock that all clients of a world use. */
 export type Sharing =
   | { readonly kind: "semaphore"; readonly permits: number }
-  | { readonly kind: "leader" }
   | { readonly kind: "read/write" };
 
 const NAME = "shared";
@@ -16,7 +15,6 @@ const SLOTS = 16;
 
 /** All locks that the clients take, so that the end of a world can check them for leaks. */
 export function keysOf(sharing: Sharing): readonly string[] {
-  if (sharing.kind === "leader") return [NAME];
   const [unit, count] = sharing.kind === "semaphore" ? ["permit", sharing.permits] : ["slot", SLOTS];
   return [...Array.from({ length: count }, (_, i) => `${NAME}#${unit}-${i + 1}`), `${NAME}#${unit}-gate`];
 }
@@ -40,7 +38,7 @@ const WRITES = 0.2;
 const TRIES_ONLY = 0.2;
 const ABORTS = 0.2;
 
-/** Takes a permit, leads, reads or writes again and again, until the world is over. */
+/** Takes a permit, reads or writes again and again, until the world is over. */
 export function createSharer(surroundings: Surroundings, place: Place): () => Promise<void> {
   const { kernel, profile, holds, waits, isOver } = surroundings;
   const { process, dice, sharing } = place;
@@ -75,15 +73,14 @@ export function createSharer(surroundings: Surroundings, place: Place): () => Pr
 
   async function share(wait: WaitRecord, locker: Locker): Promise<void> {
     const stop = new AbortController();
-    const stopsAfterMs = sharing.kind === "leader" ? dice.between(20, 400) : dice.between(0, 100);
-    const isStopped = sharing.kind === "leader" || dice.chance(ABORTS);
+    const stopsAfterMs = dice.between(0, 100);
+    const isStopped = dice.chance(ABORTS);
     const timer = isStopped ? process.system.startTimer("work", stopsAfterMs, () => stop.abort()) : undefined;
     const waitMs = dice.whole(...(profile.waitMs ?? [0, 300]));
     const options = { waitMs, signal: stop.signal };
     const job = (lease: Held): Promise<void> => hold(wait, lease);
     try {
-      if (sharing.kind === "leader") await locker.runAsLeader(NAME, { signal: stop.signal }, job);
-      else if (sharing.kind === "semaphore") await permit(locker, wait, options);
+      if (sharing.kind === "semaphore") await permit(locker, wait, options);
       else if (wait.writes) await locker.readWriteLock(NAME).withWrite(options, job);
       else await locker.readWriteLock(NAME).withRead(options, job);
     } catch (error) {

@@ -20,7 +20,7 @@ export const ONCE_JOB = "invoices";
 export const SCHEDULED_JOB = "report";
 /** Every `runOnce` is for the run that was due just before the first step. */
 const ONCE_AT_MS = BEGIN_MS - 1_000;
-/** A candidate campaigns for this long. */
+/** After this long, or after its `waitMs`, a candidate or a leader is asked to stop. */
 const CAMPAIGN_MS = 40_000;
 /** A holder reads `remainingMs` this often. */
 const GLANCE_MS = 400;
@@ -94,7 +94,7 @@ export class RunningCall {
       case "runAsLeader":
         return locker.runAsLeader(
           "a",
-          { ttlMs: step.ttlMs, signal: this.#abortsAfter(CAMPAIGN_MS) },
+          { ttlMs: step.ttlMs, signal: this.#abortsAfter(step.waitMs ?? CAMPAIGN_MS) },
           async (lease) => {
             await this.#job(lease, step.workMs);
             await lease.release();

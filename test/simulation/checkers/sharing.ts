@@ -1,5 +1,5 @@
 /**
- * There are never more holders than permits, never two leaders, and a writer is always alone. Without faults, no
+ * There are never more holders than permits, and a writer is always alone. Without faults, no
  * client waits long while there is room.
  */
 import { isValidAt, type History, type HoldRecord, type Violation } from "../history.js";

@@ -5,16 +5,24 @@ import type { Edit } from "../../planted/edit.ts";
 /** As the JSON reporter of Vitest writes it. */
 interface Report {
   readonly testResults: readonly {
-    readonly assertionResults: readonly { readonly title: string; readonly status: string }[];
+    readonly assertionResults: readonly {
+      readonly title: string;
+      readonly status: string;
+      readonly failureMessages: readonly string[];
+    }[];
   }[];
 }
 
 /** The titles of the tests that failed. An edit that does not fit fails a whole file, and so none of its tests. */
-export async function failedWith(
+export async function failedWith(...args: Parameters<typeof failuresWith>): Promise<readonly string[]> {
+  return (await failuresWith(...args)).map(({ title }) => title);
+}
+
+export async function failuresWith(
   edits: readonly Edit[],
   only: readonly string[],
   variables: Readonly<Record<string, string>> = {},
-): Promise<readonly string[]> {
+): Promise<readonly { readonly title: string; readonly message: string }[]> {
   const projects = ["--project", "*:cpu", "--project", "*:servers"];
   const args = ["node_modules/vitest/vitest.mjs", "run", ...projects, "--reporter", "json", ...only];
   const env = { ...process.env, ...variables, QUORUM_LOCK_PLANTED: JSON.stringify(edits) };
@@ -23,5 +31,7 @@ export async function failedWith(
   });
   const { testResults } = JSON.parse(said.slice(said.indexOf('{"numTotal'))) as Report;
   const results = testResults.flatMap(({ assertionResults }) => assertionResults);
-  return results.filter(({ status }) => status === "failed").map(({ title }) => title);
+  return results
+    .filter(({ status }) => status === "failed")
+    .map(({ title, failureMessages }) => ({ title, message: failureMessages.join() }));
 }

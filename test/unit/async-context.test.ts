@@ -1,11 +1,11 @@
 /** Whose async context logs, events and abort listeners run in. Virtual timers carry no context, so these tests use real ones. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, it } from "vitest";
-import { memory } from "../../../src/backends/memory.js";
-import { createLocker, type Lease, type Locker, type Logger } from "../../../src/index.js";
-import { observeLocker } from "../../../src/locker/report/events.js";
-import { faulty } from "../../../src/testing/index.js";
-import { eventually } from "../../tools/kit.ts";
+import { memory } from "../../src/backends/memory.js";
+import { createLocker, type Lease, type Locker, type Logger } from "../../src/index.js";
+import { observeLocker } from "../../src/locker/report/events.js";
+import { faulty } from "../../src/testing/index.js";
+import { eventually } from "../tools/kit.ts";
 
 type Job = (lease: Pick<Lease, "signal">) => Promise<unknown>;
 

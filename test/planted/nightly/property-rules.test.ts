@@ -1,0 +1,19 @@
+/** Plants each bug, and expects a test of `npm test` to report the property that it violates. */
+import { expect, test } from "vitest";
+import { PROPERTIES } from "../../properties/properties.ts";
+import { RANDOM_SEEDS } from "../../tools/fast-check.ts";
+import { failuresWith } from "../../tools/vitest/run-planted.ts";
+import { PROPERTY_BUGS } from "../property-bugs.ts";
+
+test.each(Object.entries(PROPERTY_BUGS))("a property fails if %s", async (_, bug) => {
+  const [file, name = bug.violates] = bug.foundBy;
+  const only = [`test/properties/${file}.test.ts`, "-t", `^${name}$`];
+  // The scenarios of `npm test`, even at night.
+  const failures = await failuresWith([bug], only, { [RANDOM_SEEDS]: "0" });
+  expect(failures.map(({ message }) => message).join()).toContain(`Not true: ${bug.violates}.`);
+});
+
+test("each property has a bug", () => {
+  const violated = new Set(Object.values(PROPERTY_BUGS).map(({ violates }) => violates));
+  expect(violated).toEqual(new Set(Object.keys(PROPERTIES)));
+});
