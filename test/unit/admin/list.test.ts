@@ -32,6 +32,30 @@ describe("list", () => {
     expect(summarize(await stage.wait(all(locker.admin.list())))).toHaveLength(4);
   });
 
+  it("leaves out a lock that is released while it lists", async () => {
+    const { stage, locker, links } = await startedStage();
+    await stage.wait(locker.acquire("stays", { ttlMs: 60_000 }));
+    await stage.wait(locker.acquire("goes", { ttlMs: 60_000 }));
+    for (const link of links) link.setDelay({ toMs: [0, 0], backMs: [10, 10] });
+    const listing = locker.admin.list();
+    const reports = all(listing);
+    while (links[0]?.calls.list === 0) await stage.time.advance(1);
+    await stage.time.advance(1);
+    for (const i of links.keys()) await stage.session(i).forceRelease("goes");
+    expect(summarize(await stage.wait(reports))).toEqual(["stays held"]);
+  });
+
+  it("doesn't count a backend that fails before it can show that it has lost no data meanwhile", async () => {
+    const { stage, locker, links } = await startedStage();
+    await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+    const listing = locker.admin.list();
+    const reports = listing[Symbol.asyncIterator]();
+    await stage.wait(reports.next());
+    for (const link of links.slice(1)) link.kill();
+    await stage.wait(reports.next());
+    expect(listing.coverage.complete).toBe(false);
+  });
+
   it("finds more keys than fit on a page, and stops at the limit and says so", async () => {
     const { stage, locker } = await startedStage();
     const keys = Array.from({ length: 1_203 }, (_, i) => `k${i}`);

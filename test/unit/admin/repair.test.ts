@@ -216,3 +216,15 @@ describe("checkHealth", () => {
     expect(await stage.session(2).status()).toMatchObject({ kind: "in-service" });
   });
 });
+
+describe("checkHealth", () => {
+  it.each([false, true])(
+    "repairs a member that has lost its data only with startsRecovery: %s",
+    async (startsRecovery) => {
+      const { stage } = await startedStage();
+      stage.memoryBackends[0]?.restart("lost");
+      await stage.wait(stage.client().locker.admin.checkHealth({ startsRecovery }));
+      expect((await stage.session(0).status()).identity.membership !== undefined).toBe(startsRecovery);
+    },
+  );
+});

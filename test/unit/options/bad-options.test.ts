@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { consul } from "../../../src/backends/consul.js";
 import { redis } from "../../../src/backends/redis.js";
-import { createLocker, type Backend, type InvalidOptionError } from "../../../src/index.js";
+import { createLocker, type Backend, type InvalidOptionError, type Locker } from "../../../src/index.js";
 import { DEFAULTS, LIMITS } from "../../../src/options/limits.js";
 import { resolveOptions } from "../../../src/options/locker.js";
 import { createStage, startedStage } from "../locker/stage.js";
@@ -38,6 +38,10 @@ const BAD: readonly (readonly [option: string, value: unknown])[] = [
   ),
   ["backends[1]", [memory(), "redis://a", memory()]],
   ["backends[0]", [undefined]],
+  [
+    "backends[1]",
+    [memory(), { ...memory(), capabilities: { ...memory().capabilities, decidesAlone: true } }],
+  ],
 ];
 
 describe("createLocker rejects, naming the option, the rule and the value,", () => {
@@ -175,6 +179,20 @@ describe("acquire, tryAcquire and withLock reject", () => {
       "job must be",
     );
   });
+});
+
+it.each<[string, string, (locker: Locker) => Promise<unknown>]>([
+  ["runOnce", "job", (locker) => locker.runOnce("key", { everyMs: 60_000 }, undefined as never)],
+  ["schedule", "job", (locker) => locker.schedule("key", { cron: "0 * * * *" }, undefined as never)],
+  ["withLock", "withLock", (locker) => locker.withLock("key", (() => 1) as never, { ttlMs: 5_000 } as never)],
+  ["bootstrap", "skipUnreachable", ({ admin }) => admin.bootstrap({ skipUnreachable: "no" as never })],
+  ["requestRun", "signal", ({ admin }) => admin.requestRun("key", { signal: {} as never })],
+  ["requestRun", "onStart", ({ admin }) => admin.requestRun("key", { onStart: 1 as never })],
+])("%s rejects a wrong argument as %s, before any request", async (_, option, call) => {
+  const stage = createStage();
+  const { locker, links } = stage.client();
+  expect(await stage.error(call(locker))).toMatchObject({ code: "INVALID_OPTION", option });
+  expect(links[0]?.calls).toMatchObject({ acquire: 0, read: 0, readJob: 0 });
 });
 
 it("a lock lasts longer by default where it has to outlive the election of a Consul cluster", () => {

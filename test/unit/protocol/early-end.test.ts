@@ -44,4 +44,5 @@ it("prolongs a copy to outlast every witness's, but not the quarantine", () => {
     short: 600 + GRAIN_MS,
     long: 9_000,
   });
+  expect(locksToProlong({ own: undefined, others }, EXACT).size).toBe(0);
 });

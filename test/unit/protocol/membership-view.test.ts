@@ -198,3 +198,21 @@ it.each<readonly [string, Partial<View>]>([
   expect(brokenInvariantOf(view, view, false)).toBeUndefined();
   expect(brokenInvariantOf(view, { ...view, ...change }, false)).toBe(invariant);
 });
+
+describe("a view is checked for the invariant that", () => {
+  const sound = after("abc", ["a", ABC], ["b", ABC]);
+
+  it.each<readonly [string, Partial<View>]>([
+    ["a pinned client has a membership", { membership: undefined, isPinned: true }],
+    ["a client follows the newest membership that it has seen", { membership: { ...ABC, version: 4 } }],
+  ])("%s", (invariant, change) => {
+    expect(brokenInvariantOf(after("abc"), sound, false)).toBeUndefined();
+    expect(brokenInvariantOf(after("abc"), { ...sound, ...change }, false)).toBe(invariant);
+  });
+});
+
+it("two endpoints that nothing tells apart violate an invariant if both store the same member id", () => {
+  const view = after("abc", ["a", ABC]);
+  const doubled = { ...view, endpoints: view.endpoints.with(1, endpointAt(view, 0)) };
+  expect(brokenInvariantOf(view, doubled, false)).toBe("no two servers vote as the same member");
+});

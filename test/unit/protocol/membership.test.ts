@@ -39,6 +39,7 @@ describe("the stored membership", () => {
     const installed = (...texts: Parameters<typeof afterInstall>): unknown =>
       afterInstall(...texts).membership;
     expect(installed(undefined, text(MEMBERSHIP))).toBe(text(MEMBERSHIP));
+    expect(installed(text(MEMBERSHIP), "not a membership")).toBe(text(MEMBERSHIP));
     expect(installed(text(MEMBERSHIP), text(later))).toBe(text(later));
     expect(installed(text(later), text(MEMBERSHIP))).toBe(text(later));
     expect(installed(text(MEMBERSHIP), text({ ...later, deploymentId: "m" }))).toBe(text(MEMBERSHIP));
@@ -73,6 +74,7 @@ it.each([
   ["two members with one id", { ids: ["a", "a", "b"] }],
   ["a minority as its quorum", { quorum: 1 }],
   ["a quorum that is out of reach", { quorum: 4 }],
+  ["version 0", { version: 0 }],
 ])("a membership with %s is never stored", (_, flaw) => {
   expect(() => formatMembership({ ...MEMBERSHIP, ...flaw, self: "a" })).toThrow(InvariantError);
 });
@@ -105,4 +107,7 @@ it("enough other servers hold each lease that one has lost, including leases fro
   };
   expect(witnessesNeeded(grown, "a")).toBe(3);
   expect(witnessesNeeded(grown, "d")).toBe(2);
+  // A lease from before may be on A and on the removed D alone, so no member is sure to have it.
+  const replaced = { ...MEMBERSHIP, previous: [{ ids: ["a", "b", "d"], quorum: 2 }] };
+  expect(witnessesNeeded(replaced, "a")).toBe(Infinity);
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import {
   clampProposal,
+  grantedAtMs,
   higherFence,
   MAX_FENCE,
   mintFence,
@@ -62,4 +63,12 @@ describe("the higher fence", () => {
     expect(higherFence(2n, 1n)).toBe(2n);
     expect(higherFence(2n ** 60n, 2n ** 60n + 1n)).toBe(2n ** 60n + 1n);
   });
+});
+
+it.each([
+  [-5, 995],
+  [60_000, 1_000],
+  [60_001, undefined],
+])("at 1000 ms, a token that is %i ms ahead of the clock was granted at %s", (aheadMs, expectedMs) => {
+  expect(grantedAtMs(BigInt(1_000 + aheadMs) * 1000n, 1_000)).toBe(expectedMs);
 });

@@ -38,6 +38,21 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 describe("a leader", () => {
+  it("sees an abort that came just as it won", async () => {
+    const { stage, locker } = await startedStage();
+    const stop = new AbortController();
+    locker.on("acquired", () => stop.abort());
+    const seen: boolean[] = [];
+    await stage.wait(
+      locker.runAsLeader(
+        "scheduler",
+        { signal: stop.signal },
+        ({ signal }) => void seen.push(signal.aborted),
+      ),
+    );
+    expect(seen).not.toContain(false);
+  });
+
   it("hands over to the next waiter when it is asked to stop, with a larger token", async () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 30), await candidate(stage)];

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { BackendError } from "../../../src/errors/errors.js";
-import { RENEWALS } from "../../../src/store/caller.js";
+import { RENEWALS, unsentFault } from "../../../src/store/caller.js";
 import { createLane, createTurns, createWriteLane } from "../../../src/store/lane.js";
 
 /** A lane whose earlier replies have taken this long. */
@@ -116,4 +116,45 @@ test("a key whose write hangs takes one turn, and its other writes report a conf
   timeOut(new BackendError("BACKEND_TIMEOUT", { backend: "test", detail: "no response" }));
   expect(await Promise.all(writes)).toEqual(["timed out", ...Array<string>(7).fill("conflict")]);
   expect(sent).toEqual(["stuck", "free"]);
+});
+
+/** Sends A and B as one batch. `send` answers that batch, and each later request succeeds. */
+async function batchOfTwo(send: (callerOfA: { giveUp(): void }) => readonly (string | BackendError)[]) {
+  const sent: string[] = [];
+  let hasGivenUp = false;
+  const lane = createLane<string, string>({
+    backend: "test",
+    max: 8,
+    monotonicMs: () => 0,
+    onlyReads: true,
+    one: async (op) => (sent.push(op), op),
+    many: async (ops) => (sent.push(ops.join("")), send({ giveUp: () => void (hasGivenUp = true) })),
+  });
+  const results = [lane.add("a", { hasGivenUp: () => hasGivenUp }), lane.add("b")].map((result) =>
+    result.catch((error: Error) => (error instanceof BackendError ? error.code : error.name)),
+  );
+  return { results: await Promise.all(results), sent };
+}
+
+test("an operation of a batch can fail alone", async () => {
+  const refusal = new BackendError("BACKEND_REFUSED", { backend: "test", detail: "no" });
+  expect(await batchOfTwo(() => [refusal, "b"])).toEqual({ results: ["BACKEND_REFUSED", "b"], sent: ["ab"] });
+});
+
+test("a batch that was held back because one caller gave up is sent without that caller's operation", async () => {
+  const outcome = await batchOfTwo((caller) => {
+    caller.giveUp();
+    throw unsentFault("test");
+  });
+  expect(outcome).toEqual({ results: ["BACKEND_NOT_SENT", "b"], sent: ["ab", "b"] });
+});
+
+test.for([
+  [unsentFault("test"), "BACKEND_NOT_SENT"],
+  [new TypeError("a bug in the adapter"), "TypeError"],
+] as const)("a batch that fails with %s is not repeated", async ([error, result]) => {
+  const outcome = await batchOfTwo(() => {
+    throw error;
+  });
+  expect(outcome).toEqual({ results: [result, result], sent: ["ab"] });
 });

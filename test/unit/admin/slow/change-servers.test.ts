@@ -410,6 +410,45 @@ describe("changeServers()", () => {
     expect((await stage.wait(left.admin.planServerChange())).steps).toEqual([]);
   });
 
+  it("copies the jobs again if a new server fails briefly", async () => {
+    const { stage, old } = await oneInUse(2);
+    await stage.wait(
+      old.locker.runOnce("report", { everyMs: 1_000 }, () => undefined).catch(() => undefined),
+    );
+    await stage.wait(old.locker.admin.pauseJob("report"));
+
+    const [, joining] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend];
+    const { open } = joining;
+    let failures = 0;
+    const reset = new BackendError("BACKEND_DISCONNECTED", { backend: joining.name, detail: "reset" });
+    const openFlaky: MemoryBackend["open"] = (deployment) => {
+      const store = open(deployment);
+      return {
+        ...store,
+        swapJob: (...args) => (++failures <= 4 ? Promise.reject(reset) : store.swapJob(...args)),
+      };
+    };
+    Object.assign(joining, { open: openFlaky });
+
+    const states: string[] = [];
+    await change(stage, stage.client(QUICK), {
+      without: ["b1"],
+      onProgress: ({ state }) => states.push(state),
+    });
+    expect(states).not.toContain("uncopied");
+    const { admin } = stage.client({ ...QUICK, of: [1] }).locker;
+    expect(await stage.wait(admin.job("report"))).toMatchObject({ pausedAt: expect.any(Date) });
+  });
+
+  it("gives up if a member stays silent", async () => {
+    const stage = createStage({ n: 3 });
+    const client = await startedClient(stage, QUICK);
+    client.links[1]?.kill();
+    const error = await stage.error(client.locker.admin.changeServers({ without: ["b3"] }));
+    expect(error).toMatchObject({ backend: "b2" });
+    expect(await memberships(stage)).toEqual(["012", "012", "012"]);
+  });
+
   it("refuses an unknown name, all servers at once, and new servers", async () => {
     const stage = createStage({ n: 3 });
     const { locker } = stage.client(QUICK);
@@ -509,6 +548,35 @@ describe("an interrupted change", () => {
 });
 
 describe("a command that slept while another one ran", () => {
+  it("is refused even if it had already read the servers for its step", async () => {
+    const { stage } = await oneInUse(3);
+    const [first] = stage.memoryBackends as readonly [MemoryBackend];
+    const { open } = first;
+    const laterCommand = openSession(first, { ...ANY_DEPLOYMENT, ...QUICK });
+    let isOvertaken = false;
+    const openOvertaken: MemoryBackend["open"] = (deployment) => {
+      const store = open(deployment);
+      return {
+        ...store,
+        async swapMetadata(text, ...rest) {
+          if (!isOvertaken && parseMetadata(text)?.pending !== undefined) {
+            isOvertaken = true;
+            const { identity } = await laterCommand.status();
+            const expected = { ...identity, membership: identity.membership, pending: undefined };
+            const next = { membership: identity.membership, pending: undefined };
+            await laterCommand.updateMembership({ ballot: 2n ** 52n, expected, next });
+          }
+          return store.swapMetadata(text, ...rest);
+        },
+      };
+    };
+    Object.assign(first, { open: openOvertaken });
+
+    const error = await stage.error(stage.client(QUICK).locker.admin.changeServers());
+    expect(error.message).toContain("another change-servers command has taken over");
+    expect((await memberships(stage))[0]).toBe("0");
+  });
+
   it("is refused by the servers, and leaves one holder", async () => {
     const { stage } = await oneInUse(5);
     const sleeper = stage.client({ ...QUICK, of: [0, 3, 4] });

@@ -47,6 +47,17 @@ it("a failure during the checks doesn't prolong them, but a later one starts the
   expect(await checksFirst()).toBe(true);
 });
 
+it("a row that the check can't see fails at once after one more wait, until the checks end", async () => {
+  const { rows, advance, checksFirst } = setUp();
+  const cause = Object.assign(new Error("Lock wait timeout exceeded"), { sqlState: "HY000", errno: 1205 });
+  const error = new BackendError("BACKEND_REFUSED", { backend: "db", detail: "locked" }, cause);
+  const write = vi.fn(() => Promise.reject(error));
+  for (let i = 0; i < 3; i++) await expect(rows.change(undefined, KEYS, write)).rejects.toBe(error);
+  expect(write).toHaveBeenCalledTimes(2);
+  advance(CHECK_FOR_MS);
+  expect(await checksFirst()).toBe(false);
+});
+
 it("other failures start no checks", async () => {
   const { failWith, checksFirst } = setUp();
   await failWith("BACKEND_DISCONNECTED");

@@ -1,7 +1,10 @@
 import { expect, it } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
+import { BackendError, type Backend } from "../../../../src/index.js";
+import type { Store } from "../../../../src/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
+import { changed } from "../../../tools/vitest/changed.js";
 
 it("a job that was forgotten while a server was down does not come back with the server", async () => {
   const stores = [memory(), memory(), memory()];
@@ -42,4 +45,30 @@ it("jobs are not shown as none when one of two servers is down", async () => {
   backends[0]?.kill();
   await expect(locker.admin.jobs()).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
   await locker.close();
+});
+
+/** A locker with one job on three servers. From then on, two of them refuse `operation`. */
+async function refusing(operation: "listJobs" | "swapJob") {
+  const stores = [memory(), memory(), memory()];
+  await using writer = createLocker({ backends: stores });
+  await writer.runOnce("report", { everyMs: 60_000 }, () => undefined);
+
+  const backends = stores.map((store, i): Backend => {
+    const error = new BackendError("BACKEND_NO_PERMISSION", { backend: store.name, detail: "denied" });
+    const changes: Partial<Store<unknown>> = i === 0 ? {} : { [operation]: () => Promise.reject(error) };
+    return changed<Backend>(store, { open: (deployment) => changed(store.open(deployment), changes) });
+  });
+  return createLocker({ backends });
+}
+
+it("a listing that may miss jobs yields those that it has found, and then rejects", async () => {
+  await using locker = await refusing("listJobs");
+  const jobs = locker.admin.iterateJobs()[Symbol.asyncIterator]();
+  expect((await jobs.next()).value).toMatchObject({ name: "report" });
+  await expect(jobs.next()).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
+});
+
+it("a pause that only a minority has stored rejects", async () => {
+  await using locker = await refusing("swapJob");
+  await expect(locker.admin.pauseJob("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });

@@ -48,9 +48,12 @@ const run: fc.Arbitrary<RunEntry> = fc.record(
   plain,
 );
 
+const retries = fc.record({ maxAttempts: fc.integer({ min: 2, max: 5 }), windowMs: optional(small) }, plain);
+const claim = fc.record({ scheduledMs: small, revision: small, retries: optional(retries) }, plain);
+
 const record: fc.Arbitrary<JobRecord> = fc
   .record({
-    claim: optional(fc.record({ scheduledMs: small, revision: small }, plain)),
+    claim: optional(claim),
     schedule: optional(
       fc.record(
         {
@@ -129,6 +132,15 @@ describe("merging job records", () => {
       }),
       { numRuns: 1_000 },
     );
+  });
+
+  it("keeps the claim with fewer retries if two are otherwise the same", () => {
+    const claimOf = (maxAttempts: number): JobRecord => ({
+      ...NO_JOB,
+      claim: { scheduledMs: 1, revision: 1, retries: { maxAttempts, windowMs: undefined } },
+    });
+    expect(mergeJobs(claimOf(2), claimOf(3))).toEqual(claimOf(2));
+    expect(mergeJobs(claimOf(3), claimOf(2))).toEqual(claimOf(2));
   });
 
   it("lets a late host complete its own attempt, but not hide a newer one", () => {
@@ -277,6 +289,22 @@ describe("the text of a job record", () => {
     expect(parseStoredJob(textOf({ ...NO_JOB, ...kept }))).toMatchObject({ job: { record: kept } });
   });
 
+  it("is corrupt if a flag is anything but true or false", () => {
+    const flags = { isForced: false, isTaken: false, isCancelled: false };
+    const request = {
+      ...flags,
+      requestedMs: 1,
+      deadlineMs: 2,
+      repeat: undefined,
+      label: "alice",
+      revision: 1,
+    };
+    expect(parseStoredJob(textOf({ ...NO_JOB, request }).replace("false", '"false"'))).toMatchObject({
+      kind: "corrupt",
+      problem: expect.stringContaining("is not true or false"),
+    });
+  });
+
   it("never makes the parser throw, whatever replaces one of its values", () => {
     const text = textOf(withRun({ ...NO_JOB, claim: { scheduledMs: 1, revision: 1 } }, RUNNING));
     const values = [...text.matchAll(/(?<=":)("[^"]*"|\d+)/g)];
@@ -294,6 +322,7 @@ describe("the text of a job record", () => {
     ["null", "it is not an object"],
     ['{"format":1.5}', "its field format is not an integer"],
     ['{"format":1,"server":{},"runs":{}}', "its field runs is not a list"],
+    ['{"format":1,"server":{},"runs":[1]}', "its field runs[0] is not an object"],
     ['{"format":1,"server":{},"runs":[],"inbox":[1,"x"]}', "its field inbox is not a short list of integers"],
     ['{"format":1,"server":{},"runs":[{"attempt":"x"}]}', "its field runs[0].attempt is not an integer"],
   ])("%j is corrupt because %s", (text, problem) => {

@@ -1,6 +1,13 @@
 import { describe, expect, it } from "vitest";
+import { withdrawalOf } from "../../../../src/jobs/rules/claim.js";
 import type { JobCopy } from "../../../../src/jobs/rules/job-copy.js";
-import { NO_JOB, withRun, type JobRecord, type Outcome } from "../../../../src/jobs/rules/job-record.js";
+import {
+  NO_JOB,
+  withRun,
+  type JobRecord,
+  type Outcome,
+  type RunEntry,
+} from "../../../../src/jobs/rules/job-record.js";
 import {
   agreedClaimAgeMs,
   lastRunAnswer,
@@ -14,6 +21,15 @@ import {
 const HOUR = 3_600_000;
 const clocks = { wallMs: 100 * HOUR, timeOfDayMs: 100 * HOUR, clockSkewMs: 1_000 };
 const ONCE = 1;
+
+const REQUEST = {
+  requestedMs: 99 * HOUR,
+  deadlineMs: 101 * HOUR,
+  repeat: undefined,
+  isForced: false,
+  isCancelled: false,
+  label: "alice",
+};
 
 type Answers = readonly (LastRunAnswer | "fault" | undefined)[];
 
@@ -80,6 +96,17 @@ describe("one server's answer", () => {
     expect(answerOf(period, copyOf(claimed(claimedMs), HOUR, ageMs))).toBe(answer);
   });
 
+  it.each([
+    [4, false, "due"],
+    [5, false, "due"],
+    [5, true, "done"],
+    [6, false, "done"],
+  ])("for request 5 goes by the latest request, %i (taken: %s), and is %s", (revision, isTaken, answer) => {
+    const record = { ...NO_JOB, request: { ...REQUEST, revision, isTaken } };
+    const requested: RunIdentity = { kind: "requested", atMs: 99 * HOUR, revision: 5 };
+    expect(answerOf(requested, copyOf(record, 50 * HOUR))).toBe(answer);
+  });
+
   it("for a period is unknown if the server lost data within the period", () => {
     expect(answerOf(period, copyOf(NO_JOB, HOUR - 1))).toBe("unknown");
   });
@@ -126,6 +153,33 @@ describe("a run that was claimed", () => {
   it("does not start again after an earlier attempt has succeeded late", () => {
     const record = after(after(withRetries, "retrying", 2), "succeeded", 1);
     expect(mayStartAgain(record, HOUR, RETRIES)).toBe(false);
+  });
+
+  it.each<[Outcome | "retrying", Outcome, boolean]>([
+    ["skipped", "skipped", true],
+    ["skipped", "failed", false],
+    ["retrying", "failed", true],
+    ["retrying", "succeeded", false],
+  ])("and is %s may start again after an operator's repeat that has %s: %s", (state, outcome, mayStart) => {
+    const record = after(withRetries, state, 1);
+    const [run] = record.runs as [RunEntry];
+    const repeat = {
+      ...run,
+      scheduledMs: undefined,
+      forMs: HOUR,
+      startedMs: 2 * HOUR,
+      token: 9,
+      revision: 9,
+    };
+    expect(mayStartAgain(withRun(record, { ...repeat, outcome }), HOUR, RETRIES)).toBe(mayStart);
+  });
+
+  it("and is retried, but then withdrawn, counts an attempt that was still running as interrupted", () => {
+    const [earlier] = after(withRetries, "running", 1).runs as [RunEntry];
+    expect(withdrawalOf({ ...earlier, attempt: 2 }, earlier, "paused")).toMatchObject({
+      outcome: "interrupted",
+      isWithdrawn: true,
+    });
   });
 
   it("has the median age, so that one clock that has jumped does not spread its error", () => {

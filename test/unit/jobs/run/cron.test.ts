@@ -69,3 +69,10 @@ it.each(["0 * * * MON-FRI", "0 * * JAN-NOV *"])(
     expect(hourly.isEquivalent({ cron, timeZone: "UTC" }, tuesdayMs)).toBe(false);
   },
 );
+
+it.each([`${"0,".repeat(200)}0 * * * *`, "0 3 * * MÖN", '0 3 * * "1"'])(
+  "rejects an expression that a job's record has no room for: %#",
+  async (cron) => {
+    await expect(parseCron({ cron, timeZone: "UTC" })).rejects.toThrow(/ASCII characters/);
+  },
+);

@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 import { BackendError, createLocker, type RunOnceOptions, type RunOutcome } from "../../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../../locker/stage.ts";
 import { Replica } from "../../../../src/jobs/records/replica.js";
+import { parseCron } from "../../../../src/jobs/run/cron.js";
 import type { Backend } from "../../../../src/store/backend.js";
 
 const DAY = 86_400_000;
@@ -581,4 +582,15 @@ it("the bootstrap of new backends doesn't count towards the wait of runOnce", as
   expect(await time.until(running, { limitMs: HOUR })).toEqual({ ran: true, result: "done" });
   expect(lockedAtMs).toHaveLength(2);
   expect(lockedAtMs[0]).toBeGreaterThan(waitMs);
+});
+
+it("warns of the scheduled times for which no external scheduler called", async () => {
+  // Loading croner takes real time.
+  await parseCron({ cron: "* * * * *", timeZone: "UTC" });
+  const { stage, locker, events } = await startedStage();
+  for (const minutes of [1, 3]) {
+    await stage.time.advance(minutes * 60_000);
+    await stage.wait(locker.runOnce("report", { cron: "* * * * *" }, () => undefined));
+  }
+  expect(events("warning")).toMatchObject([{ code: "JOB_SKIPPED", message: expect.stringContaining("2 ") }]);
 });

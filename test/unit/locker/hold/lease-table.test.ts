@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { LeaseTable, type RenewedLease } from "../../../../src/locker/hold/lease-table.js";
 import { instant } from "../../../../src/protocol/time.js";
 
@@ -67,6 +67,17 @@ it("extending a lease that is over does not affect the next lease in its slot", 
   expect(next?.validUntil).toBe(1_000);
 });
 
+it("a lease whose slot is reused while the other thread reads it is not reported", () => {
+  const { first, second } = createTables();
+  const before = first.add(LOCKER, LEASE, instant(1_000));
+  vi.spyOn(second, "expiryOf").mockImplementationOnce(() => {
+    before?.leave();
+    first.add(LOCKER, { ...LEASE, key: "other" }, instant(1));
+    return instant(1_000);
+  });
+  expect([...second.held(instant(500))]).toEqual([]);
+});
+
 it("leases beyond the number of slots are not shared", () => {
   const { first } = createTables();
   const all = Array.from({ length: 1_025 }, () => first.add(LOCKER, LEASE, instant(1)));
@@ -80,6 +91,19 @@ it("leases beyond the number of slots are not shared", () => {
 it("a lease whose texts are too long is not shared", () => {
   const { first } = createTables();
   expect(first.add(LOCKER, { ...LEASE, key: "é".repeat(512) }, instant(1))).toBeUndefined();
+});
+
+it("the other thread only goes to sleep if every slot is free", () => {
+  const wait = vi.spyOn(Atomics, "wait").mockReturnValue("ok");
+  onTestFinished(() => wait.mockRestore());
+  const { first, second } = createTables();
+  for (const lease of [1, 2].map(() => first.add(LOCKER, LEASE, instant(1)))) {
+    second.waitForLease();
+    expect(wait).not.toHaveBeenCalled();
+    lease?.leave();
+  }
+  second.waitForLease();
+  expect(wait).toHaveBeenCalledOnce();
 });
 
 it("the other thread sleeps while the table is empty, and a new lease wakes it", async () => {

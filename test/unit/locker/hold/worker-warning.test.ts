@@ -7,6 +7,7 @@ import { createLocker, type Backend, type Locker, type LockerOptions } from "../
 import { SLOTS } from "../../../../src/locker/hold/lease-table.js";
 import type { BackendData } from "../../../../src/store/backend.js";
 import type { VirtualTime } from "../../../../src/testing/index.js";
+import { drain } from "../stage.js";
 import { useVirtualProcess } from "../virtual-process.js";
 
 /** A real thread would take a stall of the host for a blocked job, and warn that it can't open the made-up backends. */
@@ -25,7 +26,7 @@ beforeEach(() => {
   return () => spy.mockRestore();
 });
 
-const wait = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 60_000 });
+const wait = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 3_600_000 });
 
 /** Stands for a durable server. */
 function remote(name: string, data?: Partial<BackendData>): Backend {
@@ -105,4 +106,65 @@ it("warns when its table is full", async () => {
     locker.withLock(`key-${left}`, () => (left === 0 || warnings.length > 0 ? left : nested(left - 1)));
   expect(await wait(nested(SLOTS + 5))).toBe(5);
   expect(warnings).toEqual([expect.stringContaining("no room for more than 1024 leases")]);
+});
+
+const IDLE_TIMEOUT_MS = 600_000;
+
+const startedThreads = (): readonly IdleThread[] =>
+  vi.mocked(threads.Worker).mock.results.map(({ value }) => value as IdleThread);
+
+/** The renewal worker is shared by the whole process, so this takes a new copy of the library. */
+async function withNewWorker() {
+  vi.resetModules();
+  time = (await import("../virtual-process.js")).useVirtualProcess();
+  const library = await import("../../../../src/index.js");
+  const locker = library.createLocker({ backends: [remote("pg", {})], ttlMs: 60_000 });
+  const warnings: string[] = [];
+  locker.on("warning", ({ code, message }) => void (code === "NO_RENEWAL_WORKER" && warnings.push(message)));
+  onTestFinished(() => wait(locker.close()).then(() => undefined));
+  return { warnings, run: (job: () => unknown = () => undefined) => wait(locker.withLock("job", job)) };
+}
+
+it("warns if the thread can't be started", async () => {
+  vi.mocked(threads.Worker).mockImplementation(function () {
+    throw new Error("too many threads");
+  } as never);
+  const { run, warnings } = await withNewWorker();
+  await run();
+  expect(warnings).toEqual([expect.stringContaining("too many threads")]);
+});
+
+it.each([
+  [false, 1],
+  [true, 0],
+])(
+  "after the thread has reported an obstacle and then a success (%s), warns %i times",
+  async (hasRecovered, count) => {
+    const { run, warnings } = await withNewWorker();
+    await run();
+    const [thread] = startedThreads();
+    thread?.emit("message", { locker: 0, obstacle: { kind: "cannot-run", reason: "no driver" } });
+    if (hasRecovered) thread?.emit("message", { locker: 0, obstacle: undefined });
+    await drain();
+    expect(warnings).toHaveLength(count);
+  },
+);
+
+it("keeps the thread during a long job, stops it when idle, and replaces it when it has stopped", async () => {
+  const { run } = await withNewWorker();
+  const terminate = vi.spyOn(IdleThread.prototype, "terminate");
+  await run(() => time.sleep(2 * IDLE_TIMEOUT_MS));
+  expect(terminate).not.toHaveBeenCalled();
+
+  await time.advance(2 * IDLE_TIMEOUT_MS);
+  expect(terminate).toHaveBeenCalledOnce();
+  await run();
+  // The late exit of the first thread says nothing about the second.
+  startedThreads()[0]?.emit("exit");
+  await run();
+  expect(startedThreads()).toHaveLength(2);
+
+  startedThreads()[1]?.emit("exit");
+  await run();
+  expect(startedThreads()).toHaveLength(3);
 });

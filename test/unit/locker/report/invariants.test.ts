@@ -1,5 +1,6 @@
 /** A bug in this library must end a lease, not the process. These tests violate each invariant from the outside. */
 import { expect, it, vi } from "vitest";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { broken as violate, brokenBy, type Promised } from "../../../../src/protocol/assert.js";
 import { formatMembership, parseMembership } from "../../../../src/protocol/membership.js";
 import { instant } from "../../../../src/protocol/time.js";
@@ -102,4 +103,21 @@ it("an invariant that is violated during a request warns, and is not just a back
   expect(events("warning").filter(({ code }) => code === "INTERNAL_ERROR")).toMatchObject([
     { message: expect.stringContaining("two and two are four") as unknown },
   ]);
+});
+
+it("a client whose membership view has violated an invariant installs its membership nowhere", async () => {
+  const { stage, locker } = await startedStage();
+  await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
+  stage.memoryBackends[0]?.restart("lost");
+  vi.mocked(brokenInvariantOf).mockReturnValue("no two servers vote as the same member");
+  try {
+    await stage.wait(locker.acquire("other", { waitMs: 100 }).catch(() => undefined));
+    await stage.time.advance(1_000);
+  } finally {
+    vi.mocked(brokenInvariantOf).mockReset();
+  }
+  expect((await stage.session(0).status()).identity.membership).toBeUndefined();
+  // An install that was already planned asks the view once more.
+  const { view } = QuorumLocker.coreOf(locker).membership;
+  expect(view.membershipToInstall(0, { hasWaited: true })).toBeUndefined();
 });

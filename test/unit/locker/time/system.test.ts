@@ -126,3 +126,12 @@ it.each([
     }
   },
 );
+
+it("a wall clock beyond the highest token proposes none, and doesn't spoil later proposals", async () => {
+  const system = await startSystem();
+  const { wallMs } = clocks;
+  clocks.wallMs = Math.ceil(2 ** 53 / 1_000);
+  expect(() => system.propose()).toThrow(expect.objectContaining({ option: "system clock" }) as Error);
+  clocks.wallMs = wallMs;
+  expect(system.propose()).toBe(BigInt(wallMs) * 1000n);
+});

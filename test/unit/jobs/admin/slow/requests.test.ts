@@ -1,7 +1,8 @@
 /** Running a job on request, and pausing it for a while. `simulation/slow/requests.test.ts` adds the faults. */
 import { describe, expect, it } from "vitest";
-import type { ScheduledRun } from "../../../../../src/index.js";
+import { BackendError, createLocker, type Backend, type ScheduledRun } from "../../../../../src/index.js";
 import type { RequestRunOptions } from "../../../../../src/admin/index.js";
+import { changed } from "../../../../tools/vitest/changed.js";
 import { HOUR, LIMIT, text, world, type Host } from "../../world.ts";
 
 const HOURLY = { cron: "0 * * * *" };
@@ -234,6 +235,50 @@ describe("requestRun", () => {
     expect(periods).toEqual([]);
   });
 
+  it("refuses a second request while the first is waiting for a host", async () => {
+    const { time, host, request } = await hourlyJob([], { jobPollIntervalMs: 0 });
+    await time.advance(60_000);
+    host()
+      .locker.admin.requestRun("report", { requestedBy: "alice" })
+      .catch(() => undefined);
+    await time.advance(1_000);
+    await expect(request()).rejects.toMatchObject({
+      reason: "busy",
+      message: expect.stringMatching(/alice/),
+    });
+  });
+
+  it("starts nothing if its signal aborts before a host has polled", async () => {
+    const { time, locker, periods, until } = await hourlyJob([]);
+    await time.advance(60_000);
+    const stop = new AbortController();
+    const result = locker.admin.requestRun("report", { signal: stop.signal });
+    await time.advance(1_000);
+    stop.abort();
+    await expect(until(result)).rejects.toThrow(/cancelled/);
+    await time.advance(120_000);
+    expect(periods).toEqual([]);
+  });
+
+  it("rejects at once if the backends refuse its writes, and starts nothing later", async () => {
+    const { time, hosts, backends, periods, until } = await hourlyJob([]);
+    await time.advance(60_000);
+    const denied = new BackendError("BACKEND_NO_PERMISSION", { backend: "db", detail: "read-only" });
+    const readOnly = backends.map((backend) =>
+      changed<Backend>(backend, {
+        open: (deployment) => changed(backend.open(deployment), { swapJob: () => Promise.reject(denied) }),
+      }),
+    );
+    const { admin } = createLocker({ backends: readOnly, system: hosts[0].process });
+    await expect(until(admin.requestRun("report"))).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
+    // A request that is already cancelled isn't even written.
+    await expect(until(admin.requestRun("report", { signal: AbortSignal.abort() }))).rejects.toThrow(
+      /cancelled/,
+    );
+    await time.advance(120_000);
+    expect(periods).toEqual([]);
+  });
+
   it("refuses what it can't run", async () => {
     const { time, host, locker, until, request } = await hourlyJob([]);
     await host().schedule({ cron: "29 1 * * *" }, () => time.sleep(HOUR), "long");
@@ -332,6 +377,22 @@ describe("a retry", () => {
     await host().schedule({ ...HOURLY, retries: 1 }, work);
     await time.advance(60_000);
     expect(attempts).toEqual([1, 1, 2]);
+  });
+
+  it("that succeeds while a request for its run is waiting for a host is not repeated", async () => {
+    const { time, host } = world("2027-01-20T00:59Z");
+    const attempts: number[] = [];
+    const options = { ...HOURLY, retries: 1, retryDelayMs: 5_000 };
+    await host().schedule(options, ({ attempt }) => {
+      if (attempts.push(attempt) === 1) throw new Error("the warehouse is down");
+    });
+    while (attempts.length === 0) await time.advance(1_000);
+    await time.advance(1_000);
+
+    const result = host().locker.admin.requestRun("report");
+    await expect(time.until(result, LIMIT)).rejects.toMatchObject({ reason: "already-succeeded" });
+    await time.advance(120_000);
+    expect(attempts).toEqual([1, 2]);
   });
 
   it("doesn't follow once an operator has repeated the run", async () => {

@@ -543,3 +543,11 @@ describe("a scheduled job", () => {
     },
   );
 });
+
+it("a scheduled job tells when it runs next, until it is stopped", async () => {
+  const { time, host } = world("2027-01-20T00:30Z");
+  const job = await host().schedule({ cron: "0 * * * *" });
+  expect(text(job.nextRunAt)).toBe("01-20T01:00");
+  await time.until(job.stop(), LIMIT);
+  expect(job.nextRunAt).toBeUndefined();
+});
