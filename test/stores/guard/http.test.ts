@@ -213,6 +213,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
     ["/x/%2e%2e/7", 400],
     ["/7?notify=1", 400],
     ["/%zz", 400],
+    ["http://proxy.example/7", 400],
   ] as const)(
     "a stale write to %s is refused, whether it names that spelling or the thing",
     async ([path, status], { close }) => {

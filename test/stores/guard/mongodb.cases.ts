@@ -378,6 +378,28 @@ export async function describeMongodbGuard(
         );
       });
 
+      test("rejects a hook that hides the id from the marking update alone", async () => {
+        const Account = await modelAt(server.url, {}, {}, (schema) =>
+          schema.pre("findOneAndUpdate", function () {
+            this.select("-_id");
+          }),
+        );
+        await expect(read(Account, newer)).rejects.toMatchObject(invalid(/return "_id"/));
+      });
+
+      test.each<[string, () => Promise<unknown>]>([
+        ["is deleted", () => raw.deleteMany()],
+        [
+          "stops matching the filter",
+          () => raw.updateMany({}, { $set: { owner: "Bo", fence: newer.token } }),
+        ],
+      ])("finds no document if it %s just before it is marked", async (_, change) => {
+        const Account = await modelAt(server.url, {}, {}, (schema) =>
+          schema.pre("findOneAndUpdate", async () => void (await change())),
+        );
+        expect(await guardMongodb(Account, newer, { owner: "Ada" })).toBeNull();
+      });
+
       test("a stale holder writes nothing, even through a hook that adds to every update", async () => {
         const Account = await modelAt(server.url, {}, {}, (schema) =>
           schema.pre(["updateOne", "findOneAndUpdate"], function () {

@@ -93,6 +93,27 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       expect(await markOf("hidden")).toBe(2);
     });
 
+    test("doesn't take a lost connection for an open transaction", async () => {
+      const connection = await connect();
+      const orm = {
+        async query(sql: string): Promise<void> {
+          if (sql.startsWith("RELEASE")) await connection.end();
+          await connection.query(sql);
+        },
+      };
+      await expect(guardMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
+    });
+
+    test("refuses every token if the mark is too high to be one", async () => {
+      await pool.query("CREATE TABLE odd_marks (k VARBINARY(512) PRIMARY KEY, token BIGINT NOT NULL)");
+      await pool.query(`INSERT INTO odd_marks VALUES ('k', ${2n ** 62n})`);
+      await expect(
+        mysqlMarks(pool, { table: "odd_marks" }).advance({ key: "k", token: 1 }),
+      ).rejects.toMatchObject({
+        code: "MARK_CORRUPT",
+      });
+    });
+
     test.for([
       ["the newest mysql2", callbackMysql],
       ["the oldest mysql2", oldestMysql as unknown as typeof callbackMysql],

@@ -179,6 +179,23 @@ await describeWithServer("postgres", "guardPostgres", () => {
     }
   });
 
+  test("refuses every token if the mark is too high to be one", async () => {
+    await pool.query(`INSERT INTO quorum_lock_marks VALUES ('too high', ${2n ** 62n})`);
+    await expect(inTransaction({ key: "too high", token: 1 })).rejects.toMatchObject({
+      code: "MARK_CORRUPT",
+    });
+  });
+
+  test("says how to find a blocker that it can't name", async () => {
+    const [suspended, newer] = [await connect(), await connect()];
+    await suspended.query("BEGIN; LOCK TABLE quorum_lock_marks IN SHARE MODE");
+    await newer.query("SET lock_timeout = 50");
+    const error = await settled(postgresMarks(newer).advance({ key: "unnamed", token: 1 }));
+    await suspended.query("ROLLBACK");
+    expect(error).toMatchObject({ code: "GUARD_BLOCKED", connection: undefined });
+    expect(String(error)).toContain("pg_stat_activity");
+  });
+
   test("the time limit of the guard ends with the guard", async () => {
     const client = await connect();
     for (const own of ["0", "7min", "20ms"]) {

@@ -166,6 +166,8 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
         { retentionMs: 5_000 },
       );
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(5_000);
+      await guardRedisGet(client, { key: "read", token: 1 }, { key: "data" }, { retentionMs: 5_000 });
+      expect(await client.pttl(redisMarkKey("read"))).toBeLessThanOrEqual(5_000);
       await redisMarks(client, { retentionMs: 60_000 }).advance({ key: "lives", token: 2 });
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
       expect(await client.get(redisMarkKey("lives"))).toBe("2");
