@@ -1,14 +1,10 @@
 /** Keeps `docs/internals/auditing.md` true to the source. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ALL_BUGS } from "../planted/stale-bugs.ts";
 import FINDINGS from "../simulation/mutant-findings.json" with { type: "json" };
+import { coverage, FILES, isTrusted, linksIn, PAGE, section, SRC } from "../tools/trusted-files.ts";
 
-const SRC = new URL("../../src/", import.meta.url);
-const PAGE = readFileSync(new URL("../docs/internals/auditing.md", SRC), "utf8");
-const FILES = readdirSync(SRC, { recursive: true, encoding: "utf8" }).filter((name) =>
-  /\.(ts|lua)$/.test(name),
-);
 /** The checkers of the simulation that stand for a safety guarantee. */
 const SAFETY_CHECKERS = [
   "exclusion",
@@ -19,25 +15,6 @@ const SAFETY_CHECKERS = [
   "runs",
   "sharing",
 ];
-
-function section(title: string): string {
-  return PAGE.split(/^## /m).find((text) => text.startsWith(title)) ?? "";
-}
-
-/** Each link into src/ whose text is code: a function, a file, or a folder with a trailing slash. */
-function linksIn(text: string): readonly { readonly name: string; readonly path: string }[] {
-  const links = [...text.matchAll(/\[`([^`]+)`\]\(\.\.\/\.\.\/src\/([^)]+)\)/g)];
-  return links.map(([, name = "", path = ""]) => ({ name, path }));
-}
-
-/** The length of the most specific path in a section that covers the file, or 0. */
-function coverage(title: string, file: string): number {
-  const covering = linksIn(section(title)).filter(({ path }) => `${file}/`.startsWith(`${path}/`));
-  return Math.max(0, ...covering.map(({ path }) => path.length));
-}
-
-const isTrusted = (file: string): boolean =>
-  coverage("Trusted files", file) > coverage("Why nothing else", file);
 
 test("every link leads to the file that it names, or to one that declares the function", () => {
   const wrong = linksIn(PAGE).filter(({ name, path }) => {
