@@ -190,7 +190,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
     const [suspended, newer] = [await connect(), await connect()];
     await suspended.query("BEGIN; LOCK TABLE quorum_lock_marks IN SHARE MODE");
     await newer.query("SET lock_timeout = 50");
-    const error = await settled(postgresMarks(newer).advance({ key: "unnamed", token: 1 }));
+    const error = await settled(Promise.resolve(postgresMarks(newer).advance({ key: "unnamed", token: 1 })));
     await suspended.query("ROLLBACK");
     expect(error).toMatchObject({ code: "GUARD_BLOCKED", connection: undefined });
     expect(String(error)).toContain("pg_stat_activity");
