@@ -173,17 +173,13 @@ function summarize(
   const isImpaired = ({ vote }: Condition): boolean => vote === "fault" || vote === "quarantined";
   const { size, quorum } = membership;
   const votes = membership.listedMembers().filter((member) => !isImpaired(conditionFor(member))).length;
+  // New servers only vote once all of them have responded.
+  const areNew =
+    votes > 0 && membership.mayBootstrap && endpoints.some(({ index }) => membership.view.isEmpty(index));
   return {
     impaired: endpoints.map(conditionFor).filter(isImpaired),
     hasQuorum: votes >= quorum,
-    // Only on demand, since `mayBootstrap` checks the clock of each lease. An expiring lease asks for the availability,
-    // and would be found to be expiring again, without end.
-    get counts(): string {
-      // New servers only vote once all of them have responded.
-      const areNew =
-        votes > 0 && membership.mayBootstrap && endpoints.some(({ index }) => membership.view.isEmpty(index));
-      return areNew ? `${votes} of ${size} responding` : `${votes} of ${size} voting, ${quorum} needed`;
-    },
+    counts: areNew ? `${votes} of ${size} responding` : `${votes} of ${size} voting, ${quorum} needed`,
   };
 }
 
