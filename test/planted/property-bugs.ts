@@ -23,10 +23,10 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a lock has one holder",
     foundBy: ["each-request", "a leader is asked to stop"],
   },
-  "a raised counter is not written": {
+  "raiseToken raises another key's counter": {
     file: "src/admin/repair",
-    find: "session.raiseCounter(key, token",
-    put: "session.raiseCounter(`${key} `, token",
+    find: "session.raiseCounter(key, BigInt(token)",
+    put: "session.raiseCounter(key.toUpperCase(), BigInt(token)",
     violates: "tokens increase",
     foundBy: ["each-request", "raiseToken"],
   },
@@ -58,12 +58,25 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a run is not repeated",
     foundBy: ["each-request", "a run that ends during a drain"],
   },
-  "no warning about a job is emitted": {
+  "a schedule never warns": {
     file: "src/jobs/schedule/schedule",
     find: "warnAboutJob(this.#core, this.name, { code, what, error });",
     put: "",
     violates: "a run is not skipped silently",
     foundBy: ["jobs"],
   },
-  "@LOSS@": 0,
+  "the signal of a lost lease doesn't abort": {
+    file: "src/locker/hold/held-lease",
+    find: "for (const controller of this.#controllers ?? []) controller.abort(this.#lossError(reason));",
+    put: "",
+    violates: "a holder is told of its loss",
+    foundBy: ["locks"],
+  },
+  "the poll for jobs continues after close": {
+    file: "src/jobs/schedule/scheduler",
+    find: "this.#poll?.stop();",
+    put: "",
+    violates: "nothing unexpected happens",
+    foundBy: ["jobs"],
+  },
 };

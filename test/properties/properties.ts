@@ -1,7 +1,6 @@
 /** What must be true of every history. Each property returns a description of each violation. */
-import { majority } from "../../src/protocol/quorum.ts";
 import { holdText, isCalm, type Attempt, type CallRecord, type History, type Hold } from "./history.ts";
-import { HOST_FAULTS, PERIOD_MS, PERMITS, type Fault, type Step } from "./scenario.ts";
+import { HOST_FAULTS, majority, PERIOD_MS, PERMITS, type Fault, type Step } from "./scenario.ts";
 import { SCHEDULED_JOB } from "./world/calls.ts";
 import { timeText } from "./world/world.ts";
 

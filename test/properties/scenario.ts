@@ -101,3 +101,8 @@ export interface TimedFault extends Fault {
 export const PERMITS = 2;
 /** The job of `schedule` is due this often. */
 export const PERIOD_MS = 30_000;
+
+/** Not the production code's, so that a bug there can't hide itself. */
+export function majority(count: number): number {
+  return Math.floor(count / 2) + 1;
+}

@@ -3,9 +3,9 @@
  * holder and a rival that asks the right servers at the right time. The audit assumes the worst of both.
  */
 import { ownerHash } from "../../../src/locker/report/events.ts";
-import { majority } from "../../../src/protocol/quorum.ts";
 import type { BackendSession, Deployment } from "../../../src/store/backend.ts";
 import { holdText, isCalm, type Hold } from "../history.ts";
+import { majority } from "../scenario.ts";
 import { CONNECTION_MS, timeText, type World } from "./world.ts";
 
 /** How long a host may take to release its locks once nothing is in its way. */

@@ -1,10 +1,9 @@
 /** Plays a scenario in virtual time. When its faults are over, further calls probe whether the deployment has recovered. */
 import { parseCron } from "../../../src/jobs/run/cron.ts";
-import { majority } from "../../../src/protocol/quorum.ts";
 import { drive, type Running } from "../../simulation/drain.ts";
 import { found } from "../../simulation/found.ts";
 import { isCalm, type CallRecord, type History } from "../history.ts";
-import { PERIOD_MS, type Scenario, type Step } from "../scenario.ts";
+import { majority, PERIOD_MS, type Scenario, type Step } from "../scenario.ts";
 import { Audit, SOON_MS } from "./audit.ts";
 import { RunningCall, SCHEDULED_JOB, type Surroundings } from "./calls.ts";
 import { exit, Faults } from "./faults.ts";
