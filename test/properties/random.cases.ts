@@ -25,7 +25,7 @@ export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: num
       { numRuns, seed, unbiased: true },
     );
     if (!failed) return;
-    if (counterexample === null) throw errorInstance;
+    if (counterexample === null) throw new Error("fast-check found no scenario", { cause: errorInstance });
 
     const history = await play(counterexample[0]);
     throw new Error(
