@@ -1,7 +1,8 @@
 /** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
 import { elapsedMs } from "../../protocol/time.js";
 import { trustedTtlMs } from "../../protocol/validity.js";
-import { attemptsStarted, isPaused, runFor } from "../rules/job-record.js";
+import { readJob } from "../records/job-store.js";
+import { attemptsStarted, isPaused, mergeJobs, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
 import { hasSucceeded } from "../rules/run-request.js";
@@ -76,11 +77,22 @@ export function attemptRun<T>(
 
   const retryInMs = (): number | undefined =>
     delayMs !== undefined && nowMs() + delayMs < (supersededMs?.() ?? Infinity) ? delayMs : undefined;
+
+  // A host rarely reads the record during a long run, so it may not know that an operator has paused the job before deploying.
+  let recordAtDrain = record;
+  const stopListening = (maxAttempts > 1 ? handover.announced : NEVER).listen(() => {
+    readJob(core, run.name, { waitFor: "quorum", isReadOnly: true }).then(
+      (snapshot) => (recordAtDrain = snapshot.record),
+      // The locker has closed, so there is nothing left to decide.
+      () => undefined,
+    );
+  });
   const outer = hasCaller ? enclosingJob() : undefined;
   // If no host would resume the run, stopping it early would only lose the rest of its work.
   const isResumable = (): boolean => {
     // Only the outer job knows how to resume its steps. If it ignored this one's error, it would even count as a success.
-    if (outer?.isRunning === true || isPaused(run.hooks.known())) return false;
+    if (outer?.isRunning === true) return false;
+    if (isPaused(mergeJobs(recordAtDrain, run.hooks.known()))) return false;
     const endMs = supersededMs?.() ?? retriesEndMs(record, inputs.scheduledMs);
     return maxAttempts > 1 && nowMs() + handover.drainLeftMs < endMs;
   };
@@ -102,7 +114,7 @@ export function attemptRun<T>(
   };
 
   return run.locks.releaseAfter(lease, async () => {
-    const result = await attemptOnce(run, tracker, aftermath);
+    const result = await attemptOnce(run, tracker, aftermath).finally(stopListening);
     if (result.kind === "succeeded") await tracker.succeed(recordForMs);
     // A timeout is reported at once, but the delay only begins when the job returns.
     else if (hasAnnouncedRetry && result.kind === "failed" && !result.willRetry)

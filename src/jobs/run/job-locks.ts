@@ -47,12 +47,13 @@ export class JobLocks {
   }
 
   /** Rejects as `Locker.acquire` does. The caller must pass the lease to `release` or `releaseAfter`. */
-  async acquire(name: string, options: ResolvedAcquire, wait: Wait): Promise<HeldLease> {
+  async acquire(name: string, given: ResolvedAcquire, wait: Wait): Promise<HeldLease> {
+    const options = { startsWork: true, ...given };
     // A run that still has its lock is waited for like any other holder.
     let earlier = this.isRunningWithoutLock(name) ? this.#runs.get(name) : undefined;
     for (;;) {
       if (earlier !== undefined) await this.#waitFor(earlier, options, wait);
-      const lease = await this.#acquire(name, { ...options, startsWork: true }, wait);
+      const lease = await this.#acquire(name, options, wait);
 
       earlier = this.#runs.get(name);
       if (earlier === undefined) {
@@ -90,16 +91,14 @@ export class JobLocks {
     }
   }
 
-  async #waitFor(
-    { lease: { key }, ended }: LocalRun,
-    { signal, until = NEVER }: ResolvedAcquire,
-    wait: Wait,
-  ): Promise<void> {
-    const { system, draining } = this.#core;
-    const over = anyOf(anyOf(ended, until), either(draining, signal));
+  async #waitFor({ lease: { key }, ended }: LocalRun, options: ResolvedAcquire, wait: Wait): Promise<void> {
+    const { signal, until = NEVER } = options;
+    const { system, drain } = this.#core;
+    const refusal = drain.refusalOf(options);
+    const over = anyOf(anyOf(ended, until), either(refusal, signal));
     await wait.until((leftMs) => sleep(system, leftMs, over).then(() => ended.interrupted()), over);
 
-    throwIfInterrupted(draining, key, signal);
+    throwIfInterrupted(refusal, key, signal);
     if (until.interrupted()) throw new AbortedError(key, undefined);
     if (ended.interrupted()) return;
     const data = { key, votes: [], attempts: 0, waitedMs: wait.waitedMs(), retryAfterMs: undefined };

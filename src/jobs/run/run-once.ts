@@ -8,6 +8,7 @@ import { hasSucceeded } from "../rules/run-request.js";
 import { attemptRun, awaitRetry, warnIfNotRetried } from "./attempts.js";
 import { cronHooks } from "./cron-hooks.js";
 import type { CronSchedule } from "./cron.js";
+import { enclosingJob } from "./handover.js";
 import { checkJobName } from "../records/job-store.js";
 import { outageWaitMs, resolveCron, resolveRun, type RunOnceOptions } from "./run-once-options.js";
 import type { ScheduledRun } from "./run-options.js";
@@ -42,6 +43,7 @@ export async function runOnce<T>(
     name,
     ...resolved,
     cause: { kind: "due" },
+    isStep: enclosingJob()?.isRunning === true,
     hooks: {
       ...hooksOfOneCall(),
       ...(times && scheduledAt && cronHooks(core, name, { times, scheduledAt })),
@@ -92,7 +94,7 @@ async function competeForRetry(run: Run, failed: RunTracker): Promise<RunTracker
   const retry = retryOf(run, failed);
   try {
     for (;;) {
-      const awaited = await awaitRetry(run, stoppingOf(run));
+      const awaited = await awaitRetry(run, stoppingOf(retry));
       const next = await startWithinWait({ ...retry, awaited });
       if (next instanceof RunTracker) return next;
       // Another host has made an attempt, which has failed too.
@@ -102,7 +104,7 @@ async function competeForRetry(run: Run, failed: RunTracker): Promise<RunTracker
       return undefined;
     }
   } catch (error) {
-    warnIfNotRetried(run, failed, stoppingOf(run).interrupted() ? STOPPED : describeError(error));
+    warnIfNotRetried(run, failed, stoppingOf(retry).interrupted() ? STOPPED : describeError(error));
     return undefined;
   }
 }
@@ -124,6 +126,8 @@ function retryOf(run: Run, { inputs, claimedAt, attempt, handovers }: RunTracker
     ...run,
     identity: { kind: "scheduled", atMs: inputs.scheduledMs },
     cause: { kind: "retry", claimedAt },
+    // The delay could outlast a drain, which would then cut off the enclosing job.
+    isStep: false,
     lock: { ...lock, waitMs },
   };
 }

@@ -316,9 +316,10 @@ describe("work that no host would resume keeps the whole drain:", () => {
     expect(await world.wait(world.admin.job("tenant"))).toMatchObject({ state: "succeeded" });
   });
 
-  it("the run of a job that has been paused", async () => {
+  it.each(Object.entries(WAYS))("a long run of %s whose job has been paused", async (_, way) => {
     const world = await createWorld();
-    const host = await running(world, schedule, RETRIES, stepsOf(world, 85_000).job);
+    const host = await running(world, way, RETRIES, stepsOf(world, 20 * MINUTE + 85_000).job);
+    await world.time.advance(20 * MINUTE);
     await world.wait(world.admin.pauseJob("job"));
     await world.time.advance(MINUTE);
     await shutDown(world, host);
@@ -326,7 +327,59 @@ describe("work that no host would resume keeps the whole drain:", () => {
   });
 });
 
+describe("a job whose steps are calls of runOnce", () => {
+  const drains: Record<string, (host: Host) => Promise<unknown>> = {
+    close: ({ locker }) => locker.close(DRAIN),
+    NestJS: ({ locker }) => QuorumLocker.jobContextOf(locker).locks.handover.startDrain(DRAIN.drainMs),
+  };
+
+  describe.each(Object.entries(drains))("in a drain by %s", (_, drain) => {
+    it.each([
+      [{}, "succeeded"],
+      [RETRIES, "handed-over"],
+    ])("with %o ends as %s", async (options, state) => {
+      const world = await createWorld();
+      const host = world.host();
+      await schedule(world, host.locker, options, async ({ scheduledAt, signal }) => {
+        for (let tenant = 0; tenant < 25 && !signal.aborted; tenant++)
+          await host.locker.runOnce(`tenant:${tenant}`, { scheduledAt }, () => world.time.sleep(1_000));
+      });
+      await world.time.advance(MINUTE + 10_000);
+
+      void drain(host);
+      await world.time.advance(DRAIN.drainMs);
+      expect(await world.wait(world.admin.job("job"))).toMatchObject({ state, problems: [] });
+    });
+  });
+
+  it("isn't cut off while a step waits for its retry", async () => {
+    const world = await createWorld();
+    const host = world.host();
+    await schedule(world, host.locker, RETRIES, ({ scheduledAt }) =>
+      host.locker.runOnce("tenant", { scheduledAt, ...RETRIES }, () => Promise.reject(new Error("503"))),
+    );
+    await world.time.advance(MINUTE + 10_000);
+    expect(await shutDown(world, host)).toEqual({ unreleased: [] });
+  });
+});
+
 describe("a handover", () => {
+  it("that an operator has completed isn't reported as dropped", async () => {
+    const world = await createWorld();
+    const options = { cron: "1,6 8 * * *", ...RETRIES };
+    const old = world.host();
+    await old.locker.schedule("job", options, stepsOf(world).job);
+    await world.time.advance(MINUTE + 10_000);
+    await shutDown(world, old);
+    await world.wait(world.admin.pauseJob("job"));
+
+    const { locker, warnings } = world.host();
+    await world.wait((await locker.schedule("job", options, () => undefined)).trigger(DUE));
+    await world.wait(world.admin.resumeJob("job"));
+    await world.time.advance(6 * MINUTE);
+    expect(warnings).not.toContain("JOB_INTERRUPTED");
+  });
+
   it.each(Object.entries(WAITING_WAYS))("of the last attempt finds %s still waiting", async (_, way) => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
