@@ -90,10 +90,11 @@ export interface GuardedDocument<Found> {
  *
  * `filter` should identify the document, by `_id` or another unique field. Check its state afterwards, because a
  * document that doesn't match isn't fenced. Existing documents need no migration, but a Mongoose schema must declare
- * `fence: Number`. Equal tokens pass.
+ * `fence: Number`. Give it no default, which any `save()` could write over a document's first mark. Equal tokens pass.
  *
  * In a transaction, pass its `session`. The mark then commits or aborts together with your updates. The read sees the
- * transaction's snapshot, so only an `update` is certain to stop a stale holder there.
+ * transaction's snapshot, so only an `update` is certain to stop a stale holder there. Await each call before the next:
+ * MongoDB doesn't support parallel operations in a transaction.
  *
  * The read and each write take one round trip. A rejected write takes two, and so does the read with Mongoose. They go to the primary, with your
  * collection's write concern. Unless that is "majority", a failover can roll back the mark along with the data. The guard
@@ -139,10 +140,10 @@ export async function guardMongodb(
   const { field = "fence", ...readOptions } = checkOptions(options, READ_OPTIONS, "guardMongodb");
   checkField(field);
   const documents = documentsOf(collection, field);
-  if (!isPlainObject(filter)) {
-    throw new InvalidOptionError("guardMongodb(filter)", "a filter, such as { _id: id }", filter);
-  }
+  checkFilter(filter);
 
+  const { session, writeConcern } = readOptions as FencedRead["inherited"];
+  const transaction = transactionOf(session);
   const document = await documents.mark(filter, token, readOptions);
   if (document === null) return null;
 
@@ -154,16 +155,15 @@ export async function guardMongodb(
   const id: unknown = Reflect.get(document, "_id");
   if (id === undefined) throw invalidCollection('a model whose queries return "_id"', documents.name);
 
-  const { session, writeConcern } = readOptions as FencedRead["inherited"];
   const inherited = { ...(session && { session }), ...(writeConcern && { writeConcern }) };
-  const isInTransaction = session?.inTransaction() === true;
   const read: FencedRead = {
     collection,
     documents,
     field,
     id,
     inherited,
-    isInTransaction,
+    discriminator: documents.discriminatorOf?.(document),
+    transaction,
     lease: { key, token },
   };
   return { document, update: (operators, updateOptions = {}) => update(read, operators, updateOptions) };
@@ -171,6 +171,13 @@ export async function guardMongodb(
 
 interface Session {
   inTransaction(): boolean;
+  /** The driver creates a new object for each transaction. */
+  readonly transaction?: object;
+}
+
+/** Identifies the session's current transaction. Undefined outside of one. */
+function transactionOf(session: Session | undefined): object | undefined {
+  return session?.inTransaction() === true ? (session.transaction ?? session) : undefined;
 }
 
 /** A document in which a holder has stored its token. */
@@ -181,7 +188,8 @@ interface FencedRead {
   readonly id: unknown;
   /** The options that the updates take over from the read. */
   readonly inherited: { readonly session?: Session; readonly writeConcern?: object };
-  readonly isInTransaction: boolean;
+  readonly discriminator: object | undefined;
+  readonly transaction: object | undefined;
   readonly lease: CheckedLease;
 }
 
@@ -196,7 +204,10 @@ async function update(read: FencedRead, operators: object, options: MongodbUpdat
   checkSession(read, given.session);
 
   const filter = { _id: id, [field]: lease.token };
-  const { matchedCount } = await collection.updateOne(filter, operators, { ...inherited, ...given });
+  const { matchedCount } = await collection.updateOne({ ...read.discriminator, ...filter }, operators, {
+    ...inherited,
+    ...given,
+  });
   // Mongoose's strict mode drops unknown fields, and sends nothing if none is left.
   if (matchedCount === undefined) {
     throw new InvalidOptionError(
@@ -213,10 +224,7 @@ async function update(read: FencedRead, operators: object, options: MongodbUpdat
   throw new StaleTokenError(lease.key, { token: lease.token, highest });
 }
 
-function checkSession(
-  { inherited: { session }, isInTransaction }: FencedRead,
-  given: object | undefined,
-): void {
+function checkSession({ inherited: { session }, transaction }: FencedRead, given: object | undefined): void {
   const option = { call: "update", name: "session" };
   // A read outside the transaction doesn't see that transaction's earlier updates. Of two debits, the second would overwrite the first.
   if (given !== undefined && given !== session) {
@@ -225,7 +233,8 @@ function checkSession(
     throw new InvalidOptionError(option, rule, "another session");
   }
   // If one branch of a `Promise.all` aborts the transaction, the other one's update would otherwise commit on its own.
-  if (isInTransaction && session?.inTransaction() !== true) {
+  // Or it would join the retry that `withTransaction` has started, and be applied twice.
+  if (transaction !== undefined && transactionOf(session) !== transaction) {
     throw new InvalidOptionError(
       option,
       "still in the transaction in which the document was read",
@@ -249,6 +258,8 @@ interface Documents {
   mark(filter: object, token: number, options: MongodbCommandOptions): Promise<object | null>;
   /** Reads the newest version. A secondary or a majority read may not show a newer holder's mark yet. */
   findNewest(id: unknown, session: Session | undefined): PromiseLike<unknown>;
+  /** The filter by which Mongoose finds the document's own schema. Without it, an update would drop that schema's fields. */
+  discriminatorOf?(document: object): object | undefined;
 }
 
 const AFTER = { returnDocument: "after" };
@@ -272,6 +283,7 @@ interface DriverCollection extends WriteSettings {
 
 interface MongooseModel {
   readonly modelName: string;
+  readonly discriminators?: object;
   readonly base: {
     readonly version: string;
     get(option: string): unknown;
@@ -279,7 +291,7 @@ interface MongooseModel {
   };
   readonly db: { readonly client?: WriteSettings };
   readonly schema: {
-    readonly options: WriteSettings;
+    readonly options: WriteSettings & { readonly discriminatorKey: string };
     path(name: string): { readonly instance: string } | undefined;
   };
   findOne(filter: object, projection: undefined, options: object): MongooseQuery;
@@ -370,6 +382,12 @@ function inModel(model: MongooseModel, field: string): Documents {
       return found.toObject?.({ ...AS_STORED }) ?? found;
     },
     findNewest,
+    discriminatorOf(document) {
+      const { discriminatorKey } = schema.options;
+      const value: unknown = Reflect.get(document, discriminatorKey);
+      const isOfSubtype = value !== undefined && model.discriminators !== undefined;
+      return isOfSubtype ? { [discriminatorKey]: value } : undefined;
+    },
   };
 }
 
@@ -412,6 +430,17 @@ function checkOptions<Options extends MongodbCommandOptions>(
   rejectUnknownOptions(options, known, `the options of ${call}()`);
   checkAcknowledged(options.writeConcern, `${call}({ writeConcern })`);
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Options;
+}
+
+function checkFilter(filter: object): void {
+  if (!isPlainObject(filter)) {
+    throw new InvalidOptionError("guardMongodb(filter)", "a filter, such as { _id: id }", filter);
+  }
+  // The driver would drop that condition or turn it into null, and so match an unrelated document.
+  for (const [name, value] of Object.entries(filter)) {
+    if (value === undefined)
+      throw new InvalidOptionError("guardMongodb(filter)", `a filter with a value for "${name}"`, value);
+  }
 }
 
 function checkOperators(operators: object, field: string): void {

@@ -288,6 +288,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
         },
       },
     ],
+    ["without an error", { advance: () => new Promise<void>((_, reject) => queueMicrotask(reject)) }],
   ] as const)("a store that fails %s lets nothing pass", async ([, marks], { close }) => {
     let written = 0;
     const { url } = close(await start({ marks }, async () => String(written++)));

@@ -175,6 +175,10 @@ export async function describeMongodbGuard(
         const account = await read(accounts, newer, { session });
         await session.abortTransaction();
         await expect(account.update({ $set: { balance: 1 } })).rejects.toMatchObject(invalid(/has ended/));
+
+        // As when withTransaction retries.
+        session.startTransaction();
+        await expect(account.update({ $set: { balance: 1 } })).rejects.toMatchObject(invalid(/has ended/));
       });
 
       test("an update has the write concern of its read", async () => {
@@ -320,6 +324,7 @@ export async function describeMongodbGuard(
       const calls: readonly [() => Promise<unknown>, RegExp][] = [
         [() => guardMongodb(client.db() as never, newer, filter), /db\.collection\(name\)/],
         [() => guardMongodb(raw, newer, undefined as never), /a filter/],
+        [() => guardMongodb(raw, newer, { email: undefined }), /email/],
         [() => guardMongodb(raw, newer, new ObjectId() as never), /a filter/],
         [() => guardMongodb(raw, newer, filter, { field: "a.b" }), /field/],
         [() => guardMongodb(raw, newer, filter, { field: "_id" }), /field/],
@@ -417,6 +422,14 @@ export async function describeMongodbGuard(
 
       test("a filter on a field that the schema lacks matches nothing", async () => {
         expect(await guardMongodb(await modelAt(server.url), newer, { id: "8" })).toBeNull();
+      });
+
+      test("updates a discriminator's fields through the base model, whose read has shown them", async () => {
+        const Account = await modelAt(server.url);
+        Account.discriminator("Card", new Account.base.Schema({ _id: String, credit: Number }));
+        await raw.updateOne({ _id: "7" }, { $set: { __t: "Card", credit: 0 } });
+        await (await read(Account, newer)).update({ $inc: { balance: -10, credit: 10 } });
+        expect(await stored()).toMatchObject({ balance: 90, credit: 10 });
       });
 
       test("validates an update on request", async () => {

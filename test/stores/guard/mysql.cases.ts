@@ -84,7 +84,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
 
     test("refuses outside of a transaction if an ORM hides the server's status", async () => {
       const connection = await connect();
-      const orm = { query: async (sql: string) => void (await connection.query(sql)) };
+      const orm = { query: (sql: string) => connection.query(sql).then(() => []) };
       await expect(guardMysql(orm, { key: "hidden", token: 1 })).rejects.toThrow(NoTransactionError);
 
       await connection.query("START TRANSACTION");
@@ -96,9 +96,10 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     test("doesn't take a lost connection for an open transaction", async () => {
       const connection = await connect();
       const orm = {
-        async query(sql: string): Promise<void> {
+        async query(sql: string): Promise<unknown> {
           if (sql.startsWith("RELEASE")) await connection.end();
           await connection.query(sql);
+          return [];
         },
       };
       await expect(guardMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);

@@ -242,6 +242,13 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     });
   });
 
+  test("a wrapper that doesn't return its statement's result is rejected, since the statement may never run", async () => {
+    const forgetful: Connection = { query: async () => undefined };
+    await expect(db.guard(forgetful as Client, { key: "k", token: 1 })).rejects.toMatchObject({
+      code: "INVALID_OPTION",
+    });
+  });
+
   test("a client that dies in its transaction leaves neither mark nor write", async () => {
     const client = await db.connect();
     await prepare(10);
