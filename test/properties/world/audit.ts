@@ -64,16 +64,16 @@ export class Audit {
     });
   }
 
-  /** On a pool of connections, an acquire that its host has long given up can arrive after its release. Its lock then has to expire. */
+  /**
+   * An acquire that its host has long given up can still be executed after the last release. A frozen server has it in a buffer,
+   * and on a pool of connections, a partition can deliver it late. Its lock then has to expire.
+   */
   #mayHaveHadStragglers(index: number): boolean {
     const { scenario, faults } = this.#world.history;
-    const partitions = faults.filter(
-      ({ fault, servers }) => fault === "partition" && servers.includes(index),
-    );
-    return (
-      scenario.servers[index]?.kind === "durable" &&
-      partitions.some(({ fromMs, untilMs }) => untilMs - fromMs >= CONNECTION_MS)
-    );
+    const hasPool = scenario.servers[index]?.kind === "durable";
+    return faults
+      .filter(({ fault }) => fault === "freeze" || (fault === "partition" && hasPool))
+      .some(({ servers, fromMs, untilMs }) => servers.includes(index) && untilMs - fromMs >= CONNECTION_MS);
   }
 
   #isUnwanted(owner: string, sinceMs: number): boolean {
