@@ -19,6 +19,7 @@ export const FAILURES = {
   "its host is cut off for a second": { fault: "lost requests", forMs: 1_000 },
   "its host hears nothing for a second": { fault: "lost replies", forMs: 1_000 },
   "its host is cut off for longer than a lease": { fault: "partition", forMs: 15_000 },
+  "its host hears nothing for several leases": { fault: "lost replies", forMs: 40_000 },
   "its host is paused for longer than a lease": { fault: "pause", forMs: 15_000 },
   "its host is killed": { fault: "kill" },
 } satisfies Record<string, Fault>;
@@ -82,7 +83,7 @@ export const OPERATIONS = {
       { call: "withLock", keys: ["b"], host: 2, afterMs: 500, workMs: 6_000 },
     ],
   },
-  runOnce: { steps: [{ call: "runOnce", workMs: 100 }] },
+  runOnce: { steps: [{ call: "runOnce", waitMs: 120_000, workMs: 100 }] },
   "a retry": { retries: 1, steps: [{ call: "runOnce", workMs: 100, failures: 1 }] },
   "a run that ends during a drain": {
     retries: 1,

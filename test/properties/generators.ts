@@ -54,6 +54,7 @@ const recipe = fc.record({
 const job = fc.record({
   call: fc.constantFrom("runOnce", "runOnce", "schedule"),
   workMs: duration(10, 20_000),
+  waitMs: maybe(fc.constant(120_000)),
   failures: fc.constantFrom(undefined, undefined, 1, 3),
 });
 const raiseToken = fc.record({ call: fc.constant("raiseToken"), key, aheadMs: duration(60_000, 86_400_000) });

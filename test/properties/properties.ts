@@ -64,7 +64,8 @@ export const PROPERTIES = {
 
   /**
    * No call hangs. Once the faults are over, every host can lock, and so can each majority on its own. While only a
-   * minority of the servers fails, no call notices, no renewed lease is lost, and no run is skipped.
+   * minority of the servers fails, no call notices, no renewed lease is lost, and no run is skipped. Nor is a run
+   * whose `runOnce` waits for longer than the faults last.
    */
   "a majority is enough to make progress"(history) {
     const { calls, holds, dueRuns } = history;
@@ -78,7 +79,10 @@ export const PROPERTIES = {
     });
     const lost = holds.filter(({ wasLost, call }) => wasLost === true && isUnhurried(call));
     const skipped = dueRuns.filter(
-      (run) => isUnharmed && run.job !== SCHEDULED_JOB && attemptsOf(history, run).length === 0,
+      (run) =>
+        (isUnharmed || hasWaitedOutTheFaults(history)) &&
+        run.job !== SCHEDULED_JOB &&
+        attemptsOf(history, run).length === 0,
     );
     const refused = calls.filter(
       (call) => call.outcome === "LOCK_HELD" && history.faults.length === 0 && foundNoHolder(history, call),
@@ -197,6 +201,20 @@ function onlyAMinorityFailed(history: History): boolean {
     HOST_FAULTS.every((fault) => !struck(history, fault)) &&
     !history.calls.some(({ step }) => step.call === "quarantine" || step.call === "forceRelease")
   );
+}
+
+/** After a fault, a lock that it has left behind may still have to expire. */
+const AFTERMATH_MS = 45_000;
+
+/** True if the only `runOnce` has waited for longer than all faults, and neither a host nor any data was lost. */
+function hasWaitedOutTheFaults({ calls, faults }: History): boolean {
+  const [only, ...rivals] = calls.filter(({ step, isProbe }) => step.call === "runOnce" && !isProbe);
+  // A rival may claim the run, and then give up.
+  if (only === undefined || !("waitMs" in only.step) || rivals.length > 0) return false;
+
+  const deadlineMs = only.atMs + (only.step.waitMs ?? 0) - AFTERMATH_MS;
+  const lasting: readonly Fault["fault"][] = ["kill", "drain", "data loss", "clock jump"];
+  return faults.every(({ fault, untilMs }) => !lasting.includes(fault) && untilMs < deadlineMs);
 }
 
 function attemptsOf({ attempts }: History, run: Pick<Attempt, "job" | "scheduledMs">): readonly Attempt[] {

@@ -57,6 +57,8 @@ export type Call =
   | {
       readonly call: "runOnce" | "schedule";
       readonly workMs?: number | undefined;
+      /** Only for `runOnce`. */
+      readonly waitMs?: number | undefined;
       /** How many attempts of each run throw. */
       readonly failures?: number | undefined;
     }

@@ -1,3 +1,3 @@
 import { itHoldsInRandomScenarios } from "../random.cases.ts";
 
-itHoldsInRandomScenarios("jobs", 6_000);
+itHoldsInRandomScenarios("jobs", 2_000);

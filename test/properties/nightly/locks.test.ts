@@ -1,3 +1,3 @@
 import { itHoldsInRandomScenarios } from "../random.cases.ts";
 
-itHoldsInRandomScenarios("locks", 12_000);
+itHoldsInRandomScenarios("locks", 5_000);

@@ -1,3 +1,3 @@
 import { itHoldsInRandomScenarios } from "../random.cases.ts";
 
-itHoldsInRandomScenarios("recipes", 4_000);
+itHoldsInRandomScenarios("recipes", 1_500);

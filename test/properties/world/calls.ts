@@ -221,7 +221,11 @@ export class RunningCall {
     const report = (): void => void history.skipReports.push({ job: ONCE_JOB, atMs: this.#world.nowMs });
     history.dueRuns.push({ job: ONCE_JOB, scheduledMs: ONCE_AT_MS });
 
-    const options = { ...this.#runOptions(), scheduledAt: new Date(START_MS + ONCE_AT_MS) };
+    const options = {
+      ...this.#runOptions(),
+      waitMs: step.waitMs,
+      scheduledAt: new Date(START_MS + ONCE_AT_MS),
+    };
     const outcome = await this.#host.locker.runOnce(ONCE_JOB, options, (run) =>
       this.#attempt(ONCE_JOB, run, step),
     );

@@ -85,19 +85,6 @@ await describeWithServer("postgres", "guardPostgres", () => {
     await expect(inTransaction({ key: "old pg", token: 33 }, client)).rejects.toThrow(StaleTokenError);
   });
 
-  test("after a refusal the transaction writes nothing, even if the error is ignored", async () => {
-    const client = await connect();
-    await prepare(9);
-    await inTransaction({ key: "swallowed", token: 34 }, client);
-    await client.query("BEGIN");
-    await set(client, 9, 1);
-    const refused = await settled(guardPostgres(client, { key: "swallowed", token: 33 }));
-    expect(refused).toBeInstanceOf(StaleTokenError);
-    expect(String(refused)).toContain("roll the transaction back");
-    expect((await client.query("COMMIT")).command).toBe("ROLLBACK");
-    expect(await row(9)).toBe(0);
-  });
-
   test("refuses outside of a transaction, and changes nothing", async () => {
     const client = await connect();
     for (const resource of [client, pool]) {

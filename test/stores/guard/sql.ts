@@ -20,7 +20,7 @@ export interface SqlGuard<Client extends Connection> {
   readonly name: string;
   readonly levels: readonly string[];
   readonly holderWrites: number;
-  guard(client: Client, lease: CheckedLease, options?: { table?: string }): Promise<void>;
+  guard(client: Client, lease: CheckedLease, options?: { table?: string; waitMs?: number }): Promise<void>;
   marks(): ReturnType<typeof postgresMarks>;
   connect(): Promise<Client>;
   /** Connections with other character sets and other rules for quotes. */
@@ -241,6 +241,37 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
       }
     });
   });
+
+  test.runIf(db.aborted !== undefined).for([
+    ["STALE_TOKEN", { token: 33 }],
+    ["GUARD_BLOCKED", { isBlocked: true }],
+    ["MARK_TABLE_MISSING", { table: "nowhere" }],
+    ["MARK_TABLE_MISSING", { table: "nowhere.quorum_lock_marks" }],
+  ] as const)(
+    "after %s (%j), the transaction commits nothing, even if the error is ignored",
+    async ([code, given]) => {
+      const { token, table, isBlocked } = {
+        token: 34,
+        table: "quorum_lock_marks",
+        isBlocked: false,
+        ...given,
+      };
+      const [client, rival] = [await db.connect(), await db.connect()];
+      await prepare(9);
+      await rival.query("START TRANSACTION");
+      await db.guard(rival, { key: "ignored", token: 34 });
+      if (!isBlocked) await rival.query("COMMIT");
+
+      await client.query("START TRANSACTION");
+      await set(client, 9, 1);
+      await expect(db.guard(client, { key: "ignored", token }, { table, waitMs: 50 })).rejects.toMatchObject({
+        code,
+      });
+      await expect(set(client, 9, 2)).rejects.toMatchObject({ code: db.aborted });
+      await client.query("COMMIT");
+      expect(await row(9)).toBe(0);
+    },
+  );
 
   test("a wrapper that doesn't return its statement's result is rejected, since the statement may never run", async () => {
     const forgetful: Connection = { query: async () => undefined };

@@ -3,9 +3,10 @@ import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { purge } from "../../../src/backends/mysql/statements.js";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
-import { ALICE, DEPLOYMENT, grant, placeOn } from "../../tools/kit.ts";
+import { DEPLOYMENT, grant, placeOn } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
+import { USES } from "../every/uses.ts";
 import { test as plainTest } from "./kit.ts";
 
 export async function describeRaces(product: MysqlServerName): Promise<void> {
@@ -61,14 +62,17 @@ export async function describeRaces(product: MysqlServerName): Promise<void> {
       expect((await admin.query(sql, [...values]))[0]).toMatchObject({ affectedRows: 0 });
     });
 
-    test("a purge keeps a row that is in use again", async ({ place, pool, ready }) => {
-      const session = await ready(place, { table: place.table });
-      await grant(session, "k");
+    test.for(Object.entries(USES))(
+      "a purge keeps a row that is in use again for %s",
+      async ([, use], { place, pool, ready }) => {
+        const session = await ready(place, { table: place.table });
+        await use(session, "k");
 
-      const { sql, values } = purge(place.table, [Buffer.from("k")]);
-      await pool(place).query(sql, [...values]);
+        const { sql, values } = purge(place.table, [Buffer.from("k")]);
+        await pool(place).query(sql, [...values]);
 
-      expect((await session.inspect("k")).lock?.owner).toBe(ALICE);
-    });
+        expect((await session.inspect("k")).counter).toBeGreaterThan(0n);
+      },
+    );
   });
 }

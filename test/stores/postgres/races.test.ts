@@ -7,6 +7,7 @@ import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { statementsOn } from "../../../src/backends/postgres/statements.js";
 import { acquire, ALICE, BOB, DEPLOYMENT, eventually, grant } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { USES } from "../every/uses.ts";
 import { test } from "./kit.ts";
 
 /** Holds up every insert while another session has the advisory lock. It polls, since our statements set `lock_timeout`. */
@@ -65,12 +66,15 @@ await describeWithServer("postgres", "between a read and its write", () => {
     expect(await overtaken(client, () => jobTexts.swap("job", "third", seen), change)).toBe("conflict");
   });
 
-  test("a purge keeps a row that is in use again", async ({ inUse }) => {
-    const { session, client } = await inUse();
-    await grant(session, "k");
+  test.for(Object.entries(USES))(
+    "a purge keeps a row that is in use again for %s",
+    async ([, use], { inUse }) => {
+      const { session, client } = await inUse();
+      await use(session, "k");
 
-    await client.query(statementsOn("quorum_lock").purge.text, [[Buffer.from("k")]]);
+      await client.query(statementsOn("quorum_lock").purge.text, [[Buffer.from("k")]]);
 
-    expect((await session.inspect("k")).lock?.owner).toBe(ALICE);
-  });
+      expect((await session.inspect("k")).counter).toBeGreaterThan(0n);
+    },
+  );
 });

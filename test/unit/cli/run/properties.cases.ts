@@ -2,7 +2,7 @@
 import { it } from "vitest";
 import { EXIT, signalExitCode } from "../../../../src/cli/exit-codes.js";
 import { fc } from "../../../tools/fast-check.ts";
-import { scenario, type Fault, type Scenario } from "./scenario.ts";
+import { scenario, WORST_CASES, type Fault, type Scenario } from "./scenario.ts";
 import { MAX_VALIDITY_MS } from "./servers.ts";
 import { play, type History } from "./world.ts";
 
@@ -44,7 +44,12 @@ export function itKeepsItsPromises(scenarios: number): void {
       if (broken !== undefined)
         throw new Error([`It is false that ${broken[0]}:`, ...history.lines].join("\n"));
     });
-    await fc.assert(property, { numRuns: scenarios, unbiased: true, includeErrorInReport: true });
+    await fc.assert(property, {
+      examples: WORST_CASES.map((each): [Scenario] => [each]),
+      numRuns: WORST_CASES.length + scenarios,
+      unbiased: true,
+      includeErrorInReport: true,
+    });
   });
 }
 

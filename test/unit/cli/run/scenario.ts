@@ -57,17 +57,19 @@ const fault = fc.oneof(
   }),
 );
 
+const MODES = [
+  "--key a",
+  "--key a --key b",
+  "--key b --key a",
+  "--key c --key a --key b",
+  "--key a --permits 2",
+  "--key a --leader",
+  "--key a --once-per 1h",
+  "--key a --once-per 1h --retries 2 --retry-delay 1s",
+] as const;
+
 export const scenario = fc.record({
-  mode: fc.constantFrom(
-    "--key a",
-    "--key a --key b",
-    "--key b --key a",
-    "--key c --key a --key b",
-    "--key a --permits 2",
-    "--key a --leader",
-    "--key a --once-per 1h",
-    "--key a --once-per 1h --retries 2 --retry-delay 1s",
-  ),
+  mode: fc.constantFrom(...MODES),
   /** The last one makes a long lock. */
   ttlMs: fc.constantFrom(3_000, 1_000, 6_000, 30_000),
   /** As a share of the lease's validity. */
@@ -82,3 +84,27 @@ export const scenario = fc.record({
   ),
   faults: fc.array(fault, { minLength: 1, maxLength: 4, size: "max" }),
 });
+
+const MIDWAY = { afterMs: 500, isFromLaunch: false };
+/** Each makes a different piece of code end the command. */
+const FATAL_FAULTS: readonly Fault[] = [
+  { ...MIDWAY, kind: "signal", signal: "SIGKILL", times: 1 },
+  { ...MIDWAY, kind: "stopped holder", forMs: 7_000 },
+  { ...MIDWAY, kind: "suspended host", forMs: 7_000 },
+  { ...MIDWAY, kind: "lost requests", servers: "AB", key: 0, forMs: 7_000 },
+  { ...MIDWAY, kind: "lost requests", servers: "AB", key: 1, forMs: 7_000 },
+];
+
+/** Every mode meets every fatal fault, with the command that is hardest to stop. Chance would rarely bring the three together. */
+export const WORST_CASES: readonly Scenario[] = MODES.flatMap((mode) =>
+  FATAL_FAULTS.map((fatal) => ({
+    mode,
+    ttlMs: 3_000,
+    killGrace: undefined,
+    timeoutMs: undefined,
+    rival: undefined,
+    command: { runsMs: 6_000, onSignal: "ignores", exitCode: 0 },
+    child: { runsMs: 6_000, onSignal: "ignores", is: "in its own group" },
+    faults: [fatal],
+  })),
+);

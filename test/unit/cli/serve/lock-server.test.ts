@@ -7,6 +7,7 @@ import { createLocker } from "../../../../src/api/create-locker.ts";
 import type { Locker } from "../../../../src/api/locker.ts";
 import { memory } from "../../../../src/backends/memory.ts";
 import { createLockServer } from "../../../../src/cli/serve/lock-server.ts";
+import type { NotRun } from "../../../../src/jobs/run/run-outcome.ts";
 import { faulty } from "../../../../src/testing/index.ts";
 
 let locker: Locker;
@@ -223,3 +224,24 @@ test("/health fails unless a quorum of backends answers", async () => {
   backends[1].kill();
   expect(await ask({ line: "GET /health" })).toMatch(/^503 /);
 });
+
+/** Clients ignore a 409, so it is only for a run that some host or an operator is known to be taking care of. */
+const IS_TAKEN_CARE_OF: Readonly<Record<NotRun["reason"], boolean>> = {
+  "already-ran": true,
+  superseded: true,
+  paused: true,
+  "still-running": true,
+  "retry-pending": true,
+  "no-quorum": false,
+  unknown: false,
+  "clock-ahead": false,
+  "lock-lost": false,
+};
+
+test.each(Object.entries(IS_TAKEN_CARE_OF))(
+  "a run that is skipped as %s may be ignored: %s",
+  async (reason, mayIgnore) => {
+    vi.spyOn(locker, "runOnce").mockResolvedValue({ ran: false, reason } as NotRun);
+    expect(await ask(lock("key=k&everyMs=60000"))).toMatch(mayIgnore ? /^409 / : /^503 /);
+  },
+);
