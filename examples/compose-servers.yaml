@@ -1,0 +1,42 @@
+# The servers for the README's examples. They have no passwords, so their ports are only published on 127.0.0.1.
+#
+#   docker compose -f compose-servers.yaml up -d
+#   docker compose -f compose-servers.yaml stop redis-3    # locking continues without it
+#   docker compose -f compose-servers.yaml down --volumes  # deletes all data
+name: quorum-lock
+
+x-redis: &redis
+  image: redis:7
+  command: [redis-server, --save, "", --protected-mode, "no"]
+
+services:
+  # "Take a lock"
+  redis-1:
+    <<: *redis
+    ports: ["127.0.0.1:7001:6379"]
+  redis-2:
+    <<: *redis
+    ports: ["127.0.0.1:7002:6379"]
+  redis-3:
+    <<: *redis
+    ports: ["127.0.0.1:7003:6379"]
+
+  # "Mix Redis, etcd and memcached"
+  redis:
+    <<: *redis
+    ports: ["127.0.0.1:6379:6379"]
+  etcd:
+    image: quay.io/coreos/etcd:v3.5.16
+    command:
+      - etcd
+      - --data-dir=/etcd-data
+      - --listen-client-urls=http://0.0.0.0:2379
+      - --advertise-client-urls=http://127.0.0.1:2379
+      - --auto-compaction-retention=1h
+    ports: ["127.0.0.1:2379:2379"]
+  memcached:
+    image: memcached:1.6.38
+    user: nobody
+    # Without these flags, an eviction or a flush_all could delete a lock.
+    command: [memcached, --disable-evictions, --disable-flush-all]
+    ports: ["127.0.0.1:11211:11211"]
