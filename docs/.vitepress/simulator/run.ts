@@ -1,5 +1,4 @@
 /** One world on the page: plays it, narrates it and follows its scene. */
-import { loadRunOnce } from "./lazy-run-once.js";
 import type { Page } from "./page.js";
 import { createPicture, type Picture } from "./picture.js";
 import { createPlayer, type Player } from "./player.js";
@@ -83,7 +82,6 @@ export function startRun(options: RunOptions): Run {
     const picture = createPicture({ scenario, isCalm, strike: options.canStrike ? strike : undefined });
     const tellNew = createStory(scenario);
     let isShown = false;
-    if (scenario.job === "once") await loadRunOnce();
     const made = await createPlayer({
       scenario,
       speed: () => (performance.now() < readUntil ? 0 : SPEED),

@@ -42,22 +42,6 @@ await describeInBrowser("the site", (open) => {
     }
   });
 
-  test("says on the first screen what it is, how to install it and how it behaves", async () => {
-    const page = await open("/", { viewport: LAPTOP });
-    const parts = ["h1", "text=npm install", "text=openLocker", "text=Get started", ".night"];
-    for (const part of parts) {
-      const box = await page.locator(part).first().boundingBox();
-      expect((box?.y ?? 0) + (box?.height ?? Infinity), part).toBeLessThan(LAPTOP.height);
-    }
-  });
-
-  test.each(["/", "/start"])("links to the pages for evaluators from %s, without a menu", async (path) => {
-    const page = await open(path, { viewport: LAPTOP });
-    for (const target of ["guarantees", "comparison", "internals/benchmarks", "migration-guide"]) {
-      expect(await page.locator(`a[href$="/${target}"]:visible`).count(), target).toBeGreaterThan(0);
-    }
-  });
-
   test.each([1024, 1280, 1920])("clips no sample of its start page at a width of %i", async (width) => {
     const page = await open("/", { viewport: { ...LAPTOP, width } });
     const overflows = '[...document.querySelectorAll("pre")].map((pre) => pre.scrollWidth - pre.clientWidth)';

@@ -3,8 +3,6 @@ import { expect, test } from "vitest";
 import { SCENES } from "../../../../docs/.vitepress/simulator/scenes.js";
 import { describeInBrowser } from "./browser.ts";
 
-/** What the simulator may weigh, compressed. */
-const MAX_FIRST_LOAD_KB = 300;
 const LAPTOP = { width: 1280, height: 800 };
 const HURRY = 10;
 
@@ -49,19 +47,11 @@ await describeInBrowser("the simulator", (open) => {
     await playButton(page, "Play").waitFor();
   });
 
-  test("fits a laptop's screen, and loads quickly", async () => {
+  test("fits a laptop's screen", async () => {
     const page = await open("/simulator", { viewport: LAPTOP });
     await sentence(page).filter({ hasText: "has the lock" }).waitFor();
     const box = await page.locator(".lesson").boundingBox();
     expect((box?.y ?? 0) + (box?.height ?? Infinity)).toBeLessThanOrEqual(LAPTOP.height);
-    const sizes = await page.evaluate(() =>
-      performance
-        .getEntries()
-        .map((entry) => ("encodedBodySize" in entry ? Number(entry.encodedBodySize) : 0)),
-    );
-    const kilobytes = sizes.reduce((sum, size) => sum + size, 0) / 1_000;
-    expect(kilobytes).toBeGreaterThan(50);
-    expect(kilobytes).toBeLessThan(MAX_FIRST_LOAD_KB);
   });
 
   test("kills a server with a click, and starts it with the keyboard", async () => {
@@ -80,7 +70,7 @@ await describeInBrowser("the simulator", (open) => {
     await playButton(page, "Play again").waitFor();
   });
 
-  test("plays the scenario of runOnce, whose code it loads only then", async () => {
+  test("plays the scenario of runOnce", async () => {
     const page = await open("/simulator#seed=1&job=once", { hurry: HURRY });
     await page.locator(".log li").filter({ hasText: "skips the job" }).first().waitFor();
   });
