@@ -27,6 +27,9 @@ jobs:
           - specification
           - planted-bugs
           - schedule-rules
+          - properties
+          - each-request
+          - property-rules
           - other-rules
           - simulation
           - first-use
@@ -60,20 +63,20 @@ jobs:
           init-shell: none
       - run: npm ci --no-audit --no-fund
       - run: npm run test:nightly -- ${{ matrix.part }}
-  # As on a developer's machine that isn't Debian: testcontainers runs the lock servers, and PostgreSQL is installed.
+  # As on a developer's machine that isn't Debian: testcontainers runs all servers.
   testcontainers:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     env:
-      QUORUM_LOCK_SERVER_SOURCES: docker,installed
+      QUORUM_LOCK_SERVER_SOURCES: docker
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: sudo apt-get update && sudo apt-get install --yes postgresql
       - run: npm ci --no-audit --no-fund
       - run: npm test
+      - run: npm run demo
   # An hour of search: all states of small worlds, then random ones, then real servers.
   search:
     runs-on: ubuntu-latest

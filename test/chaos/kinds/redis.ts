@@ -42,7 +42,7 @@ function redisKind(name: string, durable: boolean): Kind {
         async stop() {
           await server.stop();
           await rm(folder, { recursive: true, force: true });
-          for (const pid of pids) await sweepFaketime(pid);
+          for (const pid of pids) if (pid !== undefined) await sweepFaketime(pid);
         },
         setClock: (offsetMs) => setClock(file, offsetMs),
       };

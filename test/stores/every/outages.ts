@@ -89,7 +89,7 @@ export function itSurvivesOutages(test: TestAPI<Kit>, store: Store): void {
       // Several at once, so that some are acknowledged while the server is still busy with the disk.
       const keys = Array.from({ length: 4 }, freshKey);
       const fences = await Promise.all(keys.map((key) => grant(session, key, LONG)));
-      process.kill(running.pid, "SIGKILL");
+      await running.kill();
       await running.restart("kept");
       await recovers(session);
 

@@ -1,66 +1,73 @@
-// Servers in containers, for machines that have Docker but are no Debian.
+// Runs a server in a container, through its image's own entry point.
 //
-// The container shares the host's network and the server's folder, and runs as the calling user. So it
-// behaves like a process of the host: same port after a restart (testcontainers' own restart() changes a
-// mapped port), same files, and replicas, sentinels and clusters find each other on 127.0.0.1. Supported: all
-// operations of the harness. Not supported: engines whose "host" is a virtual machine (Docker Desktop unless
-// its host networking is switched on) and engines on another machine.
+// The engine may be in a virtual machine, as on Docker Desktop. So the host only reaches the server through a published
+// port, and every fault goes through the engine: on the host, a container's pid may belong to an unrelated process.
 import { createWriteStream } from "node:fs";
-import { GenericContainer } from "testcontainers";
-import { isServerName, recipes } from "../../../scripts/servers/recipes.mjs";
-import { runBounded } from "../../../scripts/servers/run-bounded.mjs";
+import { GenericContainer, getContainerRuntimeClient, Wait } from "testcontainers";
+import { PortTaken } from "./free-port.ts";
 import { logOf, type Controls, type Launch } from "./server-body.ts";
 
-const dockerTimeoutMs = 20_000;
+class ServerContainer extends GenericContainer {
+  /** Known even if the start fails. */
+  id: string | undefined;
 
-export async function startContainer(launch: Launch): Promise<Controls> {
-  const { server, dir } = launch;
-  if (server.image === undefined || !isServerName(server.name))
-    throw new Error(`${server.name} has no image`);
-  const { program, imageWithoutShell } = recipes[server.name];
-  const unstarted = new GenericContainer(server.image)
-    .withNetworkMode("host")
-    .withUser(`${process.getuid?.() ?? 0}:${process.getgid?.() ?? 0}`)
-    .withBindMounts([{ source: dir, target: dir, mode: "rw" }])
+  /** The port is fixed, so that clients find a restarted server. On its own, testcontainers would publish it on every interface. */
+  withLoopbackPort(port: number): this {
+    this.withExposedPorts(port);
+    this.hostConfig.PortBindings = { [`${port}/tcp`]: [{ HostIp: "127.0.0.1", HostPort: String(port) }] };
+    return this;
+  }
+
+  protected override async containerCreated(id: string): Promise<void> {
+    this.id = id;
+  }
+}
+
+export async function startContainer({ server, port, args, env, dir, uid }: Launch): Promise<Controls> {
+  if (server.image === undefined || port === undefined)
+    throw new Error(`${server.name} needs an image and a port to run in a container`);
+
+  const container = new ServerContainer(server.image)
+    .withCommand([server.command, ...args])
+    .withEnvironment(env)
+    .withLoopbackPort(port)
+    // As the folder's owner, so that the tests can edit and delete the server's files.
+    .withUser(`${uid ?? process.getuid?.()}:${uid ?? process.getgid?.()}`)
+    .withBindMounts([{ source: dir, target: dir }])
     .withWorkingDir(dir)
-    .withEnvironment({ ...server.env, ...launch.env });
-  // Not the image's own entry point: that one changes users and owners. The output goes where a process'
-  // output goes. No port is exposed, so testcontainers waits for nothing here; readiness is the caller's
-  // question.
-  const container = await (
-    imageWithoutShell
-      ? unstarted
-          .withEntrypoint([program])
-          .withCommand([...launch.args])
-          .withLogConsumer((output) => output.pipe(createWriteStream(logOf(dir), { flags: "a" })))
-      : unstarted
-          .withEntrypoint(["/bin/sh", "-c", `exec "$0" "$@" >>"${logOf(dir)}" 2>&1`])
-          .withCommand([program, ...launch.args])
-  ).start();
-  const id = container.getId();
-  const running = async (): Promise<boolean> => (await state(id)) !== undefined;
+    .withLogConsumer((output) => output.pipe(createWriteStream(logOf(dir), { flags: "a" })))
+    // The caller waits until the server is ready, as it does for a process.
+    .withWaitStrategy(Wait.forAll([]));
+
+  try {
+    return await controlsOf((await container.start()).getId());
+  } catch (cause) {
+    if (container.id === undefined) throw cause;
+    const failed = await controlsOf(container.id);
+    const output = await failed.logs().finally(() => failed.kill());
+    if (/already (in use|allocated)/.test(String(cause)))
+      throw new PortTaken(`port ${port} is taken`, { cause });
+    throw new Error(`${server.image} didn't start; it said:\n${output}`, { cause });
+  }
+}
+
+async function controlsOf(id: string): Promise<Controls & { logs(): Promise<string> }> {
+  const container = (await getContainerRuntimeClient()).container.getById(id);
+  let removal: Promise<unknown> | undefined;
+  const is = async (state: "Running" | "Paused"): Promise<boolean> =>
+    removal === undefined && (await container.inspect()).State[state];
+
   return {
-    pid: (await state(id)) ?? 0,
-    running,
-    freeze: async () => void (await docker("pause", id)),
-    thaw: async () => void (await docker("unpause", id).catch(() => "was not paused")),
-    kill: async () => {
-      // A paused container cannot be killed by every engine.
-      await docker("unpause", id).catch(() => "was not paused");
-      await docker("rm", "--force", "--volumes", id).catch(async (error: unknown) => {
-        if (await running()) throw error;
-      });
+    pid: undefined,
+    running: () => is("Running"),
+    async freeze() {
+      if (!(await is("Paused"))) await container.pause();
     },
+    async thaw() {
+      if (await is("Paused")) await container.unpause();
+    },
+    // This sends SIGKILL. Unpausing first would let a frozen server execute the requests that have queued up.
+    kill: async () => void (await (removal ??= container.remove({ force: true, v: true }))),
+    logs: async () => String(await container.logs({ stdout: true, stderr: true })),
   };
-}
-
-/** The pid on the protocol's machine, or `undefined` when the container does not run or is gone. */
-async function state(id: string): Promise<number | undefined> {
-  const printed = await docker("inspect", "--format", "{{.State.Pid}}", id).catch(() => "0");
-  const pid = Number(printed.trim());
-  return pid > 0 ? pid : undefined;
-}
-
-function docker(...args: string[]): Promise<string> {
-  return runBounded("docker", args, { timeoutMs: dockerTimeoutMs });
 }

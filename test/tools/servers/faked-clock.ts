@@ -43,7 +43,7 @@ export async function startWithClock(offsetMs: number): Promise<ClockedRedis> {
       setClock: (aheadMs) => setClock(file, aheadMs),
       async stop(): Promise<void> {
         await redis.stop();
-        await sweepFaketime(pid);
+        if (pid !== undefined) await sweepFaketime(pid);
         await rm(folder, { recursive: true, force: true });
       },
     };

@@ -2,6 +2,10 @@
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
+export class PortTaken extends Error {
+  override name = "PortTaken";
+}
+
 /**
  * A port that was free a moment ago; two processes may be given the same one, so the caller tries again when
  * it turns out to be taken.

@@ -3,7 +3,14 @@ import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { respCall, type Reply } from "./resp-call.ts";
-import { startKind, type Memory, type RunningServer, type Seat } from "./running-server.ts";
+import {
+  isInContainer,
+  listenAddressOf,
+  startKind,
+  type Memory,
+  type RunningServer,
+  type Seat,
+} from "./running-server.ts";
 
 export interface RunningRedis extends RunningServer {
   /** The `AUTH` arguments for full permissions, or `undefined` if none are needed. */
@@ -12,9 +19,7 @@ export interface RunningRedis extends RunningServer {
   restart(how: Memory | { empty: boolean }): Promise<void>;
   /** Resolves when the server answers and has loaded its data; rejects after a while or when it has ended. */
   ready(): Promise<void>;
-  /**
-   * One command over a fresh connection without any client library; rejects with `ReplyError` and after 5 s.
-   */
+  /** Sends one command over a new connection. Rejects with the server's error, or after 5 s. */
   cli(...args: (string | number)[]): Promise<Reply>;
 }
 
@@ -76,7 +81,8 @@ async function wipe(seat: Seat, confLines: readonly string[]): Promise<void> {
   const data = join(seat.dir, "data");
   await rm(data, { recursive: true, force: true });
   await mkdir(data);
-  const lines = [`port ${seat.port}`, "bind 127.0.0.1", `dir ${quoted(data)}`, ...confLines];
+  const access = [`bind ${listenAddressOf(seat)}`, ...(isInContainer(seat) ? ["protected-mode no"] : [])];
+  const lines = [`port ${seat.port}`, ...access, `dir ${quoted(data)}`, ...confLines];
   await writeFile(confOf(seat), `${lines.join("\n")}\n`);
 }
 

@@ -13,6 +13,7 @@ import { signal } from "./guarded-process.mjs";
 import { describeWithServer } from "./needs.ts";
 import { respCall, startRedis, type RedisOptions, type RunningRedis } from "./redis-server.ts";
 import { startTcpProxy, type TcpProxy } from "./tcp-proxy.ts";
+import { textCall } from "./text-call.ts";
 import { waitUntil } from "./wait-until.ts";
 
 type Stoppable = Pick<RunningRedis, "stop">;
@@ -55,10 +56,32 @@ test("waitUntil asks again after an error, but not after a failed assertion", as
 });
 
 await describeWithServer("redis-7", "the harness", (server) => {
-  test.concurrent("leaves no server and no folder when the parent is killed with -9, also when the server is frozen", async () => {
+  test.concurrent("kills a frozen server before it can execute what it has been sent", async ({
+    redisOf,
+  }) => {
+    const redis = await redisOf(server, { appendOnly: "always" });
+    const { socket } = await open(redis.port);
+    await redis.cli("SET", "before", "1");
+    await redis.freeze();
+    await new Promise((resolve) => socket.write("SET frozen 1\r\n", resolve));
+    await redis.restart("kept");
+    expect(await redis.cli("MGET", "before", "frozen")).toEqual(["1", null]);
+  });
+
+  test.concurrent("listens only on 127.0.0.1, and reports a port that is taken", async ({ redisOf }) => {
+    const { port } = await redisOf(server);
+    await expect(
+      textCall({ host: "127.0.0.2", port, timeoutMs: 1_000, end: "\r\n" }, "PING\r\n"),
+    ).rejects.toThrow(/ECONNREFUSED|no reply/);
+    await expect(redisOf(server, { port })).rejects.toThrow(`port ${port} is taken`);
+  });
+
+  test.concurrent("leaves no server and no folder when the parent is killed with -9, also when the server is frozen", async ({
+    skip,
+  }) => {
     const found = await resolveServer(server);
-    // The engine decides when a container ends.
-    if ("missing" in found || found.origin === "docker") return;
+    if ("missing" in found || found.origin === "docker")
+      return skip("the engine decides when a container ends");
     const folder = await mkdtemp(join(tmpdir(), "quorum-lock-orphan-"));
     const port = await freePort();
     const script = fileURLToPath(new URL("orphan-parent.mjs", import.meta.url));

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
-import { startKind, type RunningServer, type Seat } from "./running-server.ts";
+import { listenAddressOf, startKind, type RunningServer, type Seat } from "./running-server.ts";
 
 export type EtcdName = "etcd-3.4" | "etcd-3.5";
 
@@ -30,7 +30,7 @@ function argsOf(seat: Seat): string[] {
   const settings = {
     name: seat.token,
     "data-dir": dataOf(seat),
-    "listen-client-urls": client,
+    "listen-client-urls": `http://${listenAddressOf(seat)}:${seat.port}`,
     "advertise-client-urls": client,
     "listen-peer-urls": peer,
     "initial-advertise-peer-urls": peer,

@@ -1,5 +1,5 @@
 // A memcached that rather refuses than evicts, unless it gets arguments.
-import { startKind, type RunningServer } from "./running-server.ts";
+import { listenAddressOf, startKind, type RunningServer } from "./running-server.ts";
 import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
 import { textCall } from "./text-call.ts";
 
@@ -15,9 +15,9 @@ export async function startMemcached(
     keepsData: false,
     portTaken: /Address already in use/,
     url: ({ port }) => `memcached://127.0.0.1:${port}`,
-    args: ({ port }) => [
-      "--listen=127.0.0.1",
-      `--port=${port}`,
+    args: (seat) => [
+      `--listen=${listenAddressOf(seat)}`,
+      `--port=${seat.port}`,
       "--udp-port=0",
       "--memory-limit=64",
       // It only runs as root when asked to explicitly.
@@ -27,10 +27,10 @@ export async function startMemcached(
     ],
     env: () => options.env ?? {},
     wipe: async () => undefined,
-    answers: async ({ port, found }, body) => {
+    answers: async ({ port }, body) => {
       const stats = await textCall({ port, timeoutMs: probeTimeoutMs, end: "END\r\n" }, "stats\r\n");
-      // In a container it has a number of its own.
-      return found.origin === "docker" ? stats !== "" : stats.includes(`STAT pid ${body.pid}\r\n`);
+      // A container only starts if it has got its port.
+      return body.pid === undefined || stats.includes(`STAT pid ${body.pid}\r\n`);
     },
   });
   return running;

@@ -24,9 +24,8 @@ export async function startZookeeper(
   return running;
 }
 
-/** Packages bring Java and jars, an image a script. */
+/** The arguments for Java. */
 export function programOf(found: ResolvedServer, mainClass: string): string[] {
-  if (found.origin !== "debian-packages") return ["start-foreground"];
   const jars = join(found.command.slice(0, found.command.indexOf(join("lib", "jvm"))), "share", "java", "*");
   // Quick to start and small, because a test has several of them and throws them away.
   const frugal = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
