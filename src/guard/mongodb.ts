@@ -144,9 +144,10 @@ export async function guardMongodb(
 
   const { session, writeConcern } = readOptions as FencedRead["inherited"];
   const transaction = transactionOf(session);
-  const document = await documents.mark(filter, token, readOptions);
-  if (document === null) return null;
+  const marked = await documents.mark(filter, token, readOptions);
+  if (marked === null) return null;
 
+  const { document, discriminator } = marked;
   const highest = markIn(document, field);
   if (highest === undefined || highest < token) throw new MarkCorruptError(key, `${documents.name}.${field}`);
   if (highest > token) throw new StaleTokenError(key, { token, highest });
@@ -162,7 +163,7 @@ export async function guardMongodb(
     field,
     id,
     inherited,
-    discriminator: documents.discriminatorOf?.(document),
+    discriminator,
     transaction,
     lease: { key, token },
   };
@@ -248,18 +249,23 @@ function markIn(document: unknown, field: string): number | undefined {
   return tokenIn(String(Reflect.get(Object(document), field)));
 }
 
+interface MarkedDocument {
+  /** A plain object. */
+  readonly document: object;
+  /** The filter by which Mongoose finds a subtype's schema. Without it, an update would drop that schema's fields. */
+  readonly discriminator?: object | undefined;
+}
+
 /** Hides the differences between the driver and Mongoose. */
 interface Documents {
   readonly name: string;
   /**
-   * Raises the mark of the first document that matches, unless it is higher. Resolves to that document as a plain object. The token
+   * Raises the mark of the first document that matches, unless it is higher. The token
    * must not help to choose the document, or a stale holder's document would look missing, or another one would be chosen.
    */
-  mark(filter: object, token: number, options: MongodbCommandOptions): Promise<object | null>;
+  mark(filter: object, token: number, options: MongodbCommandOptions): Promise<MarkedDocument | null>;
   /** Reads the newest version. A secondary or a majority read may not show a newer holder's mark yet. */
   findNewest(id: unknown, session: Session | undefined): PromiseLike<unknown>;
-  /** The filter by which Mongoose finds the document's own schema. Without it, an update would drop that schema's fields. */
-  discriminatorOf?(document: object): object | undefined;
 }
 
 const AFTER = { returnDocument: "after" };
@@ -305,6 +311,7 @@ interface MongooseQuery {
 /** A hook may have made the query lean. A lean query of our own would omit the schema's defaults. */
 interface MongooseResult {
   readonly _id?: unknown;
+  $isDefault?(path: string): boolean;
   toObject?(options: object): object;
 }
 
@@ -328,7 +335,8 @@ function inCollection(collection: MongodbGuardCollection<unknown>, field: string
       const wrapped = { ...options, ...AFTER, includeResultMetadata: true };
       // `$max` creates a missing field, and leaves a higher mark alone.
       const result = await collection.findOneAndUpdate(filter, { $max: { [field]: token } }, wrapped);
-      return (result as { readonly value: object | null }).value;
+      const { value } = result as { readonly value: object | null };
+      return value && { document: value };
     },
     findNewest: (id, session) => collection.findOne({ _id: id }, newestIn(session)),
   };
@@ -379,16 +387,23 @@ function inModel(model: MongooseModel, field: string): Documents {
       const found = marked ?? (await findNewest(chosen._id, options.session as Session | undefined));
       // Unless the holder is stale, the document has stopped matching the filter since it was chosen.
       if (found === null || (marked === null && (markIn(found, field) ?? Infinity) <= token)) return null;
-      return found.toObject?.({ ...AS_STORED }) ?? found;
+      return {
+        document: found.toObject?.({ ...AS_STORED }) ?? found,
+        discriminator: discriminatorOf(model, found),
+      };
     },
     findNewest,
-    discriminatorOf(document) {
-      const { discriminatorKey } = schema.options;
-      const value: unknown = Reflect.get(document, discriminatorKey);
-      const isOfSubtype = value !== undefined && model.discriminators !== undefined;
-      return isOfSubtype ? { [discriminatorKey]: value } : undefined;
-    },
   };
+}
+
+function discriminatorOf(
+  { schema, discriminators }: MongooseModel,
+  found: MongooseResult,
+): object | undefined {
+  const { discriminatorKey: key } = schema.options;
+  const value: unknown = Reflect.get(found, key);
+  const isStored = value !== undefined && found.$isDefault?.(key) !== true;
+  return discriminators !== undefined && isStored ? { [key]: value } : undefined;
 }
 
 function invalidCollection(rule: string, got: unknown): Error {

@@ -9,7 +9,7 @@ import { hasSucceeded } from "../rules/run-request.js";
 import { LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
-import { NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
+import { createInterruption, NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { calendarOf } from "../../locker/time/system.js";
 import { callJob, enclosingJob } from "./handover.js";
 import { hasLostLock, JobInterruptedError, type RunTracker } from "./run-tracker.js";
@@ -159,10 +159,12 @@ async function attemptOnce<T>(
 
   const scope = new JobScope(lease, { key: lease.key, timeoutMs, isRetried, onTimeout });
   let stop: ShutdownError | undefined;
+  const handingOver = createInterruption();
   const askToStop = (): void => {
     if (!isResumable()) return;
     stop = new ShutdownError(lease.key);
     scope.abort(stop);
+    if (mayHaveStopped()) handingOver.interrupt();
   };
   // A job that never looks at its signal can't have stopped for it. If it finishes within the drain, it needn't be repeated.
   const mayHaveStopped = (): boolean => stop !== undefined && scope.isSignalRead;
@@ -171,7 +173,7 @@ async function attemptOnce<T>(
 
   try {
     const value = await scope.run((own) =>
-      callJob(() =>
+      callJob(handingOver, () =>
         job({
           scheduledAt: new Date(scheduledMs),
           previousRunAt,

@@ -13,6 +13,8 @@ import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 /** One call of a job's function. */
 export interface JobCall {
   isRunning: boolean;
+  /** Interrupts once it is certain that the run will be handed over. */
+  readonly handingOver: Interruption;
 }
 
 const currentCall = new AsyncLocalStorage<JobCall>();
@@ -24,8 +26,8 @@ export function enclosingJob(): Readonly<JobCall> | undefined {
 }
 
 /** Calls a job, so that a `runOnce` inside it can find it. */
-export async function callJob<T>(job: () => T): Promise<Awaited<T>> {
-  const call = { isRunning: true };
+export async function callJob<T>(handingOver: Interruption, job: () => T): Promise<Awaited<T>> {
+  const call = { isRunning: true, handingOver };
   runningCalls++;
   try {
     return await currentCall.run(call, job);

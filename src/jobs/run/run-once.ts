@@ -37,13 +37,14 @@ export async function runOnce<T>(
 
   const resolved = resolveRun(core, options);
   const { scheduledAt } = options;
+  const outer = enclosingJob();
   const run: Run = {
     core,
     locks,
     name,
     ...resolved,
     cause: { kind: "due" },
-    isStep: enclosingJob()?.isRunning === true,
+    stepOf: outer?.isRunning === true ? outer : undefined,
     hooks: {
       ...hooksOfOneCall(),
       ...(times && scheduledAt && cronHooks(core, name, { times, scheduledAt })),
@@ -127,7 +128,7 @@ function retryOf(run: Run, { inputs, claimedAt, attempt, handovers }: RunTracker
     identity: { kind: "scheduled", atMs: inputs.scheduledMs },
     cause: { kind: "retry", claimedAt },
     // The delay could outlast a drain, which would then cut off the enclosing job.
-    isStep: false,
+    stepOf: undefined,
     lock: { ...lock, waitMs },
   };
 }

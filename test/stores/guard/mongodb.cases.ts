@@ -425,8 +425,11 @@ export async function describeMongodbGuard(
       });
 
       test("updates a discriminator's fields through the base model, whose read has shown them", async () => {
-        const Account = await modelAt(server.url);
+        const Account = await modelAt(server.url, { __t: { type: String, default: "plain" } });
         Account.discriminator("Card", new Account.base.Schema({ _id: String, credit: Number }));
+        // The default isn't stored in this document, so it must not become part of the filter.
+        await (await read(Account, newer)).update({ $set: { owner: "Bo" } });
+
         await raw.updateOne({ _id: "7" }, { $set: { __t: "Card", credit: 0 } });
         await (await read(Account, newer)).update({ $inc: { balance: -10, credit: 10 } });
         expect(await stored()).toMatchObject({ balance: 90, credit: 10 });

@@ -352,6 +352,27 @@ describe("a job whose steps are calls of runOnce", () => {
     });
   });
 
+  it.each<[string, (locker: Host["locker"]) => Promise<unknown>]>([
+    ["its lock", (locker) => locker.acquire("tenant")],
+    [
+      "another host's retry",
+      (locker) =>
+        locker.runOnce("tenant", { everyMs: DAY, ...RETRIES }, () => Promise.reject(new Error("503"))),
+    ],
+  ])("is handed over while a step waits for %s", async (_, obstruct) => {
+    const world = await createWorld();
+    const host = world.host();
+    obstruct(world.host().locker).catch(() => undefined);
+    await schedule(world, host.locker, RETRIES, async ({ signal }) => {
+      signal.throwIfAborted();
+      await host.locker.runOnce("tenant", { everyMs: DAY, waitMs: HOUR, ...RETRIES }, () => undefined);
+    });
+    await world.time.advance(MINUTE + 10_000);
+
+    await shutDown(world, host);
+    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "handed-over" });
+  });
+
   it("isn't cut off while a step waits for its retry", async () => {
     const world = await createWorld();
     const host = world.host();
