@@ -75,7 +75,8 @@ export const PROPERTIES = {
       isUnharmed && isWork(step) && !("ttlMs" in step && step.ttlMs !== undefined);
     const failed = calls.filter((call) => {
       if (call.isProbe || call.outcome === "hangs") return call.outcome !== "ok";
-      return isUnhurried(call) && (call.outcome === "NO_QUORUM" || call.outcome === "QUARANTINED");
+      const isUnavailable = call.outcome === "NO_QUORUM" || call.outcome === "QUARANTINED";
+      return isUnavailable && isUnhurried(call) && !hasBriefWait(call.step);
     });
     const lost = holds.filter(({ wasLost, call }) => wasLost === true && isUnhurried(call));
     const skipped = dueRuns.filter(
@@ -186,6 +187,12 @@ function foundNoHolder({ holds }: History, { endedAtMs = 0, atMs }: CallRecord):
   return endedAtMs - atMs > 1_000 && !holds.some(isBlocking);
 }
 
+/** Such a wait can end in the middle of a race with a rival. The error then names the minority, whose votes would have decided it. */
+function hasBriefWait(step: Step): boolean {
+  const { waitMs = 0 } = "waitMs" in step ? step : {};
+  return waitMs > 0 && waitMs < 1_000;
+}
+
 /** False for the operator's commands, some of which need every server. */
 function isWork({ call }: Step): boolean {
   return /^(acquire|with|run|schedule)/.test(call);
@@ -213,7 +220,8 @@ function hasWaitedOutTheFaults({ calls, faults }: History): boolean {
   if (only === undefined || !("waitMs" in only.step) || rivals.length > 0) return false;
 
   const deadlineMs = only.atMs + (only.step.waitMs ?? 0) - AFTERMATH_MS;
-  const lasting: readonly Fault["fault"][] = ["kill", "drain", "data loss", "clock jump"];
+  // A server that isn't durable may have lost data in a crash, which leaves the run in doubt.
+  const lasting: readonly Fault["fault"][] = ["kill", "drain", "crash", "data loss", "clock jump"];
   return faults.every(({ fault, untilMs }) => !lasting.includes(fault) && untilMs < deadlineMs);
 }
 

@@ -66,13 +66,11 @@ export class Audit {
 
   /**
    * An acquire that its host has long given up can still be executed after the last release. A frozen server has it in a buffer,
-   * and on a pool of connections, a partition can deliver it late. Its lock then has to expire.
+   * or a partition delivers it late. Releases are only retried for twice the TTL. Its lock then has to expire.
    */
   #mayHaveHadStragglers(index: number): boolean {
-    const { scenario, faults } = this.#world.history;
-    const hasPool = scenario.servers[index]?.kind === "durable";
-    return faults
-      .filter(({ fault }) => fault === "freeze" || (fault === "partition" && hasPool))
+    return this.#world.history.faults
+      .filter(({ fault }) => fault === "freeze" || fault === "partition")
       .some(({ servers, fromMs, untilMs }) => servers.includes(index) && untilMs - fromMs >= CONNECTION_MS);
   }
 
