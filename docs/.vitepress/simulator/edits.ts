@@ -1,4 +1,4 @@
-/** The edits that let a visitor of the simulator switch off two rules, and one that keeps its bundle small. */
+/** The edits that let a visitor of the simulator switch off two rules. */
 import type { Edit } from "../../../test/planted/edit.ts";
 import { MUTANTS, NO_INVARIANTS } from "../../../test/simulation/mutants.ts";
 
@@ -25,15 +25,7 @@ const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
   put: "quorum < 1",
 };
 
-/** The simulator has no database driver, so the bundler may drop the advice for their messages. */
-const NO_DRIVER_ADVICE: Edit = {
-  file: "src/errors/remedies",
-  find: "FOREIGN_MESSAGES.find(([words]) => words.test(detail))?.[1]",
-  put: "undefined",
-};
-
 export const SIMULATOR_EDITS: readonly Edit[] = [
-  NO_DRIVER_ADVICE,
   countsFromReply(),
   ALLOWS_MINORITY,
   ALLOWS_MINORITY_MEMBERSHIP,

@@ -32,6 +32,14 @@ export class AsyncLocalStorage {
   getStore(): undefined {
     return undefined;
   }
+
+  run<T>(_store: unknown, run: () => T): T {
+    return run();
+  }
+
+  disable(): void {
+    // Nothing was enabled.
+  }
 }
 
 /** A browser has no async context to keep. */

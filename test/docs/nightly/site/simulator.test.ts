@@ -73,6 +73,7 @@ await describeInBrowser("the simulator", (open) => {
   test("plays the scenario of runOnce", async () => {
     const page = await open("/simulator#seed=1&job=once", { hurry: HURRY });
     await page.locator(".log li").filter({ hasText: "skips the job" }).first().waitFor();
+    await page.locator(".log li").filter({ hasText: "Accepted." }).first().waitFor();
   });
 
   test("finds no run that breaks with all rules", async () => {
