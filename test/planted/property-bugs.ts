@@ -37,10 +37,10 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "no stale write is accepted",
     foundBy: ["locks"],
   },
-  "a quorum is one server more than a majority": {
-    file: "src/protocol/quorum",
-    find: "Math.floor(n / 2) + 1",
-    put: "Math.min(n, Math.floor(n / 2) + 2)",
+  "an attempt needs one vote more than a quorum": {
+    file: "src/protocol/tally",
+    find: 'if (known >= tally.quorum) return "won";',
+    put: 'if (known > tally.quorum) return "won";',
     violates: "a majority is enough to make progress",
     foundBy: ["each-request", "acquire and release"],
   },

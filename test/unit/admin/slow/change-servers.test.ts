@@ -256,6 +256,41 @@ describe("changeServers()", () => {
     expect(await memberships(stage)).toEqual(["01", "01", "01"]);
   });
 
+  it("commits no step before every member has prepared it, whichever write fails", async () => {
+    for (let failing = 1, writes = Infinity; failing <= writes; failing++) {
+      const stage = createStage({ n: 4 });
+      const { locker } = stage.client({ ...QUICK, of: [0, 1, 2] });
+      await stage.wait(locker.withLock("job", () => undefined).then(() => locker.close()));
+
+      writes = 0;
+      /** By the version of a step. */
+      const preparedOn = new Map<number | undefined, Set<string>>();
+      const preparedAtCommits: number[] = [];
+      for (const backend of stage.memoryBackends) {
+        const { open, name } = backend;
+        const watched: MemoryBackend["open"] = (deployment) => {
+          const store = open(deployment);
+          const swapMetadata: typeof store.swapMetadata = async (text, seen, origin) => {
+            if (++writes === failing)
+              throw new BackendError("BACKEND_DISCONNECTED", { backend: name, detail: "a test cut it off" });
+            const { membership = "", pending = "" } = parseMetadata(text) ?? {};
+            const [stored, next] = [parseMembership(membership), parseMembership(pending)];
+            if (next) preparedOn.set(next.version, new Set(preparedOn.get(next.version)).add(name));
+            if (stored?.ids.length === 4) preparedAtCommits.push(preparedOn.get(stored.version)?.size ?? 0);
+            return store.swapMetadata(text, seen, origin);
+          };
+          return { ...store, swapMetadata };
+        };
+        Object.assign(backend, { open: watched });
+      }
+
+      // If its very first requests fail, the command gives up.
+      const client = stage.client(QUICK);
+      await change(stage, client).catch(() => change(stage, client));
+      expect(Math.min(...preparedAtCommits), `write ${failing} fails`).toBe(3);
+    }
+  });
+
   it("replaces a dead server, after which each server may restart empty", async () => {
     const stage = createStage({ n: 4 });
     const old = stage.client({ ...QUICK, of: [0, 1, 2] });

@@ -96,7 +96,7 @@ const FATAL_FAULTS: readonly Fault[] = [
 ];
 
 /** Every mode meets every fatal fault, with the command that is hardest to stop. Chance would rarely bring the three together. */
-export const WORST_CASES: readonly Scenario[] = MODES.flatMap((mode) =>
+export const WORST_CASES: readonly Scenario[] = MODES.flatMap((mode, index) =>
   FATAL_FAULTS.map((fatal) => ({
     mode,
     ttlMs: 3_000,
@@ -105,6 +105,10 @@ export const WORST_CASES: readonly Scenario[] = MODES.flatMap((mode) =>
     rival: undefined,
     command: { runsMs: 6_000, onSignal: "ignores", exitCode: 0 },
     child: { runsMs: 6_000, onSignal: "ignores", is: "in its own group" },
-    faults: [fatal],
+    // In every other mode, it falls to a watchdog that has only just replaced the first.
+    faults:
+      index % 2 === 0
+        ? [fatal]
+        : [{ ...MIDWAY, afterMs: MIDWAY.afterMs - 100, kind: "killed watchdog", times: 1 }, fatal],
   })),
 );

@@ -180,7 +180,8 @@ export class VirtualHost {
   #statAt(path: string): string {
     const found = this.living.find(({ pid }) => path === `/proc/${pid}/stat`);
     if (found === undefined) throw systemError("ENOENT");
-    return `${found.pid} (job) S 1 ${found.group} ${found.session} ${"0 ".repeat(13)}1 0 ${found.pid}`;
+    // A name may contain spaces and parentheses.
+    return `${found.pid} (job (1) a b c) S 1 ${found.group} ${found.session} ${"0 ".repeat(13)}1 0 ${found.pid}`;
   }
 }
 

@@ -1,0 +1,40 @@
+/** A job with `everyMs` has no scheduled times, so it depends on the age that each server has recorded for its last run. */
+import { expect, it } from "vitest";
+import { fc } from "../../../tools/fast-check.ts";
+import { createWorld, MINUTE } from "./ways.js";
+
+const PERIOD_MINUTES = 60;
+
+const call = fc.record({
+  // No sum of these is so close to the period that a run could be due or not.
+  afterMinutes: fc.constantFrom(0, 25, 50, 75),
+  unreachable: fc.constantFrom(undefined, 0, 1, 2),
+  slowest: fc.nat(2),
+  clockAheadMs: fc.constantFrom(0, -400, 400),
+});
+
+it("a call runs the job exactly if a period has passed since the last run, whichever server it can't reach", async () => {
+  const property = fc.asyncProperty(fc.array(call, { maxLength: 8, size: "max" }), async (calls) => {
+    const { host, time, wait } = await createWorld();
+    await time.advance(2 * PERIOD_MINUTES * MINUTE);
+
+    let ageMinutes = Infinity;
+    for (const { afterMinutes, unreachable, slowest, clockAheadMs } of calls) {
+      await time.advance(afterMinutes * MINUTE);
+      ageMinutes += afterMinutes;
+      const { locker, links } = host(clockAheadMs);
+      links[slowest]?.setDelay({ toMs: [20, 20], backMs: [0, 0] });
+      if (unreachable !== undefined) links[unreachable]?.kill();
+
+      const outcome = await wait(
+        locker.runOnce("job", { everyMs: PERIOD_MINUTES * MINUTE }, () => undefined),
+      );
+      await wait(locker.close());
+      expect(outcome.ran, `after ${ageMinutes} minutes: ${JSON.stringify(outcome)}`).toBe(
+        ageMinutes > PERIOD_MINUTES,
+      );
+      if (outcome.ran) ageMinutes = 0;
+    }
+  });
+  await fc.assert(property, { numRuns: 40, includeErrorInReport: true });
+});
