@@ -63,7 +63,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: "src/jobs/run/handover", find: "this.#due.interrupt();", put: "" },
   ],
   "a run that returns for a shutdown has not succeeded": [
-    { file: "src/jobs/run/attempts", find: "if (mayHaveStopped())", put: "if (false)" },
+    { file: "src/jobs/run/attempts", find: "if (mayHaveStopped()) throw", put: "if (false) throw" },
   ],
   "other hosts watch for a handover": [
     { file: SCHEDULE, find: "if (this.#options.maxAttempts > 1)", put: "if (false)" },

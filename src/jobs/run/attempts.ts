@@ -114,7 +114,8 @@ export function attemptRun<T>(
   };
 
   return run.locks.releaseAfter(lease, async () => {
-    const result = await attemptOnce(run, tracker, aftermath).finally(stopListening);
+    const result = await attemptOnce(run, tracker, aftermath);
+    stopListening();
     if (result.kind === "succeeded") await tracker.succeed(recordForMs);
     // A timeout is reported at once, but the delay only begins when the job returns.
     else if (hasAnnouncedRetry && result.kind === "failed" && !result.willRetry)

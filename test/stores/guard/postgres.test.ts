@@ -49,7 +49,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
     return client;
   }
 
-  const { markOf, row, prepare, set, inTransaction, resource } = testSqlGuard<pg.Client>({
+  const { markOf, inTransaction, resource } = testSqlGuard<pg.Client>({
     name: "guardPostgres",
     levels: LEVELS,
     holderWrites: 80,
