@@ -2,7 +2,7 @@
 import { openSession } from "../../src/store/session.js";
 import { inspect } from "node:util";
 import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
-import { afterAll, expect, test as plainTest } from "vitest";
+import { afterAll, beforeAll, expect, test as plainTest } from "vitest";
 import { redis, type RedisBackendOptions } from "../../src/backends/redis.js";
 import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/store/backend.js";
 import { quarantineMs } from "../../src/protocol/validity.js";
@@ -135,10 +135,13 @@ export const test = plainTest.extend<Kit>({
 /** No rejection in these tests may go unhandled, because it would crash a user's process. */
 const unhandled: unknown[] = [];
 const noteRejection = (reason: unknown): void => void unhandled.push(reason);
-process.on("unhandledRejection", noteRejection);
 const warnings: Error[] = [];
 const noteWarning = (warning: Error): void => void warnings.push(warning);
-process.on("warning", noteWarning);
+// If all tests of a file are skipped, neither hook runs.
+beforeAll(() => {
+  process.on("unhandledRejection", noteRejection);
+  process.on("warning", noteWarning);
+});
 afterAll(() => {
   process.off("unhandledRejection", noteRejection);
   process.off("warning", noteWarning);

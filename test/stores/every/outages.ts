@@ -35,7 +35,12 @@ export function itSurvivesOutages(test: TestAPI<Kit>, store: Store): void {
     direct: session,
     connect,
     after,
+    skip,
   }) => {
+    skip(
+      store.server === "postgres" && running.pid === undefined,
+      "Docker resumes a paused server's child processes just before they die",
+    );
     const heldKey = freshKey();
     const before = await session.status();
     const fence = await grant(session, heldKey, LONG);

@@ -14,11 +14,11 @@ import {
   IN_TIME_MS,
   timed,
 } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { describeWithAllServers, describeWithServer } from "../../tools/servers/needs.ts";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
 import { as, remedyOf, test } from "./kit.ts";
 
-await describeWithServer("postgres", "a server that does not answer", () => {
+await describeWithAllServers(["postgres", "pgbouncer"], "a server that does not answer", () => {
   test.for(["directly", "through a pooler"])(
     "without its synchronous standby it keeps no server process for a lock that timed out, %s",
     async (how, { postgresServer, ready, admin, after }) => {

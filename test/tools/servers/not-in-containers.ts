@@ -7,6 +7,10 @@ const OBSTACLES: Readonly<Record<string, readonly RegExp[]>> = {
     /\/stores\/postgres\/(switchover|unconfirmed-commits)\./,
     /\/stores\/redis\/(batch|clients|connections|data-loss|faults|other-servers|review|sentinels|slow-groups)\./,
   ],
+  "it signals the server's processes, whose pids mean nothing on this host": [
+    /\/postgres\/unflushed-release\./,
+  ],
+  "its server reads files outside its own folder": [/\/etcd\/tokens\./],
   "the nightly tests control their servers' disks, clocks and networks, so they don't use containers": [
     /\/(nightly|chaos)\//,
   ],

@@ -107,7 +107,7 @@ async function startNode(options: NodeOptions, after: After): Promise<PatroniNod
     furtherPorts: 1,
     keepsData: true,
     uid: UNPRIVILEGED,
-    program: requireReachable,
+    program: ({ command }) => requireReachable(command),
     portTaken: /address already in use/i,
     url: ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
     args: (seat) => [fileOf(seat)],

@@ -3,7 +3,7 @@
  * module would reach the next file, or be missing there. Packages stay loaded.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { afterAll, vi } from "vitest";
+import { afterAll, beforeAll, vi } from "vitest";
 
 vi.resetModules();
 
@@ -13,10 +13,12 @@ const used = new Set<AsyncLocalStorage<unknown>>();
 const { prototype } = AsyncLocalStorage;
 const run = Reflect.get(prototype, "run");
 
-prototype.run = function (this: AsyncLocalStorage<unknown>, ...args: unknown[]): unknown {
-  used.add(this);
-  return Reflect.apply(run, this, args);
-};
+beforeAll(() => {
+  prototype.run = function (this: AsyncLocalStorage<unknown>, ...args: unknown[]): unknown {
+    used.add(this);
+    return Reflect.apply(run, this, args);
+  };
+});
 
 afterAll(() => {
   prototype.run = run;
