@@ -26,7 +26,7 @@ export function hostWrongByMs(leads: readonly (ClockOffset | undefined)[], allow
   const wrong = leads.map((lead) => (lead === undefined ? 0 : wrongByMs(lead, allowedMs)));
   for (const side of [wrong.filter((ms) => ms > 0), wrong.filter((ms) => ms < 0)]) {
     if (side.length >= majority(leads.length))
-      return side.toSorted((a, b) => Math.abs(a) - Math.abs(b))[0] ?? 0;
+      return side.reduce((smallest, ms) => (Math.abs(ms) < Math.abs(smallest) ? ms : smallest));
   }
   return 0;
 }

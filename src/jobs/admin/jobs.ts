@@ -24,7 +24,7 @@ import {
 import { storedLabel, storedReason } from "../rules/job-limits.js";
 import { MAX_LOOKBACK_MS } from "../rules/job-retention.js";
 import { nextRunMs } from "../rules/job-status.js";
-import { isReadable, labelOf } from "../../protocol/owner.js";
+import { isReadable, ownLabelOf } from "../../protocol/owner.js";
 import { availabilityAtFailure, noQuorumText } from "../../locker/query/condition.js";
 import { groupedByText } from "../../errors/messages.js";
 import { adviceOf } from "../../errors/remedies.js";
@@ -195,7 +195,7 @@ async function changeJob(
     const observed = await observeJob(core, name, snapshot);
 
     const nowMs = core.clockWatch.timeOfDayMs();
-    const label = storedLabel(labelOf(core.resolved.ownerSuffix) ?? "");
+    const label = storedLabel(ownLabelOf(core.resolved.ownerSuffix));
     const revision = nextRevision(snapshot.record, nowMs * 1000);
     const record = await change(await afterTimedPause(snapshot.record, nowMs), { nowMs, label, revision });
 

@@ -23,7 +23,7 @@ import {
   type RunRequest,
 } from "../rules/job-record.js";
 import { jobStatus, mayHoldLock } from "../rules/job-status.js";
-import { labelOf } from "../../protocol/owner.js";
+import { ownLabelOf } from "../../protocol/owner.js";
 import type { RunQuery } from "../rules/last-run.js";
 import { inputsFor } from "../rules/run-inputs.js";
 import {
@@ -122,7 +122,7 @@ export async function requestRun(
   checkOptions(options);
   const wanted = wantedTime(options);
   const { force = false, waitMs = WAIT_MS.default, signal, onStart } = options;
-  const { requestedBy = labelOf(core.resolved.ownerSuffix) ?? "" } = options;
+  const { requestedBy = ownLabelOf(core.resolved.ownerSuffix) } = options;
 
   await learnMembership(core);
   let chosen = await chooseRun(core, name, wanted);

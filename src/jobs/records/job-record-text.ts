@@ -81,7 +81,7 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
 }
 
 /** Never throws. `text` is undefined if the server has no record. */
-export function parseStoredJob(text: string | undefined): ParsedJob {
+export function parseStoredJob(text: string | undefined): ParsedJob | { readonly kind: "newer-format" } {
   if (text === undefined) {
     return { kind: "valid", job: { record: NO_JOB, claimedMs: undefined, rebuiltMs: undefined } };
   }

@@ -27,8 +27,7 @@ export function storedReason(reason: string): string {
 /** As many of the first characters as fit next to an ellipsis. */
 function fitting(characters: readonly string[], maxLength: number): string[] {
   let room = maxLength - ELLIPSIS.length;
-  const end = characters.findIndex((character) => (room -= encodedLength(character)) < 0);
-  return end < 0 ? [...characters] : characters.slice(0, end);
+  return characters.filter((character) => (room -= encodedLength(character)) >= 0);
 }
 
 export function encodedLength(text: string): number {

@@ -1,7 +1,7 @@
 /** Stores the schedule of a job that an external scheduler such as cron starts, so that a missing run is noticed. */
 import type { LockerCore } from "../../locker/core.js";
 import type { JobRecord } from "../rules/job-record.js";
-import { labelOf } from "../../protocol/owner.js";
+import { ownLabelOf } from "../../protocol/owner.js";
 import type { CronSchedule } from "./cron.js";
 import type { RunHooks } from "./run-tracker.js";
 import { countMissed, hasSchedule, otherScheduleText, withNextRun, withSchedule } from "./stored-schedule.js";
@@ -13,7 +13,7 @@ export function cronHooks(
   { times, scheduledAt }: { readonly times: CronSchedule; readonly scheduledAt: Date },
 ): Pick<RunHooks, "amend" | "countMissed"> {
   const scheduledMs = scheduledAt.getTime();
-  const label = labelOf(core.resolved.ownerSuffix) ?? "";
+  const label = ownLabelOf(core.resolved.ownerSuffix);
 
   let firstTombstone: number | undefined;
 

@@ -150,10 +150,10 @@ function dialectProblemOf(cron: string): string | undefined {
 }
 
 function eventBridgeOrQuartzProblemOf(fields: readonly string[]): string | undefined {
-  if (fields.length < 6) return undefined;
+  const [, , hour, day, month, weekday] = fields;
+  if (weekday === undefined) return undefined;
 
   // EventBridge has the minute first and the year last, and always a "?" for one of its two day fields.
-  const [, , hour = "", day = "", month = "", weekday = ""] = fields;
   if (hour === "?" || month === "?") {
     return "it looks like EventBridge, but a six-field expression starts with seconds here; remove the year, and use weekday names";
   }

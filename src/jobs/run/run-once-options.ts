@@ -82,7 +82,7 @@ export function resolveRun(core: LockerCore, options: RunOnceOptions): ResolvedR
 /** Replaces `cron` and `timeZone` with the current scheduled time. Rejects with `INVALID_OPTION` or `MISSING_PACKAGE`. @internal */
 export async function resolveCron(
   { clockWatch, resolved, system }: LockerCore,
-  { cron = "", timeZone = "UTC", ...options }: RunOnceOptions,
+  { cron, timeZone = "UTC", ...options }: RunOnceOptions & { readonly cron: string },
 ): Promise<{ readonly times: CronSchedule; readonly options: RunOnceOptions }> {
   if (options.scheduledAt !== undefined || options.everyMs !== undefined)
     throw new InvalidOptionError("cron", "omitted if scheduledAt or everyMs is set", cron);

@@ -31,7 +31,7 @@ export async function runOnce<T>(
 ): Promise<RunOutcome<T>> {
   checkJobName(name);
   if (options?.cron !== undefined) {
-    const resolved = await resolveCron(core, options);
+    const resolved = await resolveCron(core, { ...options, cron: options.cron });
     return runOnce({ core, locks, times: resolved.times }, name, resolved.options, job);
   }
 

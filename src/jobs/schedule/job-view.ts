@@ -16,7 +16,7 @@ import {
 import { storedLabel, storedReason } from "../rules/job-limits.js";
 import { nextRunMs, OVERDUE_MS } from "../rules/job-status.js";
 import type { RunQuery } from "../rules/last-run.js";
-import { labelOf } from "../../protocol/owner.js";
+import { ownLabelOf } from "../../protocol/owner.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { CronSchedule } from "../run/cron.js";
 import { pollsFrequently } from "./job-poll.js";
@@ -46,7 +46,7 @@ export class JobView {
     this.#core = core;
     this.#name = name;
     this.#times = times;
-    this.#label = storedLabel(labelOf(lock.ownerSuffix) ?? "");
+    this.#label = storedLabel(ownLabelOf(lock.ownerSuffix));
     this.#startedAt = core.system.now();
   }
 

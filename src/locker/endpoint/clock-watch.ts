@@ -51,10 +51,9 @@ export class ClockWatch {
 
   #check(): void {
     const hostMs = hostWrongByMs(this.#offsets, this.#allowedMs);
-    const [only = ""] = this.#names;
     if (hostMs !== 0) {
       // With a single backend, there is no way to know which of the two clocks is wrong.
-      const others = this.#names.length === 1 ? only : "most backends";
+      const others = this.#names.length === 1 ? formatList(this.#names) : "most backends";
       this.#report(HOST, -hostMs, others);
       return;
     }
@@ -64,8 +63,9 @@ export class ClockWatch {
     );
     // Blame a backend only if a majority agrees with this host.
     if (wrong.filter((ms) => ms === 0).length < majority(wrong.length)) return;
-    for (const [i, ms = 0] of wrong.entries()) {
-      if (ms !== 0) this.#report(this.#names[i] ?? "", ms, "this host and most backends");
+    for (const [i, name] of this.#names.entries()) {
+      const ms = wrong[i] ?? 0;
+      if (ms !== 0) this.#report(name, ms, "this host and most backends");
     }
   }
 

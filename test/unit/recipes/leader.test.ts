@@ -195,3 +195,15 @@ describe("a leader", () => {
     await expect(locker.runAsLeader("", {}, () => 1)).rejects.toThrow("a key must be");
   });
 });
+
+it("a candidate keeps standing after the longest possible wait", async () => {
+  const stage = createStage();
+  const [leader, standby] = [await candidate(stage), await candidate(stage)];
+  const monthMs = 30 * 86_400_000;
+  standby.process.suspend(monthMs);
+  leader.stop.abort();
+  await stage.time.advance(monthMs - 1_000);
+  await stage.wait(leader.locker.acquire("scheduler", { ttlMs: 5_000 }));
+  await stage.time.advance(10_000);
+  expect(standby.terms).toHaveLength(1);
+});

@@ -257,3 +257,42 @@ describe("a read/write lock", () => {
 function fail(): never {
   expect.fail("it must not get the lock");
 }
+
+describe("a reader that arrives long after another one in its process", () => {
+  async function reading() {
+    const stage = createStage();
+    const [client] = await two(stage);
+    client.lock.withRead({ ttlMs: 30_000 }, () => stage.time.sleep(10_000)).catch(() => undefined);
+    await stage.time.advance(2_000);
+    return { stage, ...client };
+  }
+
+  it("gets in without waiting", async () => {
+    const { stage, lock } = await reading();
+    expect(await stage.wait(lock.withRead({ waitMs: 0 }, () => "read"))).toBe("read");
+  });
+
+  it("reports silent backends if it can't find out whether a writer is waiting", async () => {
+    const { stage, lock, links } = await reading();
+    for (const link of links) link.hang();
+    expect((await stage.error(lock.withRead({ waitMs: 200 }, () => undefined))).code).toBe("NO_QUORUM");
+  });
+});
+
+it("a reader whose signal has aborted doesn't wait behind another reader", async () => {
+  const stage = createStage();
+  const [writer, { lock }] = await two(stage);
+  void writer.lock.withWrite(() => stage.time.sleep(1_000));
+  await stage.time.advance(100);
+  const first = lock.withRead(() => undefined);
+  const second = lock.withRead({ signal: AbortSignal.abort() }, () => undefined);
+  expect(await stage.lasting(second)).toBe(0);
+  expect((await stage.error(second)).code).toBe("ABORTED");
+  await stage.wait(first);
+});
+
+it("options that follow the job are rejected, and not ignored", async () => {
+  const [{ lock }] = await two(createStage());
+  const reading = lock.withRead((() => undefined) as never, { waitMs: 0 } as never);
+  await expect(reading).rejects.toThrow("(job) or (options, job)");
+});

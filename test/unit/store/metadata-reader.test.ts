@@ -68,3 +68,9 @@ it.each(["incarnation", "membership", "pending"])(
     expect(metadataReader.identityOf({ ...metadata, [field]: "new" }, readOf())).toHaveProperty(field, "new");
   },
 );
+
+it("a quarantine whose record doesn't state its length has that of the deployment", () => {
+  const { metadata } = reader().read(readOf());
+  const quarantine = reader().quarantine({ ...metadata, quarantineMs: undefined }, readOf());
+  expect(quarantine?.quarantineMs).toBe(ANY_DEPLOYMENT.quarantineMs);
+});

@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { BackendError, type Backend } from "../../../../src/index.js";
+import { INBOX } from "../../../../src/jobs/records/job-store.js";
 import type { Store } from "../../../../src/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
@@ -71,4 +72,45 @@ it("a listing that may miss jobs yields those that it has found, and then reject
 it("a pause that only a minority has stored rejects", async () => {
   await using locker = await refusing("swapJob");
   await expect(locker.admin.pauseJob("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
+});
+
+it("a list with one of three members can't show that there are no more jobs", async () => {
+  const backends = [memory(), memory(), memory()];
+  await using all = createLocker({ backends });
+  await all.admin.bootstrap();
+  await using short = createLocker({ backends: backends.slice(0, 1) });
+  await expect(short.admin.jobs()).rejects.toMatchObject({ code: "BACKEND_REFUSED" });
+});
+
+it("a listing that is cut off by close() doesn't blame the backends", async () => {
+  const store = memory();
+  const listJobs = (): Promise<never> => new Promise(() => void locker.close());
+  const locker = createLocker({
+    backends: [
+      changed<Backend>(store, { open: (deployment) => changed(store.open(deployment), { listJobs }) }),
+    ],
+  });
+  await locker.admin.bootstrap();
+  await expect(locker.admin.jobs()).rejects.toMatchObject({ code: "CLOSED" });
+});
+
+it("a job can be resumed from a host that doesn't know its time zone", async () => {
+  const backend = memory();
+  const open: Backend["open"] = (deployment) => {
+    const store: Store<unknown> = backend.open(deployment);
+    return changed(store, {
+      swapJob: (name, text, ...rest) => store.swapJob(name, text.replace("UTC", "Mars/Tharsis"), ...rest),
+    });
+  };
+  await using worker = createLocker({ backends: [changed<Backend>(backend, { open })] });
+  await worker.runOnce("report", { cron: "* * * * *" }, () => undefined);
+
+  await using operator = createLocker({ backends: [backend] });
+  await operator.admin.pauseJob("report");
+  expect(await operator.admin.resumeJob("report")).toMatchObject({ pausedAt: undefined });
+});
+
+it("no job may have the name of the record that announces requests", async () => {
+  await using locker = createLocker({ backends: [memory()] });
+  await expect(locker.runOnce(INBOX, { everyMs: 60_000 }, () => undefined)).rejects.toThrow("not reserved");
 });

@@ -182,6 +182,14 @@ describe("a run that was claimed", () => {
     });
   });
 
+  it("and is withdrawn leaves its period due, even after a manual run", () => {
+    const record = after(withRetries, "skipped", 1);
+    const [withdrawn] = record.runs as [RunEntry];
+    const manual = { ...withdrawn, scheduledMs: undefined, outcome: "succeeded", revision: 99 } as const;
+    const period = { kind: "period", apartMs: HOUR } as const;
+    expect(answerOf(period, copyOf(withRun(record, manual), 2 * HOUR, 0))).toBe("due");
+  });
+
   it("has the median age, so that one clock that has jumped does not spread its error", () => {
     const record = claimed(1);
     expect(agreedClaimAgeMs([copyOf(record, 0, 40), copyOf(record, 0, 10), "fault"], record, 12)).toBe(11);

@@ -76,3 +76,8 @@ it.each([`${"0,".repeat(200)}0 * * * *`, "0 3 * * MÖN", '0 3 * * "1"'])(
     await expect(parseCron({ cron, timeZone: "UTC" })).rejects.toThrow(/ASCII characters/);
   },
 );
+
+it("a schedule that has ended has no time after its next one, either", async () => {
+  const times = await parseCron({ cron: "0 0 3 1 6 * 2026", timeZone: "UTC" });
+  expect(times.next(times.next(NOW_MS))).toBe(Infinity);
+});

@@ -1,6 +1,7 @@
 /** A job with `everyMs` has no scheduled times, so it depends on the age that each server has recorded for its last run. */
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { fc } from "../../../tools/fast-check.ts";
+import { LIMIT, world } from "../world.js";
 import { createWorld, MINUTE } from "./ways.js";
 
 const PERIOD_MINUTES = 60;
@@ -37,4 +38,20 @@ it("a call runs the job exactly if a period has passed since the last run, which
     }
   });
   await fc.assert(property, { numRuns: 40, includeErrorInReport: true });
+});
+
+it("a short period isn't shortened by the hour that daylight saving time skips", async () => {
+  vi.stubEnv("TZ", "Europe/Berlin");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { time, host } = world("2027-03-28T00:55Z");
+  const { locker } = host();
+  const run = () =>
+    time.until(
+      locker.runOnce("job", { everyMs: 30 * MINUTE }, () => undefined),
+      LIMIT,
+    );
+
+  expect(await run()).toMatchObject({ ran: true });
+  await time.advance(10 * MINUTE);
+  expect(await run()).toMatchObject({ ran: false, reason: "already-ran" });
 });

@@ -20,7 +20,7 @@ it.each<[string, readonly number[], readonly string[]]>([
     [0, 2 * HOUR, 0],
     ["the clock of b2 is 7200.0 s ahead of this host and most backends"],
   ],
-  ["most servers disagree", [HOUR, 0, HOUR], ["the clock of this host is 3600.0 s behind most backends"]],
+  ["most servers disagree", [2 * HOUR, 0, HOUR], ["the clock of this host is 3600.0 s behind most backends"]],
   ["the only server disagrees", [-HOUR], ["the clock of this host is 3600.0 s ahead of b1"]],
 ])("%s", async (_what, aheadMs, texts) => {
   const stage = createStage({ n: aheadMs.length });
@@ -47,4 +47,14 @@ it("a server that only reads the time of day at its start needs a restart", asyn
   expect(await warningsOf(stage, stage.client())).toEqual([
     expect.stringMatching(/^the clock of b3 .* so restart it/),
   ]);
+});
+
+it("if most servers only read the time of day at their start, this host's clock may be the right one", async () => {
+  const stage = createStage();
+  stage.aheadMs.fill(-HOUR);
+  for (const { capabilities } of stage.memoryBackends)
+    Object.assign(capabilities, { readsClockAtStart: true });
+  expect((await warningsOf(stage, stage.client())).join()).toMatch(
+    /this host .* If it is right, restart b1, b2 and b3/,
+  );
 });

@@ -1,6 +1,10 @@
 /** For how long a locker believes what it has last heard from a backend. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
+import { createLocker } from "../../../../src/index.js";
+import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
+import { voteReport } from "../../../../src/locker/endpoint/vote-report.js";
+import type { AcquireReply, Backend } from "../../../../src/store/backend.js";
 import { createStage, makeVolatile, startedClient, startedStage } from "../stage.js";
 
 const RECENT_FAULT_MS = 5_000;
@@ -44,4 +48,26 @@ it("an idle locker reports a quarantine until it ends, and then doesn't claim to
   expect(state()).toBe("quarantined");
   await stage.time.advance(2_000);
   expect(state()).toBe("unknown");
+});
+
+it("a closed endpoint neither connects nor closes its store again", async () => {
+  const backend = createStage().memoryBackends[0] as Backend;
+  const [connect, close] = [vi.fn(), vi.fn(async () => undefined)];
+  const connectivity = { connect, state: () => undefined } as never;
+  const open: Backend["open"] = (deployment) => ({ ...backend.open(deployment), connectivity, close });
+  const locker = createLocker({ backends: [{ ...backend, open }] });
+  const [endpoint] = QuorumLocker.coreOf(locker).endpoints;
+  await locker.close();
+
+  connect.mockClear();
+  endpoint?.connect();
+  await endpoint?.close();
+  expect([connect.mock.calls.length, close.mock.calls.length]).toEqual([0, 1]);
+});
+
+it("a vote has no remaining time if its backend can't tell", async () => {
+  const { locker } = await startedStage();
+  const [endpoint] = QuorumLocker.coreOf(locker).endpoints as readonly [Endpoint];
+  const held = { kind: "held", identity: endpoint.identity, remainingMs: undefined } as AcquireReply;
+  expect(voteReport(endpoint, held, 3)).toStrictEqual({ backend: "b1", vote: "held", elapsedMs: 3 });
 });

@@ -271,3 +271,11 @@ it.each([
     expect(events("warning").map(({ code }) => code)).toEqual(codes);
   },
 );
+
+it("a lease that has ended can't be put back into the renewer", async () => {
+  const { stage, locker } = await startedStage();
+  const lease = (await stage.wait(locker.acquire("key"))) as HeldLease;
+  await stage.wait(lease.release());
+  lease.startRenewal(0);
+  expect(locker.status().leases).toBe(0);
+});

@@ -24,6 +24,7 @@ function withThread(
   { time, memoryBackends }: Stage,
   options: Partial<LockerOptions> = {},
   startsInMs = 0,
+  canOpen = (): boolean => true,
 ): {
   readonly first: VirtualProcess;
   readonly second: VirtualProcess;
@@ -55,6 +56,7 @@ function withThread(
     system,
     onUnreachable: (_locker, reason) => unreachable.push(reason),
     async open(_locker, holdsLease) {
+      if (!canOpen()) return undefined;
       isConnected = true;
       return {
         close: () => (isConnected = false),
@@ -350,4 +352,17 @@ it("a job that blocks still repairs empty servers after its host's wall clock ha
   for (const memory of stage.memoryBackends) memory.restart("lost");
   const refused = await stage.error(stage.client().locker.acquire("job", { waitMs: 10_000 }));
   expect(refused.code).toMatch(/LOCK_HELD|QUARANTINED/);
+});
+
+it("a worker that couldn't open a locker lets its lease expire, and tries again in a later block", async () => {
+  const stage = createStage();
+  let opens = 0;
+  const { first, locker } = withThread(stage, {}, 0, () => ++opens > 1);
+  const survivesBlock = async (key: string): Promise<boolean> => {
+    const lease = await stage.wait(jobOf(locker, key));
+    first.stall(3 * TTL_MS);
+    await stage.time.advance(120_000);
+    return lease.remainingMs > 0;
+  };
+  expect([await survivesBlock("a"), await survivesBlock("b")]).toEqual([false, true]);
 });

@@ -168,3 +168,39 @@ it("keeps the thread during a long job, stops it when idle, and replaces it when
   await run();
   expect(startedThreads()).toHaveLength(3);
 });
+
+it("warns if Node's permission model forbids threads", async () => {
+  Object.assign(process, { permission: { has: (scope: string) => scope !== "worker" } });
+  onTestFinished(() => void Reflect.deleteProperty(process, "permission"));
+  const { warnings, run } = await withNewWorker();
+  await run();
+  expect(warnings).toEqual([expect.stringContaining("may not start threads")]);
+});
+
+it("describes a locker to the thread only once while it stays the same", async () => {
+  using sent = vi.spyOn(IdleThread.prototype, "postMessage");
+  const { run } = await withNewWorker();
+  await run();
+  await time.advance(IDLE_TIMEOUT_MS / 2);
+  await run();
+  expect(sent).toHaveBeenCalledOnce();
+});
+
+it("doesn't blame the worker for a list that is too short for a quorum", async () => {
+  const backends = [remote("a", {}), remote("b", {}), remote("c", {})];
+  await wait(watched({ backends }).locker.admin.bootstrap());
+  const { locker, warnings } = watched({ backends: backends.slice(0, 1) });
+  await wait(locker.admin.inspect("key"));
+  await expect(wait(locker.withLock("key", { waitMs: 0 }, () => undefined))).rejects.toThrow(/members/);
+  expect(warnings).toEqual([]);
+});
+
+it("a thread that has exited is replaced once, even after its idle time", async () => {
+  const { run } = await withNewWorker();
+  await run();
+  startedThreads()[0]?.emit("exit");
+  await time.advance(IDLE_TIMEOUT_MS + 1);
+  await run();
+  await run();
+  expect(startedThreads()).toHaveLength(2);
+});

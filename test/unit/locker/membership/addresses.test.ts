@@ -1,5 +1,7 @@
 /** Servers whose addresses change. `simulation/slow/addresses.test.ts` tries the same in random orders. */
 import { describe, expect, it } from "vitest";
+import { addressIdsOf, resolveAddressIds } from "../../../../src/locker/endpoint/address-ids.js";
+import { addressOf } from "../../../../src/store/address.js";
 import { hasWork } from "../../../../src/admin/server-change-plan.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { diagnose, findingsOf, type CheckReport } from "../../../../src/summary/diagnose.js";
@@ -341,4 +343,28 @@ describe("a member that stores an abandoned deployment", () => {
     });
     expect(await storedOn(stage, 2)).toMatchObject({ deploymentId: "other" });
   });
+});
+
+it("a client that only reveals its address later gets the same id, or keeps its first one if that fails", async () => {
+  const [a, b] = [addressOf({ server: "a", namespace: [] }), addressOf({ server: "b", namespace: [] })];
+  const backend = { ...(createStage().memoryBackends[0] as MemoryBackend), address: a };
+  const idsWith = (resolveAddress: () => Promise<string>) =>
+    resolveAddressIds([{ ...backend, resolveAddress }], "host");
+
+  expect(await idsWith(async () => b)).toEqual(addressIdsOf([{ ...backend, address: b }], "host"));
+  expect(await idsWith(() => Promise.reject(new Error("no region")))).toEqual(
+    addressIdsOf([backend], "host"),
+  );
+});
+
+it("two backends behind one address get different ids", () => {
+  const address = addressOf({ server: "proxy", namespace: [] });
+  expect(
+    new Set(
+      addressIdsOf(
+        ["a", "b"].map((name) => ({ name, address })),
+        "host",
+      ),
+    ).size,
+  ).toBe(2);
 });

@@ -57,3 +57,16 @@ it("a sleep that was interrupted before it began takes no time", async () => {
   await time.until(sleep(time.process(), 1_000, interruption), { limitMs: 2_000 });
   expect(time.trueMs()).toBe(0);
 });
+
+it("a deadline that is cancelled while it asks for more time never fires", async () => {
+  const { time, process } = started(100);
+  const moreMs = (): number => (deadline.cancel(), 0);
+  let hasFired = false;
+  const deadline = new Deadline(
+    process,
+    { since: process.now(), deadlineMs: 100, moreMs },
+    () => (hasFired = true),
+  );
+  await time.advance(500);
+  expect(hasFired).toBe(false);
+});

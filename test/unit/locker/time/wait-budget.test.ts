@@ -92,3 +92,17 @@ it("is not extended for new backends, which stay unusable until all of them resp
   links[2]?.hang();
   expect(await stage.lasting(locker.acquire("k"))).toBeLessThan(25_000);
 });
+
+it("a run that waits for an earlier one on its host gets the extension too", async () => {
+  const { stage, locker } = await startedStage({ n: 1, ...DEFAULTS });
+  const hanging = locker.runOnce("k", { everyMs: 1_000 }, () => stage.time.sleep(45_000));
+  hanging.catch(() => undefined);
+  await stage.time.advance(100);
+  await stage.wait(locker.admin.forceRelease("k"));
+  await stage.time.advance(10_000);
+
+  const next = locker.runOnce("k", { everyMs: 1_000 }, job);
+  stage.memoryBackends[0]?.restart("kept");
+  await stage.wait(locker.withLock("other", job));
+  expect(await stage.wait(next)).toMatchObject({ ran: true });
+});

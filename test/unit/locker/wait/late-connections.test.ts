@@ -209,3 +209,9 @@ it("a slow connection is explained after a second, and only one that fails is re
   await stage.time.advance(CONNECT_TIMEOUT_MS);
   expect(heard).toEqual([...warnings, `failed: ${third}`]);
 });
+
+it("a long wait doesn't blame servers that are only slow to connect", async () => {
+  const { stage, locker, heard } = await lockerWith([9_000, 9_000, 9_000]);
+  await stage.wait(locker.acquire("key", { waitMs: 60_000 }));
+  expect(heard.filter((text) => /failed|trying for/.test(text))).toEqual([]);
+});

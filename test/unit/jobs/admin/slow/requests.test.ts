@@ -1,9 +1,13 @@
 /** Running a job on request, and pausing it for a while. `simulation/slow/requests.test.ts` adds the faults. */
 import { describe, expect, it } from "vitest";
+import { QuorumLocker } from "../../../../../src/api/quorum-locker.js";
+import { startManualRun } from "../../../../../src/jobs/run/run-tracker.js";
+import type { HeldLease } from "../../../../../src/locker/hold/held-lease.js";
 import { BackendError, createLocker, type Backend, type ScheduledRun } from "../../../../../src/index.js";
 import type { RequestRunOptions } from "../../../../../src/admin/index.js";
 import { changed } from "../../../../tools/vitest/changed.js";
-import { HOUR, LIMIT, text, world, type Host } from "../../world.ts";
+import { HOUR, LIMIT, START, text, world, type Host } from "../../world.ts";
+import { createWorld, MINUTE } from "../../run/ways.ts";
 
 const HOURLY = { cron: "0 * * * *" };
 const at = (time: string): Date => new Date(`2027-01-20T${time}Z`);
@@ -128,6 +132,9 @@ describe("requestRun", () => {
     await time.advance(HOUR);
     await time.until(operator.locker.admin.pauseJob("report"), LIMIT);
     await second.schedule(HOURLY, ({ scheduledAt }) => void runs.push(text(scheduledAt)));
+    expect((await time.until(operator.locker.admin.planRun("report"), LIMIT)).repeats?.outcome).toBe(
+      "skipped",
+    );
 
     await time.until(operator.locker.admin.requestRun("report"), LIMIT);
     await time.until(operator.locker.admin.resumeJob("report"), LIMIT);
@@ -328,6 +335,107 @@ describe("requestRun", () => {
       return requests;
     };
     expect(await requestsWith(200)).toBe(await requestsWith(1));
+  });
+});
+
+describe("the sender of a request", () => {
+  /** A job that never runs by itself, and takes ten seconds. */
+  async function idleJob() {
+    const stage = await createWorld();
+    const [worker, sender] = [stage.host(), stage.host()];
+    const starts: number[] = [];
+    const job = await worker.locker.schedule(
+      "job",
+      { cron: "0 0 1 1 *" },
+      ({ attempt }) => (starts.push(attempt), stage.time.sleep(10_000)),
+    );
+    await stage.time.advance(MINUTE);
+    const request = (options?: RequestRunOptions) => sender.locker.admin.requestRun("job", options);
+    return { ...stage, job, worker, sender, starts, request };
+  }
+
+  it("doesn't deny a run if it loses the backends before the start", async () => {
+    const { worker, sender, starts, request, error } = await idleJob();
+    worker.at("read", 1, () => sender.outage(HOUR));
+    expect((await error(request())).message).toMatch(/may have started, but there is no quorum/);
+    expect(starts).toHaveLength(1);
+  });
+
+  it("stops waiting for the result if it loses the backends during the run", async () => {
+    const { sender, request, error } = await idleJob();
+    const { message } = await error(request({ onStart: () => sender.outage(HOUR) }));
+    expect(message).toMatch(/has started on web-2, but the backends don't show its result/);
+  });
+
+  it("is told why a host withdrew the run", async () => {
+    const { worker, sender, starts, request, error } = await idleJob();
+    worker.at("claim", 1, () => (worker.system.suspend(MINUTE), sender.system.suspend(2 * MINUTE)));
+    expect((await error(request())).message).toMatch(/was not started: on web-2, the request expired/);
+    expect(starts).toEqual([]);
+  });
+
+  it("is told of a quarantine if no host takes the request", async () => {
+    const { worker, memoryBackends, request, error } = await idleJob();
+    worker.system.crash();
+    memoryBackends[0]?.restart("kept");
+    expect((await error(request({ waitMs: 11_000 }))).message).toMatch(/a backend is quarantined/);
+  });
+
+  it.for([
+    ["keep restarting", /the backends keep losing data/],
+    ["restart and then stop responding", /b1/],
+  ] as const)("asks for nothing if the backends %s", async ([how, message]) => {
+    const { sender, memoryBackends, starts, request, error, time } = await idleJob();
+    void (async () => {
+      for (let i = 0; i < 20; i++) {
+        for (const backend of memoryBackends) backend.restart("kept");
+        await time.sleep(1_000);
+        if (how !== "keep restarting") return sender.outage(HOUR);
+      }
+    })();
+    expect((await error(request({ waitMs: 5_000 }))).message).toMatch(message);
+    await time.advance(2 * MINUTE);
+    expect(starts).toEqual([]);
+  });
+
+  it("is told that the lock is held if the host stops while it waits for that lock", async () => {
+    const { worker, sender, job, starts, request, error, wait, time } = await idleJob();
+    await wait(sender.locker.acquire("job"));
+    const requesting = request();
+    await time.advance(15_000);
+    await wait(job.stop());
+    expect((await error(requesting)).message).toMatch(/its lock is held/);
+    expect([starts, worker.warnings]).toEqual([[], []]);
+  });
+
+  it("can't repeat a run by quorum-lock run, which has no scheduled time, or hide its failure", async () => {
+    const { sender, job, admin, request, error, wait, time } = await idleJob();
+    await wait(job.trigger(new Date(START)));
+    const failByHand = async (lease: HeldLease): Promise<void> => {
+      const tracker = await startManualRun(QuorumLocker.jobContextOf(sender.locker).core, lease);
+      tracker?.noteFailure(new Error("exit 1"), { willRetry: false });
+      await tracker?.recordFailure(undefined);
+      await lease.release();
+    };
+    await wait(failByHand((await wait(sender.locker.acquire("job"))) as HeldLease));
+    await time.advance(MINUTE);
+
+    expect((await error(request({ scheduledAt: at("00:00") }))).message).toMatch(/which has [^,]+$/);
+    await wait(request({ scheduledAt: new Date(START), force: true }));
+    expect((await wait(admin.job("job")))?.problems).toEqual(["failed"]);
+  });
+
+  it("is told that the job has no run to repeat", async () => {
+    const { request, error } = await idleJob();
+    expect((await error(request({ scheduledAt: at("00:00") }))).message).toMatch(/history, which is empty/);
+  });
+
+  it("is given a command that is safe to paste for a job that cron starts", async () => {
+    const { worker, admin, wait, error } = await idleJob();
+    await wait(worker.locker.runOnce("a; b", { cron: "* * * * *" }, () => undefined));
+    expect((await error(admin.requestRun("a; b"))).message).toMatch(
+      /started by cron, .* --key NAME -- COMMAND/,
+    );
   });
 });
 

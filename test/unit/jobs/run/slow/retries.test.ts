@@ -340,3 +340,63 @@ describe("runOnce", () => {
     },
   );
 });
+
+it.each(Object.entries(WAYS))(
+  "a host that has slept through a rival's failed retry waits for the next, with %s",
+  async (_, way) => {
+    const world = await createWorld();
+    const [slow, rival] = [world.host(), world.host()];
+    const options = { retries: 2, retryDelayMs: 10 * MINUTE };
+    const attempts: string[] = [];
+    const jobOn =
+      ({ label }: typeof slow): Job =>
+      () => {
+        attempts.push(label);
+        throw new Error("503");
+      };
+    await way(world, slow.locker, options, jobOn(slow));
+    while (attempts.length === 0) await world.time.advance(1_000);
+
+    await world.time.advance(10 * MINUTE - 5_000);
+    await world.stopReplication();
+    // So it only learns of that retry under the lock.
+    slow.readStale([0, 1, 2]);
+    slow.system.stall(30_000);
+    await way(world, rival.locker, { ...options, retryDelayMs: HOUR / 2 }, jobOn(rival));
+    await world.time.advance(5 * MINUTE);
+    expect(attempts).toEqual([slow.label, rival.label]);
+
+    rival.system.crash();
+    await world.time.advance(HOUR);
+    expect(attempts).toEqual([slow.label, rival.label, slow.label]);
+  },
+);
+
+it("a call that waits for a hung run on its own host learns that another host has done its run", async () => {
+  const { host, admin, time, wait } = await createWorld();
+  const [hung, other] = [host(), host()];
+  await time.advance(MINUTE);
+  hung.locker.runOnce("job", { scheduledAt: DUE }, () => time.sleep(DAY)).catch(() => undefined);
+  await time.advance(1_000);
+  await wait(admin.forceRelease("job"));
+  await time.advance(MINUTE);
+
+  const next = { scheduledAt: new Date(+DUE + MINUTE), waitMs: HOUR };
+  const waiting = hung.locker.runOnce("job", next, () => undefined);
+  await wait(other.locker.runOnce("job", next, () => undefined));
+  expect(await time.until(waiting, { limitMs: 5_000 })).toMatchObject({ ran: false, reason: "already-ran" });
+});
+
+it("a call says why it couldn't retry, and still rejects with the job's own error", async () => {
+  const { host, client, memoryBackends, time, wait, error } = await createWorld();
+  const { locker, messages } = host();
+  const running = locker.runOnce("job", { everyMs: DAY, retries: 1, retryDelayMs: HOUR }, () => {
+    throw new Error("503");
+  });
+  await time.advance(MINUTE);
+  for (const backend of memoryBackends) backend.restart("lost");
+  await wait(client({ maxValidityMs: 5_000 }).locker.admin.bootstrap());
+
+  expect((await error(running)).message).toBe("503");
+  expect(messages.at(-1)).toMatch(/retr.*maxValidityMs/);
+});

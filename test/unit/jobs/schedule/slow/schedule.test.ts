@@ -6,6 +6,7 @@ import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedul
 import { BackendError } from "../../../../../src/errors/errors.js";
 import { changed } from "../../../../tools/vitest/changed.js";
 import { HOUR, LIMIT, START, text, world, type Host } from "../../world.ts";
+import { createWorld, DAY, MINUTE } from "../../run/ways.ts";
 import { tryWithDetails } from "../../../../tools/try-with-details.ts";
 
 describe("a scheduled job", () => {
@@ -551,3 +552,91 @@ it("a scheduled job tells when it runs next, until it is stopped", async () => {
   await time.until(job.stop(), LIMIT);
   expect(job.nextRunAt).toBeUndefined();
 });
+
+describe("a schedule with a single date", () => {
+  const once = { cron: "0 0 3 1 6 * 2027" };
+
+  it("runs at that time, and never again", async () => {
+    const { time, runs, host } = world("2027-06-01T02:59Z");
+    const worker = host();
+    const job = await worker.schedule(once);
+    await time.advance(HOUR);
+    expect([runs, job.nextRunAt, worker.warnings]).toEqual([["06-01T03:00"], undefined, []]);
+  });
+
+  it("is known to be new if the servers are older than that date", async () => {
+    const { time, runs, host } = world("2027-06-01T02:50Z");
+    const worker = host();
+    await time.until(worker.locker.admin.bootstrap(), LIMIT);
+    await time.advance(HOUR / 4);
+    await worker.schedule(once);
+    await time.advance(60_000);
+    expect([runs, worker.warnings]).toEqual([[], []]);
+  });
+});
+
+it("a host takes its schedule back from an aborted rollout before its own next run", async () => {
+  const { time, host } = world("2027-06-01T03:30Z");
+  const [old, aborted] = [host(), host()];
+  await old.schedule({ cron: "0 3 * * *" });
+  await time.advance(60_000);
+  await aborted.schedule({ cron: "0 4 * * *" });
+  await time.advance(60_000);
+  aborted.process.crash();
+  await time.advance(2 * HOUR);
+  expect(text((await time.until(old.locker.admin.job("report"), LIMIT))?.nextRunAt)).toBe("06-02T03:00");
+});
+
+it("a run is reported as skipped if a later time was claimed first", async () => {
+  const { time, runs, host } = world("2027-06-01T02:59Z");
+  const [late, other] = [host(), host()];
+  await late.schedule({ cron: "0 3 * * *" });
+  await time.advance(30_000);
+  late.process.stall(120_000);
+  await time.advance(100_000);
+  await time.until(
+    other.locker.runOnce("report", { scheduledAt: new Date("2027-06-01T03:01Z") }, () => undefined),
+    LIMIT,
+  );
+  await time.advance(120_000);
+  expect(runs).toEqual([]);
+  expect(late.warnings.join()).toContain("skipped its run scheduled for 2027-06-01T03:00:00Z");
+});
+
+it("a schedule that was stored while all clocks were ahead still catches up after they are corrected", async () => {
+  const { host, aheadMs, time } = await createWorld();
+  const runs: string[] = [];
+  const scheduleOn = ({ locker }: ReturnType<typeof host>) =>
+    locker.schedule("job", { cron: "0 12 * * *" }, ({ scheduledAt }) => runs.push(text(scheduledAt)));
+  aheadMs.fill(DAY);
+  const first = host(DAY);
+  await scheduleOn(first);
+  await time.advance(MINUTE);
+  aheadMs.fill(0);
+  first.system.jumpWall(-DAY);
+  await time.advance(2 * HOUR);
+
+  first.system.crash();
+  await time.advance(2 * HOUR);
+  await scheduleOn(host());
+  await time.advance(MINUTE);
+  expect(runs).toEqual(["01-15T12:00"]);
+});
+
+it.for(["stop", "close"] as const)(
+  "a schedule doesn't warn after %s, at whichever moment of an outage that comes",
+  async (how) => {
+    for (let afterMs = 0; afterMs < 16_000; afterMs += 1_000) {
+      const { host, time, wait } = await createWorld();
+      const { locker, links, warnings } = host();
+      for (const link of links) link.hang();
+      const job = await locker.schedule("job", { cron: "0 12 * * *" }, () => undefined);
+      await time.advance(afterMs);
+
+      warnings.length = 0;
+      await wait<unknown>(how === "stop" ? job.stop() : locker.close());
+      await time.advance(MINUTE);
+      expect(warnings, `after ${afterMs} ms`).toEqual([]);
+    }
+  },
+);

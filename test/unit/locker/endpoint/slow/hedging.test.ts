@@ -1,5 +1,6 @@
 /** Which backends an attempt asks first, and when it asks the others. */
 import { describe, expect, it } from "vitest";
+import { requestDeadlineMs } from "../../../../../src/protocol/deadlines.js";
 import type { FanOut } from "../../../../../src/options/locker.js";
 import {
   createStage,
@@ -298,4 +299,20 @@ describe("a locker under light or heavy load", () => {
   it('asks all in any case with "all"', async () => {
     expect(await load(128, [2, 2, 2], "all")).toEqual([1, 1, 1]);
   });
+});
+
+it("a member that is asked late, because the process was stalled, still has time to reply", async () => {
+  const stage = createStage();
+  const [client] = (await hedgingClients(stage, 1)) as readonly [Client];
+  const usual = await askedBy(client, async () =>
+    stage.wait((await stage.wait(client.locker.acquire("a"))).release()),
+  );
+  client.links[usual.indexOf(1)]?.hang();
+  client.links[usual.indexOf(0)]?.setDelay({ toMs: [50, 50], backMs: [50, 50] });
+
+  const acquiring = client.locker.acquire("key", { ttlMs: 2_000 });
+  await stage.time.advance(0);
+  client.process.stall(requestDeadlineMs(2_000) - 50);
+  await stage.wait(acquiring);
+  expect(client.events("acquired").at(-1)).toMatchObject({ key: "key", attempts: 1 });
 });
