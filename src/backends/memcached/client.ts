@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { fieldOf } from "../shared/field-of.js";
 import { createStatsFilter } from "./stats-filter.js";
-import { serverAt } from "../../store/address.js";
+import { serverAt, serverAtPath, type ServerNode } from "../../store/address.js";
 
 /** A memjs `Client` with one server. The type is structural, so that no client is imported. */
 export interface MemcachedLike {
@@ -109,15 +109,19 @@ export function nextSeq(client: OneConnection): number {
 }
 
 export function nameOf(client: MemcachedLike): string {
-  const { host, port } = nodeOf(client);
-  return `${host}:${port}`;
+  const target = targetOf(client);
+  return "path" in target ? target.path : `${target.host}:${target.port}`;
 }
 
 /** The server, for the backend's address. */
 export function serverOf(client: MemcachedLike): string {
-  return serverAt(nodeOf(client));
+  const target = targetOf(client);
+  return "path" in target ? serverAtPath(target.path) : serverAt(target);
 }
 
-function nodeOf({ servers: [server] }: MemcachedLike): { readonly host: string; readonly port: number } {
-  return { host: server?.host ?? "localhost", port: Number(server?.port ?? 11_211) };
+/** Where the client connects. memjs treats a port that isn't a number as the path of a Unix socket. */
+export function targetOf({ servers: [server] }: MemcachedLike): ServerNode | { readonly path: string } {
+  const port = server?.port ?? 11_211;
+  if (Number.isNaN(Number(port))) return { path: String(port) };
+  return { host: server?.host ?? "localhost", port: Number(port) };
 }

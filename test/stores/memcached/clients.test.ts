@@ -1,9 +1,14 @@
 /** Clients that users pass, stored items, and the clock. */
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { pipeline } from "node:stream";
+import { Client, Server } from "memjs";
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
 import { SameBackendError } from "../../../src/errors/errors.js";
 import { initServers } from "../../tools/init-servers.ts";
-import { grant } from "../../tools/kit.ts";
+import { grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { textCall } from "../../tools/servers/text-call.ts";
 import { test, TTL_MS } from "./kit.ts";
@@ -72,6 +77,26 @@ await describeWithServer(NAME, "a client of the user's own", () => {
     const running = await server(NAME);
     const backends = ["a", "b", "c"].map((prefix) => memcached(client(running), { prefix, name: prefix }));
     await expect(locker({ ...SHORT, backends }).acquire("k")).rejects.toThrow(SameBackendError);
+  });
+
+  test("may use a Unix socket, whose path is then its name and its address", async ({
+    server,
+    session,
+    after,
+  }) => {
+    const { port } = await server(NAME);
+    const path = `${tmpdir()}/quorum-lock-memcached-${process.pid}.sock`;
+    const proxy = createServer((socket) =>
+      pipeline(socket, connect(port, "127.0.0.1"), socket, () => undefined),
+    );
+    await once(proxy.listen(path), "listening");
+    after(() => proxy.close());
+
+    const at = (where?: string) =>
+      memcached(new Client([new Server(undefined as never, where as never)], {}));
+    await putInService(session(at(path)));
+    expect(at(path).address).not.toBe(at("/run/another.sock").address);
+    expect([at(path).name, at().name]).toEqual([path, "localhost:11211"]);
   });
 
   test("keys that memcached does not accept are hashed", async ({ server, inService }) => {
