@@ -91,8 +91,10 @@ export class LockLeases {
   #grant(seconds: number): Grant {
     const id = this.#leases.grant(seconds * 1_000).then((lease) => {
       if (seconds > this.#maxShortSeconds) this.#revocable.set(lease, grant);
-      const [oldest = ""] = this.#revocable.keys();
-      if (this.#revocable.size > MAX_REVOCABLE) this.#revocable.delete(oldest);
+      for (const oldest of this.#revocable.keys()) {
+        if (this.#revocable.size <= MAX_REVOCABLE) break;
+        this.#revocable.delete(oldest);
+      }
       return lease;
     });
     const grant: Grant = { id, users: 1 };

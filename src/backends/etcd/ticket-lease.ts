@@ -18,7 +18,7 @@ export class TicketLease {
 
   /** The lease for a new ticket. */
   id(): Promise<string> {
-    if (this.#current === undefined || this.#ageMs() > REPLACE_AFTER_MS) {
+    if (this.#current === undefined || ageMs(this.#current) > REPLACE_AFTER_MS) {
       const lease = { id: this.#leases.grant(TICKET_LEASE_MS), renewedAtMs: performance.now() };
       this.#current = lease;
       // The caller gets the error.
@@ -30,8 +30,8 @@ export class TicketLease {
   /** Call this regularly while a ticket is stored. */
   keepAlive(): void {
     const lease = this.#current;
-    if (lease === undefined || this.#ageMs() < RENEW_AFTER_MS) return;
-    if (this.#ageMs() > REPLACE_AFTER_MS) return this.discard();
+    if (lease === undefined || ageMs(lease) < RENEW_AFTER_MS) return;
+    if (ageMs(lease) > REPLACE_AFTER_MS) return this.discard();
 
     lease.renewedAtMs = performance.now();
     // If the lease expires, each waiter finds its ticket missing and writes it again, in the same place.
@@ -42,8 +42,8 @@ export class TicketLease {
   discard(): void {
     this.#current = undefined;
   }
+}
 
-  #ageMs(): number {
-    return performance.now() - (this.#current?.renewedAtMs ?? 0);
-  }
+function ageMs({ renewedAtMs }: { readonly renewedAtMs: number }): number {
+  return performance.now() - renewedAtMs;
 }

@@ -398,8 +398,10 @@ export class WaitQueues implements WakeUps {
   #noteFree(key: string, revision: number): void {
     this.#freeSince.delete(key);
     this.#freeSince.set(key, { revision, atMs: performance.now() });
-    const [oldest = ""] = this.#freeSince.keys();
-    if (this.#freeSince.size > MAX_FREE_KEYS) this.#freeSince.delete(oldest);
+    for (const oldest of this.#freeSince.keys()) {
+      if (this.#freeSince.size <= MAX_FREE_KEYS) break;
+      this.#freeSince.delete(oldest);
+    }
   }
 
   // Keys

@@ -31,9 +31,10 @@ export function readOptions<
   const read: Record<string, unknown> = { ...defaults };
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;
-    const [rule, fits] = (typeof read[name] === "boolean" ? FLAG : CHECKS[name]) ?? [];
-    if (fits?.(value as never) === false) {
-      throw new InvalidOptionError({ call: adapter, name }, rule ?? "", value);
+    const check = typeof read[name] === "boolean" ? FLAG : CHECKS[name];
+    if (check !== undefined) {
+      const [rule, fits] = check;
+      if (!fits(value as never)) throw new InvalidOptionError({ call: adapter, name }, rule, value);
     }
     read[name] = value;
   }

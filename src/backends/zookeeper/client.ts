@@ -52,7 +52,8 @@ export interface Stat {
 
 /** The client's connection manager. It is undocumented, but unchanged in all releases since 0.2. */
 export interface Manager {
-  socket?: Socket;
+  /** A dial sets this before the client is used. */
+  socket: Socket;
   connect(): void;
   setState(state: number): void;
   onSocketConnected(): void;
