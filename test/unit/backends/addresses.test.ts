@@ -70,6 +70,7 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
   ],
   etcd: () => [
     ["etcd://a,b", "etcds://b:2379,A", etcd(new Etcd3({ hosts: ["http://b:2379/", "a:2379"] }))],
+    ["etcd://a:443", etcd(new Etcd3({ hosts: "https://a/" }))],
     ["etcd://a,b?prefix=shop"],
     ["etcds://a,b?tls.servername=c"],
     ["etcd://localhost", etcd(new Etcd3())],

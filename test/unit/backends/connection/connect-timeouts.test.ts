@@ -1,10 +1,13 @@
-/** Every way of setting a connect timeout reaches the dialer. */
-import { createServer, type AddressInfo } from "node:net";
+/** Every way of setting a connect timeout reaches the dialer, and a dial knows what it is waiting for. */
+import { createServer, Socket, type AddressInfo } from "node:net";
+import { createServer as createHttp2Server } from "node:http2";
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
 import mysql2 from "mysql2";
 import pg from "pg";
-import { afterAll, expect, test, vi } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { Etcd3 } from "etcd3";
+import { createClient } from "redis";
 import { mongodb } from "../../../../src/backends/mongodb.js";
 import { mysql } from "../../../../src/backends/mysql.js";
 import { postgres } from "../../../../src/backends/postgres.js";
@@ -12,6 +15,8 @@ import { redis } from "../../../../src/backends/redis.js";
 import { Dialer } from "../../../../src/backends/connection/dialer.js";
 import { loadConfig } from "../../../../src/config/index.js";
 import type { Backend } from "../../../../src/store/backend.js";
+import { etcd } from "../../../../src/backends/etcd.js";
+import { Sockets } from "../../../../src/backends/connection/sockets.js";
 import { ANY_DEPLOYMENT } from "../../locker/stage.ts";
 
 const silent = createServer((socket) => socket.on("error", () => undefined).resume());
@@ -72,4 +77,40 @@ test.for<[string, () => Backend]>([
 ])("%s", async ([, make]) => {
   await expectTimeout(make(), 25_000);
   vi.unstubAllEnvs();
+});
+
+const http2 = createHttp2Server().on("stream", (stream) => stream.on("error", () => undefined));
+await new Promise<void>((resolve) => http2.listen(0, "127.0.0.1", resolve));
+afterAll(() => void http2.close());
+const hosts = `http://127.0.0.1:${(http2.address() as AddressInfo).port}`;
+
+test.for<[string, string, () => Backend]>([
+  [
+    "etcd",
+    "the TLS handshake",
+    () =>
+      etcd(new Etcd3({ hosts: at("https://HOST"), grpcOptions: { "grpc.ssl_target_name_override": "a" } })),
+  ],
+  ["etcd", "the login", () => etcd(new Etcd3({ hosts, auth: { username: "a", password: "b" } }))],
+  ["etcd", "the first query", () => etcd(new Etcd3({ hosts }))],
+  ["node-redis", "the TLS handshake", () => redis(createClient({ url: at("rediss://HOST") }))],
+])("a dial of %s can be stuck at %s", async ([, waitingFor, make]) => {
+  const store = make().open(ANY_DEPLOYMENT);
+  onTestFinished(() => store.close());
+  store.connectivity?.connect();
+  // Until the adapter has begun, every dial reports the login.
+  await new Promise(setImmediate);
+  await expect
+    .poll(() => store.connectivity?.state(), { interval: 5, timeout: 9_000 })
+    .toMatchObject({ waitingFor });
+});
+
+test.for<[number, () => Backend]>([
+  [6379, () => redis(createClient({ socket: { tls: true } }))],
+  [26_379, () => redis(new Redis({ sentinels: [{}], name: "main", lazyConnect: true }))],
+])("a Redis client without a port dials %i", async ([expected, make]) => {
+  const open = vi.spyOn(Sockets.prototype, "open").mockReturnValue(new Socket());
+  onTestFinished(() => open.mockRestore());
+  await make().open(ANY_DEPLOYMENT).close();
+  expect(open.mock.calls).toMatchObject([[{ port: expected }]]);
 });

@@ -1,6 +1,6 @@
 import dns from "node:dns";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { sharedLookup } from "../../../../src/backends/connection/lookup.js";
+import { asLookupOption, sharedLookup } from "../../../../src/backends/connection/lookup.js";
 import { fakeClock } from "../fake-clock.js";
 
 it.each([
@@ -31,4 +31,28 @@ it.each([
     return most;
   };
   expect([await lookUpBoth(), await lookUpBoth()]).toEqual([2, atOnce]);
+});
+
+it.each([
+  [
+    "share one lookup, and each gets the form it asked for",
+    true,
+    [
+      [null, "::1", 6],
+      [null, [{ address: "::1", family: 6 }]],
+    ],
+  ],
+  ["start no lookup if they have been closed", false, []],
+])("sockets %s", async (_, isWanted, results) => {
+  const answer = (...args: unknown[]): void =>
+    process.nextTick(args.at(-1) as never, null, [{ address: "::1", family: 6 }]);
+  const spy = vi.spyOn(dns, "lookup").mockImplementation(answer);
+  onTestFinished(() => spy.mockRestore());
+
+  const lookup = asLookupOption((host, options) => sharedLookup(host, options, () => isWanted));
+  const done = vi.fn();
+  for (const all of [false, true]) lookup("a.invalid", { all }, done);
+  await new Promise(setImmediate);
+  expect(done.mock.calls).toEqual(results);
+  expect(spy).toHaveBeenCalledTimes(isWanted ? 1 : 0);
 });

@@ -1,7 +1,8 @@
-/** How long a connection remembers the addresses of a name. */
+/** How long a connection remembers the addresses of a name, and how it closes its sockets. */
 import dns from "node:dns";
 import { once } from "node:events";
-import { createServer, type AddressInfo } from "node:net";
+import { createServer, type AddressInfo, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { reaches, Sockets } from "../../../../src/backends/connection/sockets.js";
 
@@ -28,4 +29,28 @@ test("a name is looked up once, and again after a socket has failed to connect",
 
   await new Promise((resolve) => open().once("close", resolve));
   expect(lookup).toHaveBeenCalledTimes(2);
+});
+
+test("a TLS socket that a driver has opened is taken over once, and can be reset", async () => {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close());
+  const target = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+
+  const sockets = new Sockets();
+  sockets.add(sockets.add(connectTls(target), target));
+  expect(sockets.waitingFor).toBe(`the TCP connection to 127.0.0.1:${target.port}`);
+
+  const [accepted] = (await once(server, "connection")) as [Socket];
+  await once(accepted, "data");
+  sockets.close("reset");
+  await expect(once(accepted, "end")).rejects.toMatchObject({ code: "ECONNRESET" });
+});
+
+test("a socket that is opened after the close never starts to connect", () => {
+  const sockets = new Sockets();
+  sockets.close("destroy");
+  const lookup = vi.fn();
+  expect(sockets.open({ host: "node.test", port: 1, lookup }).destroyed).toBe(true);
+  expect(lookup).not.toHaveBeenCalled();
 });

@@ -1,8 +1,10 @@
-/** The lease that etcd's counters share. */
+/** The leases that etcd's counters, job records and tickets share. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { EtcdConnection } from "../../../../src/backends/etcd/connection.ts";
 import { isMemberDown } from "../../../../src/backends/etcd/faults.ts";
 import { Leases } from "../../../../src/backends/etcd/leases.ts";
+import { JobLeases } from "../../../../src/backends/etcd/job-leases.ts";
+import { TicketLease } from "../../../../src/backends/etcd/ticket-lease.ts";
 import { fakeClock } from "../fake-clock.ts";
 
 const HOUR_MS = 3_600_000;
@@ -72,4 +74,54 @@ test("a lookup that etcd refuses because its disk is slow is repeated, and isn't
   const leases = new Leases({ call } as unknown as EtcdConnection, HOUR_MS);
   expect(await leases.secondsLeft("1")).toBe(9);
   expect(isMemberDown(behind)).toBe(false);
+});
+
+test.each([
+  ["waiting for the applied index took too long", 10],
+  ["permission denied", 1],
+])("a lookup that keeps failing with '%s' is sent %i times", async (message, tries) => {
+  const call = vi.fn().mockRejectedValue(new Error(message));
+  await expect(new Leases({ call } as unknown as EtcdConnection, HOUR_MS).secondsLeft("1")).rejects.toThrow(
+    message,
+  );
+  expect(call).toHaveBeenCalledTimes(tries);
+});
+
+test("a waiter doesn't remember the estimates of more than 1024 leases", async () => {
+  const leases = new Leases({} as EtcdConnection, HOUR_MS);
+  const endOf = vi.spyOn(leases, "endOf").mockResolvedValue(HOUR_MS);
+  for (let i = 0; i <= 1_024; i++) await leases.estimatedEndOf(String(i));
+  endOf.mockResolvedValue(5_000);
+  expect(await leases.estimatedEndOf("0")).toBe(5_000);
+});
+
+test("a grant that fails doesn't discard the counter lease that has replaced it", async () => {
+  const call = vi.fn().mockRejectedValueOnce(new Error("lost")).mockResolvedValueOnce({ ID: "2" });
+  const leases = new Leases({ call } as unknown as EtcdConnection, HOUR_MS);
+  const failing = leases.forCounter(0);
+  leases.discardCounterLeases();
+  await Promise.allSettled([failing, leases.forCounter(0)]);
+  expect(await leases.forCounter(0)).toBe("2");
+});
+
+test.each([
+  [3_599, "a new one"],
+  [3_600, "the same"],
+  [7_200, "a new one"],
+])("a job record that must last an hour, and whose lease has %i s left, gets %s", async (TTL, lease) => {
+  const connection = { call: async () => ({ TTL, ID: "a new one" }) } as unknown as EtcdConnection;
+  expect(await new JobLeases(new Leases(connection, HOUR_MS)).lasting(HOUR_MS, "the same")).toBe(lease);
+});
+
+test.each([
+  [9_000, "kept"],
+  [9_001, "replaced"],
+])("a ticket lease whose renewal comes after %i ms is %s", async (ms, id) => {
+  const advance = fakeClock();
+  const grant = vi.fn(async () => "replaced").mockResolvedValueOnce("kept");
+  const lease = new TicketLease({ grant, keepAlive: vi.fn() });
+  await lease.id();
+  advance(ms);
+  lease.keepAlive();
+  expect(await lease.id()).toBe(id);
 });

@@ -91,3 +91,20 @@ it.for([1, 2, 3])(
     expect(revoked).toContain(given[0]);
   },
 );
+
+it("forgets the oldest of more than 1024 long leases, which then expires by itself", async () => {
+  const { leases, revoked } = setUp();
+  const given = await Promise.all(Array.from({ length: 1_025 }, () => leases.unshared(120_000)));
+  for (const lease of given) leases.leave(lease);
+  expect(revoked).toEqual(given.slice(1));
+});
+
+it("keeps sharing a lease when the grant of an older one fails", async () => {
+  let grants = 0;
+  const grant = async () => (++grants === 2 ? Promise.reject(new Error("lost")) : String(grants));
+  const leases = new LockLeases({ grant, secondsLeft: async () => 10, drop: vi.fn() }, 30_000);
+  const earlier = [leases.lasting(10_000), leases.lasting(10_000)];
+  vi.spyOn(performance, "now").mockReturnValue(1_000);
+  await Promise.allSettled([...earlier, leases.lasting(10_000), leases.lasting(10_000)]);
+  expect(await leases.lasting(10_000)).toBe("4");
+});

@@ -23,3 +23,9 @@ it("drops unused statistics and nothing else, however the bytes are split", () =
     expect(Buffer.concat(passed)).toEqual(Buffer.concat([uptime, end, item]));
   }
 });
+
+it("passes on a statistic that lacks the name which its header announces", () => {
+  const malformed = packet(STAT, "", "");
+  malformed.writeUInt16BE(3, 2);
+  expect(createStatsFilter()(malformed)).toEqual(malformed);
+});

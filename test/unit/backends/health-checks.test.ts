@@ -1,0 +1,97 @@
+/** What `check` says about servers in states that are expensive to set up. */
+import { once } from "node:events";
+import { createServer, Socket, type AddressInfo } from "node:net";
+import { expect, onTestFinished, test } from "vitest";
+import * as etcd from "../../../src/backends/etcd/health-check.js";
+import * as memcached from "../../../src/backends/memcached/health-check.js";
+import * as redis from "../../../src/backends/redis/health-check.js";
+import * as zookeeper from "../../../src/backends/zookeeper/health-check.js";
+import { Calls } from "../../../src/backends/zookeeper/calls.js";
+import type { HealthCheck } from "../../../src/store/backend.js";
+
+/** One line for each finding. */
+function linesOf({ findings }: HealthCheck): string {
+  return findings.map(({ level, text, remedy }) => `${level}: ${text} -> ${remedy}`).join("\n");
+}
+
+const LRU = "maxmemory_policy:allkeys-lru";
+const denying = (command: string): string =>
+  redis
+    .aclProbes({ prefix: "ql", keyPrefix: "" })
+    .map((probe) => (probe.startsWith(command) ? 0 : 1))
+    .join("");
+
+test.for<[info: string, more: Partial<redis.Observed>, line: RegExp]>([
+  ["", {}, /^warning: maxmemory-policy can't be read.*\ngood: permissions OK/],
+  ["redis_version:7.2.4 valkey_version:8.1.0", {}, /good: Valkey 8.1.0/],
+  ["role:slave master_host:a master_port:1", {}, /problem: replica of a:1,/],
+  ["role:slave", {}, /problem: replica of \?:\?,/],
+  [`${LRU} maxmemory:0`, { appendfsync: "no" }, /warning: .*once maxmemory is set -> CONFIG SET/],
+  [`${LRU} maxmemory:0`, {}, /warning: .*once maxmemory is set -> .*provider's console/],
+  [LRU, { needsInfo: true }, /problem: .*under memory pressure ->/],
+  [LRU, { durable: true }, /problem: .*two holders/],
+  [LRU, {}, /warning: .*two holders/],
+  ["maxmemory_policy:noeviction maxmemory:100 used_memory:100", {}, /warning: .*in use; .* is unknown/],
+  ["maxmemory_policy:noeviction maxmemory:100 used_memory:101", {}, /problem: out of memory/],
+  ["maxmemory:0", { usage: { counters: 9, jobs: 0, bytes: 100_000 } }, /good: .*0.1 MB for 9 counters/],
+  ["aof_enabled:1", { durable: true }, /warning: .*appendfsync could not be read/],
+  ["aof_enabled:1", { durable: true, appendfsync: "everysec" }, /problem: .*appendfsync is everysec/],
+  ["", { permissions: denying("set"), rules: ["~team:*"] }, /problem: .*: set -> .*prefix=team/],
+  ["", { permissions: denying("set"), rules: ["~ql:*"] }, /problem: .*: set -> ACL SETUSER/],
+  ["", { permissions: denying("scan") }, /warning: .* -> ACL SETUSER me \+scan/],
+])("Redis with '%s' and %j gets %s", ([info, more, line]) => {
+  const user = { prefix: "ql", keyPrefix: "", user: "me", permissions: "", rules: [] };
+  const server = { serverMs: 0, appendfsync: undefined, durable: false, needsInfo: false };
+  expect(linesOf(redis.health({ info: info.replaceAll(" ", "\r\n"), ...user, ...server, ...more }))).toMatch(
+    line,
+  );
+});
+
+test.for<[reply: object, line: RegExp]>([
+  [{ version: "3.3.27" }, /problem: etcd 3.3.27 is too old -> upgrade to etcd 3.4/],
+  [{ leader: "0" }, /problem: its cluster has no leader/],
+  [{ leader: "2" }, /good: its cluster has a leader/],
+  [{ dbSize: String(2 ** 30) }, /warning: its database has grown to 1.0 GiB/],
+  [
+    { alarms: [{ alarm: "Corrupt", memberID: "255" }] },
+    /problem: alarm CORRUPT of member ff: its data is corrupt/,
+  ],
+])("etcd with %j gets %s", async ([reply, line]) => {
+  const call = async () => ({
+    version: "3.5.0",
+    leader: "1",
+    header: { member_id: "1" },
+    dbSize: "0",
+    ...reply,
+  });
+  expect(linesOf(await etcd.checkHealth({ call } as never))).toMatch(line);
+});
+
+test.for<[state: { guard?: "off"; evicted?: string; percentUsed?: string }, line: RegExp]>([
+  [{}, /problem: memcached \? is too old/],
+  [{ guard: "off" }, /warning: .*two holders/],
+  [{ evicted: "3" }, /problem: has evicted 3 /],
+  [{ percentUsed: "79" }, /good: 1 of 1 MiB/],
+  [{ percentUsed: "80" }, /warning: is nearly out of memory/],
+  [{ percentUsed: "99" }, /problem: is out of memory/],
+])("memcached with %j gets %s", ([{ guard, evicted = "0", percentUsed = "0" }, line]) => {
+  const stats = { evictions: evicted, limit_maxbytes: String(2 ** 20) };
+  const slabs = { "1:total_pages": "1", "1:chunks_per_page": "100", "1:used_chunks": percentUsed };
+  expect(linesOf(memcached.health({ stats, slabs, settings: {} }, guard ?? "auto"))).toMatch(line);
+});
+
+test("a read-only ZooKeeper is a problem", async () => {
+  const server = createServer((socket) => socket.resume().end("Mode: read-only\n")).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close());
+  const peer = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+  expect(linesOf(await zookeeper.checkHealth(peer, undefined))).toMatch(/^problem: read-only/);
+});
+
+test("a ZooKeeper whose connection has just closed gets no findings", async () => {
+  const { peer } = new Calls(
+    { client: { connectionManager: { socket: new Socket() } } } as never,
+    {} as never,
+  );
+  expect(await zookeeper.checkHealth(peer, undefined)).toEqual({ server: "ZooKeeper", findings: [] });
+});

@@ -1,0 +1,36 @@
+/** What the memory backend cleans up. The conformance suite tests its replies. */
+import { expect, test, vi } from "vitest";
+import { memory } from "../../../src/backends/memory.js";
+import { EMPTY_RECORD, type LockRecord } from "../../../src/protocol/lock-record.js";
+import type { Store } from "../../../src/store/store.js";
+
+const READ = { mayLockForMs: undefined };
+const DEPLOYMENT = { clockSkewMs: 0 } as never;
+
+async function write(store: Store<unknown>, key: string, record: Partial<LockRecord>): Promise<void> {
+  await store.swap(
+    key,
+    { ...EMPTY_RECORD, ...record },
+    { seen: await store.read(key, READ), underMetadata: false },
+  );
+}
+
+test("expired records are deleted within 1024 writes", async () => {
+  const store = memory().open(DEPLOYMENT);
+  await write(store, "old", { retainUntil: 0 });
+  for (let i = 1; i < 1_024; i++) await write(store, "live", { retainUntil: Infinity });
+  expect((await store.read("old", READ)).key).toBeUndefined();
+  expect((await store.read("live", READ)).key).toBeDefined();
+});
+
+test("a waiter is woken until its session has closed", async () => {
+  const store = memory().open(DEPLOYMENT);
+  const wakeUps = store.wakeUps ?? expect.fail("no wake-ups");
+  const queue = { waiting: [], reserved: { id: String(wakeUps.address("7")), until: Infinity } };
+  const listener = vi.fn();
+  wakeUps.watch(listener);
+  await write(store, "a", { queue });
+  wakeUps.close();
+  await write(store, "b", { queue });
+  expect(listener.mock.calls).toEqual([["7", 0]]);
+});
