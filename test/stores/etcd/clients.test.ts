@@ -1,11 +1,13 @@
 /** Clients that users pass, and clusters. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import { expect } from "vitest";
+import dns from "node:dns";
+import { expect, vi } from "vitest";
+import { KVClient } from "etcd3";
 import { etcd } from "../../../src/backends/etcd.js";
-import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../tools/kit.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
-import { keysOf, leasesOf, test, TTL_MS } from "./kit.ts";
+import { adaptersClient, keysOf, leasesOf, test, TTL_MS } from "./kit.ts";
 
 const MORE = { ttlMs: TTL_MS };
 const SHORT = { ttlMs: 5_000, maxValidityMs: 6_000, clockSkewMs: 500, waitMs: 20_000 };
@@ -75,6 +77,48 @@ await describeWithServer("etcd-3.5", "a client of the user's own", () => {
     expect(theirs.destroyed).toBe(false);
     proxy.heal();
     await eventually("only the application's is left", async () => proxy.connections === 1);
+  });
+
+  test("while a lookup hangs, further dials wait for it, and don't go on if they were closed", async ({
+    server,
+    client,
+    session,
+    after,
+  }) => {
+    const hosts = `http://localhost:${(await server("etcd-3.5")).port}`;
+    // gRPC's own lookups don't use this function.
+    const lookup = vi.spyOn(dns, "lookup").mockReturnValue();
+    after(() => lookup.mockRestore());
+    const dial = (dialTimeout: number) => {
+      const opened = session(etcd(client([], { hosts, dialTimeout })));
+      opened.connectivity?.connect();
+      return opened;
+    };
+    const first = dial(60_001);
+    await eventually("the first is connected", () => first.status());
+
+    const second = dial(60_002);
+    await dial(60_003).close();
+    await new Promise(setImmediate);
+    expect(adaptersClient(), "no duplicate yet").not.toHaveProperty("options.grpcOptions");
+
+    process.nextTick(lookup.mock.lastCall?.at(-1) as never, null, [{ address: "127.0.0.1", family: 4 }]);
+    await eventually("the second is connected", () => second.status());
+    expect(adaptersClient()).toHaveProperty("options.dialTimeout", 60_002);
+  });
+
+  test("a dial fails if its connection is gone by the time of its first reply", async ({
+    client,
+    session,
+    after,
+  }) => {
+    const range = vi.spyOn(KVClient.prototype, "range").mockResolvedValue({} as never);
+    after(() => range.mockRestore());
+    await expectFault(
+      session(etcd(client({ port: 1 }))).status(),
+      "BACKEND_NOT_CONNECTED",
+      /the server closed the connection/,
+    );
   });
 
   test("many counters share one lease, and so do locks that are taken together", async ({

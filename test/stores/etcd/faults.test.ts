@@ -1,12 +1,13 @@
 /** Faults between a locker and a real etcd. Each gives a coded error in time that names backend and cause. */
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import type { BackendErrorCode } from "../../../src/errors/errors.js";
+import { fieldOf } from "../../../src/backends/shared/field-of.js";
 import { acquire, ALICE, eventualFault, eventually, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { describeFaults } from "./faults.cases.ts";
-import { looking, test, TTL_MS } from "./kit.ts";
+import { adaptersClient, looking, test, TTL_MS } from "./kit.ts";
 
 const MORE = { ttlMs: TTL_MS };
 
@@ -56,6 +57,16 @@ await describeWithServer("etcd-3.5", "an etcd that cannot be reached or refuses"
     await putInService(locks);
     await grant(locks, "k", MORE);
     expect(await locks.release("k", ALICE)).toBe("released");
+    // Calls whose token is outdated share one new login.
+    const login = fieldOf(adaptersClient(), "pool", "authenticator") as { invalidateMetadata(): void };
+    const logOut = vi.spyOn(login, "invalidateMetadata");
+    const outdated = new Error("etcdserver: revision of auth store is old");
+    const range = vi.spyOn(adaptersClient().kv, "range").mockResolvedValue({ kvs: [] } as never);
+    range.mockRejectedValueOnce(outdated).mockRejectedValueOnce(outdated);
+    await Promise.all(["a", "b"].map((prefix) => locks.list({ prefix, cursor: undefined, pageSize: 1 })));
+    expect(logOut).toHaveBeenCalledOnce();
+    range.mockRestore();
+    await eventually("it has a new token", () => locks.status());
     // The auth token expires after a second without use, and the client gets a new one.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     await eventually("its password is accepted again", () => grant(locks, "k", MORE));

@@ -1,12 +1,16 @@
 /** Changes between a read and its write. The transaction compares everything that was read. */
 import type { Etcd3 } from "etcd3";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
-import { acquire, ALICE, grant, proposal, putInService } from "../../tools/kit.ts";
+import { LockLeases } from "../../../src/backends/etcd/lock-leases.js";
+import { parseMetadata } from "../../../src/protocol/metadata.js";
+import { acquire, ALICE, expectFault, grant, placeOn, proposal, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { startEtcd } from "../../tools/servers/start-etcd.ts";
 import { adaptersClient, DEPLOYMENT, keysOf, test, TTL_MS } from "./kit.ts";
 
 const MORE = { ttlMs: TTL_MS };
+const READ = { mayLockForMs: undefined };
 
 /** Does something before the next transaction that writes, once. */
 function beforeNextWrite(client: Etcd3, meanwhile: () => Promise<unknown>): void {
@@ -39,7 +43,7 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     expect((await opened.inspect("k")).lock?.remainingMs).toBeGreaterThan(5_000);
   });
 
-  test("an expired counter lease is replaced, and the lock is granted", async ({
+  test("expired leases of counters and job records are replaced, and the writes succeed", async ({
     server,
     client,
     session,
@@ -50,6 +54,10 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     const opened = session(etcd(client(running)));
     await grant(opened, "a", MORE);
     await opened.release("a", ALICE);
+    const own = adaptersClient();
+    const { jobTexts } = opened;
+    const writeJob = async () => jobTexts.swap("job", "text", await jobTexts.read("job", READ), 3_600_000);
+    await writeJob();
     const looking = client(running);
     for (const { ID } of (await looking.leaseClient.leaseLeases()).leases) {
       await looking.leaseClient.leaseRevoke({ ID });
@@ -59,6 +67,13 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     const reply = await opened.acquire({ key: "b", owner: ALICE, ttlMs: TTL_MS, proposal: fence });
     expect(reply).toMatchObject({ kind: "granted", fence });
     expect(await keysOf(running, "ql/f/")).toEqual(["ql/f/b"]);
+
+    expect(await writeJob()).toBe("conflict");
+    await writeJob();
+    expect(await keysOf(running, "ql/j/")).toEqual(["ql/j/job"]);
+    // After any other error, the write may have happened, so it is no conflict.
+    beforeNextWrite(own, () => Promise.reject(new Error("etcdserver: leader changed")));
+    await expectFault(writeJob(), "BACKEND_TIMEOUT");
   });
 
   test("a quarantine doesn't look older after a client with a longer one reclaims the server", async ({
@@ -108,5 +123,64 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
     }
     expect(await theirs.get("ql/l/theirs").string()).toBe("foreign data");
     expect(await theirs.get("ql/f/theirs too").string()).toBe("foreign data");
+  });
+});
+
+await describeWithServer("etcd-3.5", "on one etcd", () => {
+  const it = test
+    .extend<{ place: { port: number; prefix: string } }>({
+      place: placeOn(
+        () => startEtcd("etcd-3.5"),
+        (port, n) => ({ port, prefix: `place${n}` }),
+      ),
+    })
+    .extend("world", async ({ place, client, inService, after }) => {
+      const { prefix } = place;
+      const store = etcd(client(place), { prefix }).open(DEPLOYMENT);
+      after(() => store.close());
+      return { prefix, store, admin: client(place), opened: await inService(place, { prefix }) };
+    });
+
+  it("a lock whose counter was deleted can be released", async ({ world: { prefix, admin, opened } }) => {
+    await grant(opened, "k", { ttlMs: 60_000 });
+    await admin.delete().key(`${prefix}/f/k`);
+    expect(await opened.release("k", ALICE)).toBe("released");
+  });
+
+  it("a quarantine without a lease never ends by itself", async ({ world: { prefix, admin, store } }) => {
+    await admin.put(`${prefix}/quarantine`).value("");
+    const { metadata } = await store.read(undefined, READ);
+    expect(parseMetadata(metadata?.value ?? "")?.quarantinedUntil).toBe(Number.MAX_SAFE_INTEGER);
+  });
+
+  it("a metadata record of an unknown format is kept as it is, and refused", async ({
+    world: { store, opened },
+  }) => {
+    const { metadata, origin } = await store.read(undefined, READ);
+    await store.swapMetadata("foreign data", metadata?.version, origin);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format: .foreign data/);
+  });
+
+  it("a batch whose reply is malformed is not sent again", async ({ world: { store } }) => {
+    await store.read(undefined, READ);
+    const txn = vi.spyOn(adaptersClient().kv, "txn").mockResolvedValue({} as never);
+    const reads = await Promise.allSettled(["a", "b"].map((key) => store.read(key, READ)));
+    expect(reads).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
+    expect(txn).toHaveBeenCalledOnce();
+  });
+
+  it("no more than 1024 keys are remembered as not worth preparing a lease for", async ({
+    world: { store },
+    after,
+  }) => {
+    const lasting = vi.spyOn(LockLeases.prototype, "lasting").mockResolvedValue("1");
+    after(() => lasting.mockRestore());
+    const refuse = async (key: string) =>
+      store.discard?.(await store.read(key, { mayLockForMs: TTL_MS }), key);
+    await refuse("first");
+    await Promise.all(Array.from({ length: 1_024 }, (_, i) => refuse(`k${i}`)));
+    lasting.mockClear();
+    await refuse("first");
+    expect(lasting).toHaveBeenCalledOnce();
   });
 });

@@ -3,9 +3,12 @@
  * cause.
  */
 import { createServer } from "node:net";
-import { expect } from "vitest";
+import { Client } from "memjs";
+import { afterEach, expect, vi } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
-import { acquire, expectFault, putInService, timed } from "../../tools/kit.ts";
+import type { OneConnection } from "../../../src/backends/memcached/client.js";
+import { OPCODES, STATUS } from "../../../src/backends/memcached/protocol.js";
+import { acquire, expectFault, grant, putInService, timed } from "../../tools/kit.ts";
 import { freePort } from "../../tools/servers/free-port.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { describeFaults } from "./faults.cases.ts";
@@ -57,5 +60,47 @@ await describeWithServer("memcached-1.6.38", "a memcached that cannot be reached
     expect(version).toBe("memcached 1.6.38");
     expect(findings.map(({ level }) => level)).toEqual(findings.map(() => "good"));
     expect(Math.abs((wallMs ?? 0) - Date.now())).toBeLessThan(5_000);
+  });
+});
+
+await describeWithServer("memcached-1.6.38", "a scripted memjs", () => {
+  const memjs = Client.prototype as unknown as OneConnection;
+  const perform = Reflect.get(memjs, "perform");
+  afterEach(() => void vi.restoreAllMocks());
+
+  /** Answers these requests in the server's place. */
+  function refuse(op: number, key: string, status: number): void {
+    vi.spyOn(memjs, "perform").mockImplementation(function (this: OneConnection, ...call) {
+      const [, request, , done] = call;
+      if (request[1] !== op || !request.includes(key)) return perform.apply(this, call);
+      done(null, { header: { status, cas: Buffer.alloc(8) }, val: Buffer.of() });
+    });
+  }
+
+  test("a refusal is never taken for a free key, a conflict or a clock", async ({ server, inService }) => {
+    const opened = await inService(await server("memcached-1.6.38"));
+    refuse(OPCODES.get, "ql:k:k", 0x84);
+    await expectFault(acquire(opened, "k"), "BACKEND_REFUSED", /request failed \(status 0x84\)/);
+    refuse(OPCODES.replace, "ql:meta", 0x82);
+    await expectFault(opened.quarantine(), "BACKEND_OUT_OF_MEMORY");
+
+    const stats = vi.spyOn(memjs, "statsWithKey");
+    stats.mockImplementation((_, done) => done(null, "", { uptime: "9", pid: "1" }));
+    await expectFault(acquire(opened, "k"), "BACKEND_REFUSED", /do not include time/);
+    stats.mockImplementation((_, done) => process.nextTick(done, new Error("Unknown command"), "", null));
+    await expectFault(acquire(opened, "k"), "BACKEND_DISCONNECTED", /Unknown command/);
+  });
+
+  test("a server that can't store its id is identified by its incarnation", async ({ server, inService }) => {
+    refuse(OPCODES.add, "quorum-lock:server", STATUS.notStored);
+    const { identity } = await (await inService(await server("memcached-1.6.38"))).status();
+    expect(identity.serverId).toBe(identity.incarnation);
+  });
+
+  test("a connection still works after 2^31 requests", async ({ server, inService }) => {
+    const spy = vi.spyOn(memjs, "perform");
+    const opened = await inService(await server("memcached-1.6.38"));
+    (spy.mock.contexts.at(-1) as OneConnection).seq = 2 ** 31 - 1;
+    await grant(opened, "k");
   });
 });

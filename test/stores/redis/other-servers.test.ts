@@ -1,10 +1,12 @@
 /** Servers that differ from a standalone Redis: Clusters, providers that forbid commands, and other products. */
-import { expect } from "vitest";
+import { Redis } from "ioredis";
+import { afterEach, expect, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { health, whyUnsupported, type Observed } from "../../../src/backends/redis/health-check.js";
 import { openLocker } from "../../../src/config/index.js";
 import { remedyFor } from "../../../src/errors/remedies.js";
-import { acquire, ALICE, DEPLOYMENT, expectFault, test } from "../../tools/kit.ts";
+import { faultOf, replyError } from "../../../src/backends/redis/faults.js";
+import { acquire, ALICE, DEPLOYMENT, eventually, expectFault, test } from "../../tools/kit.ts";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.ts";
 import { without } from "../managed/profiles.ts";
 import { startCluster } from "../../tools/servers/redis-server.ts";
@@ -118,6 +120,41 @@ await describeWithServers(["redis-6", "redis-7"], "a server that counters have f
       expect(Math.abs(Number(megabytes) / oursMb - 1)).toBeLessThan(0.3);
       expect(Math.abs(Number(counters) / 20_000 - 1)).toBeLessThan(0.2);
     }
+  });
+});
+
+await describeWithServer("redis-7", "an unusual server", () => {
+  afterEach(() => void vi.restoreAllMocks());
+
+  test("is refused if its scripts can't read an incarnation", async ({ server, client, session }) => {
+    const running = await server();
+    for (const [reply, code, words] of [
+      [["old"], "BACKEND_UNSUPPORTED", /too old: upgrade to Redis 6/],
+      [[null, "INFO reports no run_id"], "BACKEND_METADATA_UNREADABLE", /\(INFO reports no run_id\)/],
+      [[], "BACKEND_METADATA_UNREADABLE", /INFO cannot be read/],
+    ] as const) {
+      for (const method of ["eval", "evalsha"] as const)
+        vi.spyOn(Redis.prototype, method).mockResolvedValue(["0", null, ...reply]);
+      await expectFault(session(redis(client(running))).status(), code, words);
+    }
+  });
+
+  test("is still checked if it answers everything with nil", async ({ server, inService }) => {
+    const opened = await inService(await server());
+    for (const method of ["eval", "call"] as const) vi.spyOn(Redis.prototype, method).mockResolvedValue(null);
+    expect((await opened.checkHealth()).server).toBe("Redis or Valkey, INFO forbidden");
+  });
+
+  test("is read again if it was still loading its data when it connected", async ({
+    server,
+    client,
+    after,
+  }) => {
+    const store = redis(client(await server())).open(DEPLOYMENT);
+    after(() => store.close());
+    const read = vi.fn(async () => undefined).mockRejectedValueOnce(faultOf("b", replyError("LOADING")));
+    store.onReconnect?.(read);
+    await eventually("the second read", async () => read.mock.calls.length === 2);
   });
 });
 

@@ -2,13 +2,14 @@
 import { networkInterfaces } from "node:os";
 import { inspect } from "node:util";
 import { Redis } from "ioredis";
-import { expect } from "vitest";
+import { expect, onTestFinished, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { loadConfig } from "../../../src/config/index.js";
 import type { Backend } from "../../../src/store/backend.js";
 import {
   eventualFault,
   eventually,
+  expectFault,
   grant,
   putInService,
   starting,
@@ -135,5 +136,71 @@ await describeWithServer("redis-7", "a Sentinel that isn't listed", () => {
     await eventually("the new connection for wake-ups finds it too", async () =>
       String(await promoted.cli("PUBSUB", "CHANNELS")).includes("ql:i:"),
     );
+  });
+});
+
+await describeWithServer("redis-7", "a scripted Sentinel", () => {
+  const call = Reflect.get(Redis.prototype, "call") as (...args: unknown[]) => Promise<unknown>;
+
+  /** Makes every server act as a Sentinel that names `primary`. */
+  function script(primary: RunningRedis) {
+    const ask = vi.fn(async (): Promise<unknown> => ["127.0.0.1", primary.port]);
+    const peers = vi.fn(async (): Promise<unknown> => []);
+    const spy = vi.spyOn(Redis.prototype, "call").mockImplementation(function (
+      this: Redis,
+      ...args: unknown[]
+    ) {
+      if (args[0] !== "SENTINEL") return call.apply(this, args);
+      return args[1] === "SENTINELS" ? peers() : ask();
+    });
+    onTestFinished(() => spy.mockRestore());
+    return { ask, peers };
+  }
+  const via = ({ port }: { readonly port: number }, options: object = {}): Backend =>
+    redis(new Redis({ sentinels: [{ port }], name: "main", lazyConnect: true, ...options }), {
+      durable: true,
+    });
+
+  test("fails a request unsent unless it names a primary", async ({ server, session }) => {
+    const replica = await server({ args: ["--replicaof", "127.0.0.1", "1"] });
+    const { ask } = script(replica);
+    const expectRefusal = async (words: RegExp): Promise<void> => {
+      const opened = session(via(replica));
+      await expectFault(opened.status(), "BACKEND_NOT_CONNECTED", words);
+      await opened.close();
+    };
+    await expectRefusal(/the Sentinel's primary, .*, is a replica/);
+    ask.mockResolvedValue(null);
+    await expectRefusal(/knows no primary named main/);
+    ask.mockResolvedValueOnce(["127.0.0.1", replica.port]);
+    await expectRefusal(/did not name a primary/);
+  });
+
+  test("works without INFO, and isn't asked for its peers with updateSentinels: false", async ({
+    server,
+    session,
+  }) => {
+    const primary = await server();
+    await primary.cli("ACL", "SETUSER", "default", "-info");
+    const { peers } = script(primary);
+    await putInService(session(via(primary, { updateSentinels: false })));
+    expect(peers).not.toHaveBeenCalled();
+  });
+
+  test("is not replaced by a peer that it has only ever reported as disconnected", async ({
+    server,
+    proxyTo,
+    session,
+  }) => {
+    const primary = await server();
+    const [listed, gone, alive] = [await proxyTo(primary), await proxyTo(primary), await proxyTo(primary)];
+    script(primary).peers.mockResolvedValue([
+      ["ip", "127.0.0.1", "port", gone.port, "flags", "sentinel,disconnected"],
+      ["ip", "127.0.0.1", "port", alive.port, "flags", "sentinel"],
+    ]);
+    await session(via(listed)).status();
+    await listed.close();
+    await eventually("another is dialed", async () => gone.dials + alive.dials > 0);
+    expect(gone.dials).toBe(0);
   });
 });

@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import type { Locker } from "../../../src/index.js";
+import { Snapshot } from "../../../src/backends/redis/snapshot.js";
 import { initServers } from "../../tools/init-servers.ts";
 import { ALICE, DEPLOYMENT, eventually, grant, test } from "../../tools/kit.ts";
 import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.ts";
@@ -73,3 +74,36 @@ await describeWithServer("redis-7", "a restart from a snapshot", () => {
     }
   });
 });
+
+test.for<[what: string, savePoints: string, infos: string[], outcome: RegExp]>([
+  ["has an append-only file", "60 1", ["aof_enabled:1"], /^true$/],
+  [
+    "takes a while",
+    "60 1",
+    ["", "rdb_bgsave_in_progress:1", "rdb_last_bgsave_status:ok"],
+    /^false,false,true$/,
+  ],
+  [
+    "is already saving older data",
+    "60 1",
+    ["rdb_bgsave_in_progress:1", "rdb_last_bgsave_status:ok"],
+    /^false,false$/,
+  ],
+  ["fails", "60 1", ["", "rdb_last_bgsave_status:err"], /^false,.*could not write its snapshot/],
+  ["no longer takes snapshots, but has one", "", ["rdb_saves:1"], /has an old snapshot/],
+])(
+  "a save only succeeds once the data is on disk, on a server that %s",
+  async ([, savePoints, infos, outcome]) => {
+    const replies: Record<string, unknown> = {
+      CONFIG: ["save", savePoints],
+      BGSAVE: "Background saving started",
+    };
+    const snapshot = new Snapshot({ backend: "b", command: async (name) => replies[name] });
+    const results = [];
+    for (const info of infos) {
+      replies["INFO"] = info;
+      results.push(await snapshot.save().catch(String));
+    }
+    expect(results.join()).toMatch(outcome);
+  },
+);

@@ -1,7 +1,9 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect, onTestFinished, vi } from "vitest";
 import { ZooKeeperStore } from "../../../src/backends/zookeeper/store.ts";
-import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { Calls } from "../../../src/backends/zookeeper/calls.ts";
+import { jobFileName, jobFileOf, JobRotation } from "../../../src/backends/shared/job-files.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.ts";
 
@@ -83,7 +85,91 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     expect((await opened.inspect("k")).lock).toBeUndefined();
     expect(await childrenOf(client, path)).toHaveLength(1);
   });
+
+  test("records that a restore has reset to version 0 are only written once they have another", async ({
+    place,
+    session,
+    witness,
+    after,
+  }) => {
+    const client = await witness(place);
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    const keys = ["a", "b", "c"];
+    for (const key of keys) await grant(opened, key);
+    for (const path of await recordsOf(client, place.prefix)) {
+      const [text, [seal]] = [await textOf(client, path), await childrenOf(client, path)];
+      await removeAll(client, path);
+      await create(client, path, text);
+      await create(client, `${path}/${seal}`);
+    }
+
+    const multi = vi.spyOn(Calls.prototype, "multi");
+    after(() => multi.mockRestore());
+    expect(await Promise.all(keys.map((key) => opened.forceRelease(key)))).toEqual([true, true, true]);
+    // The client would send version 0 as "any version".
+    expect(multi.mock.calls.flat(2).map(({ version }) => version)).not.toContain(0);
+  });
+
+  test("a lock can be released without a metadata record, and a record without data is foreign", async ({
+    place,
+    session,
+    witness,
+  }) => {
+    const client = await witness(place);
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    await grant(opened, "k");
+    await removeAll(client, `/${place.prefix}/meta`);
+    expect(await opened.release("k", ALICE)).toBe("released");
+
+    await create(client, `/${place.prefix}/meta`);
+    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format/);
+  });
+
+  test("a write is repeated if the metadata record's seal was only missing for a moment", async ({
+    place,
+    session,
+    after,
+  }) => {
+    const opened = session(backendOn(place));
+    await putInService(opened);
+    const multi = vi.spyOn(Calls.prototype, "multi").mockResolvedValueOnce({ failedAt: 0 });
+    after(() => multi.mockRestore());
+    await grant(opened, "k");
+  });
+
+  test("a purge skips foreign znodes, and those that another purge has just removed", async ({
+    place,
+    witness,
+    after,
+  }) => {
+    const client = await witness(place);
+    const jobs = `/${place.prefix}/jobs`;
+    const [gone, going] = [jobFileName("gone"), jobFileName("going")];
+    for (const path of [`/${place.prefix}`, jobs, `${jobs}/foreign`, `${jobs}/${going}`])
+      await create(client, path, jobFileOf("expired", 1));
+
+    after(() => vi.restoreAllMocks());
+    vi.spyOn(JobRotation.prototype, "next").mockResolvedValue([gone, going, "foreign"]);
+    const multi = vi.spyOn(Calls.prototype, "multi").mockImplementationOnce(async () => {
+      await removeAll(client, `${jobs}/${going}`);
+      return { failedAt: 0 };
+    });
+    const store = backendOn(place).open(DEPLOYMENT);
+    after(() => store.close());
+    await store.purge?.({ atLeastMs: 1, atMostMs: 1 });
+    expect(multi).toHaveBeenCalledOnce();
+    expect(await childrenOf(client, jobs)).toEqual(["foreign"]);
+  });
 });
+
+/** Without `text`, the znode has no data, as if zkCli had created it. */
+function create(client: UsersClient, path: string, text?: string): Promise<unknown> {
+  return new Promise((resolve) =>
+    client.create(path, (text && Buffer.from(text)) as Buffer, undefined, resolve),
+  );
+}
 
 function write(client: UsersClient, path: string, text: string): Promise<void> {
   return new Promise((resolve) => {

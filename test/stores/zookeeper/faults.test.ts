@@ -7,7 +7,15 @@ import { createServer, type AddressInfo, type Server } from "node:net";
 import { expect } from "vitest";
 import { zookeeper } from "../../../src/backends/zookeeper.js";
 import type { BackendError } from "../../../src/errors/errors.js";
-import { acquire, DEPLOYMENT, expectFault, grant, putInService, timed } from "../../tools/kit.ts";
+import {
+  acquire,
+  DEPLOYMENT,
+  eventualFault,
+  expectFault,
+  grant,
+  putInService,
+  timed,
+} from "../../tools/kit.ts";
 import { freePort } from "../../tools/servers/free-port.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { ACL, backendOn, connected, createClient, recordsOf, test, textOf } from "./kit.ts";
@@ -59,6 +67,13 @@ await describeWithServer("zookeeper", "what ZooKeeper refuses", () => {
     expect(status.identity.serverId, "the name of the server is not open to it").toBe(
       status.identity.incarnation,
     );
+  });
+
+  test("credentials that the server rejects are reported", async ({ place, session }) => {
+    const client = createClient(`127.0.0.1:${place.port}`);
+    client.addAuthInfo("no-such-scheme", Buffer.from("secret"));
+    const opened = session(zookeeper(client));
+    await eventualFault(() => opened.status(), "BACKEND_AUTH", /invalid credentials$/);
   });
 
   test("a missing chroot is refused", async ({ place, session, witness }) => {
