@@ -28,10 +28,11 @@ export function health(
     logBin,
     engine,
     user = "",
-    database = "",
+    ownDatabase = "",
     others,
   ] = row;
-  const qualified = tableParts.length > 1 ? tableParts : [database, ...tableParts];
+  const [name = "", database = ownDatabase] = tableParts.toReversed();
+  const qualified = [database, name] as const;
   const table = quoted(qualified);
   const [product, needed] = /mariadb/i.test(version) ? ["MariaDB", "10.5"] : ["MySQL", "8.0"];
   const number = version.replace(/-.*$/, "");
@@ -109,7 +110,7 @@ function leftoverTable(otherTable: OtherTable, table: string): Finding {
 }
 
 function sharedDatabase(
-  [database = "", name = ""]: readonly string[],
+  [database, name]: readonly [string, string],
   user: string,
   engine: string | undefined,
 ): Finding {
@@ -124,7 +125,7 @@ function sharedDatabase(
 }
 
 function access(
-  [database = "", name = ""]: readonly string[],
+  [database, name]: readonly [string, string],
   user: string,
   mayLackDatabase: boolean,
 ): Finding {
