@@ -135,10 +135,16 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
     ["dynamodb://eu-west-1", dynamo({ region: "eu-west-1" })],
     ["dynamodb://eu-west-1?table=locks"],
     ["dynamodb://a:8000", dynamo({ region: "local", endpoint: "http://a:8000/" })],
+    ["dynamodb://a:80", dynamo({ region: "local", endpoint: "http://a" })],
+    [
+      dynamo({ region: "local", endpoint: "http://a:443" }),
+      dynamo({ region: "local", endpoint: "https://a" }),
+    ],
     ["dynamodb://a:8001"],
   ],
   consul: () => [
     ["consul://a", "consuls://A:8500", consul("http://a:8500/")],
+    [consul("https://a:80"), consul("http://a")],
     ["consul://a:443", consul("https://a")],
     ["consul://a?prefix=shop"],
     ["consuls://a?tls.servername=b"],
@@ -173,6 +179,7 @@ it("the address of DynamoDB follows the region and the endpoint in the environme
   vi.stubEnv("AWS_REGION", "local");
   vi.stubEnv("AWS_ENDPOINT_URL_DYNAMODB", "http://a:8000");
   expect(await addressOf(dynamo({}))).toBe(await addressOf("dynamodb://a:8000"));
+  expect(await addressOf(dynamo({ ignoreConfiguredEndpointUrls: true }))).not.toContain("8000");
 });
 
 it("a backend without an address is rejected", () => {

@@ -1,6 +1,8 @@
 /** Every way of setting a connect timeout reaches the dialer, and a dial knows what it is waiting for. */
 import { createServer, Socket, type AddressInfo } from "node:net";
 import { createServer as createHttp2Server } from "node:http2";
+import dns from "node:dns/promises";
+import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
 import mysql2 from "mysql2";
@@ -8,6 +10,8 @@ import pg from "pg";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { Etcd3 } from "etcd3";
 import { createClient } from "redis";
+import { dynamodb } from "../../../../src/backends/dynamodb.js";
+import { CHECK_DNS } from "../../../../src/errors/remedies.js";
 import { mongodb } from "../../../../src/backends/mongodb.js";
 import { mysql } from "../../../../src/backends/mysql.js";
 import { postgres } from "../../../../src/backends/postgres.js";
@@ -113,4 +117,60 @@ test.for<[number, () => Backend]>([
   onTestFinished(() => open.mockRestore());
   await make().open(ANY_DEPLOYMENT).close();
   expect(open.mock.calls).toMatchObject([[{ port: expected }]]);
+});
+
+/** It offers TLS. */
+const MYSQL_GREETING = `\x2f\0\0\0\x0a8\0\0\0\0\0saltsalt\0\0\x8a${"\0".repeat(16)}saltsaltsalt\0`;
+const hang = vi.fn(() => new Promise<never>(() => undefined));
+const pgWithTls = (host: string) =>
+  postgres(new pg.Pool({ connectionString: `postgres://${host}`, ssl: true }));
+const dynamoWith =
+  (credentials: () => Promise<{ accessKeyId: string; secretAccessKey: string }>) => (host: string) =>
+    dynamodb(new DynamoDB({ region: "local", endpoint: `http://${host}`, credentials }));
+
+test.for<[kind: string, step: string, make: (host: string) => Backend, greetingAndReplies?: string[]]>([
+  ["postgres", "the TLS handshake", pgWithTls],
+  ["postgres", "the TLS handshake", pgWithTls, ["", "S"]],
+  ["mysql", "the login", (host) => mysql(mysql2.createPool(`mysql://${host}`)), [MYSQL_GREETING]],
+  [
+    "mysql",
+    "the TLS handshake",
+    (host) => mysql(mysql2.createPool(`mysql://${host}?ssl={}`)),
+    [MYSQL_GREETING],
+  ],
+  ["mongodb", "the DNS lookup of db.a.example", () => mongodb(new MongoClient("mongodb+srv://db.a.example"))],
+  [
+    "mongodb",
+    "the TCP connection to a:1",
+    () => mongodb(new MongoClient("mongodb://a:1", { lookup: () => void hang() })),
+  ],
+  ["mongodb", "or the TLS handshake", (host) => mongodb(new MongoClient(`mongodb://${host}/?tls=true`))],
+  ["mongodb", "the login", (host) => mongodb(new MongoClient(`mongodb://${host}/?replicaSet=rs0`))],
+  ["dynamodb", "the login", dynamoWith(hang)],
+  ["dynamodb", "the first query", dynamoWith(async () => ({ accessKeyId: "a", secretAccessKey: "b" }))],
+])('a dial to %s that is stuck says "%s"', async ([, step, make, script = [""]]) => {
+  const server = createServer((socket) => {
+    const texts = [...script];
+    const goOn = (): unknown => (texts.length > 0 ? socket.write(texts.shift() ?? "", "latin1") : hang());
+    socket.on("error", () => undefined).on("data", goOn);
+    goOn();
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const store = make(`127.0.0.1:${(server.address() as AddressInfo).port}`).open(ANY_DEPLOYMENT);
+  for (const method of ["resolve", "resolveSrv", "resolveTxt"] as const)
+    vi.spyOn(dns, method).mockImplementation(hang);
+  onTestFinished(async () => {
+    vi.restoreAllMocks();
+    server.close();
+    await store.close();
+  });
+
+  hang.mockClear();
+  store.connectivity?.connect();
+  await vi.waitUntil(() => hang.mock.calls.length > 0, { interval: 5, timeout: 10_000 });
+
+  expect(store.connectivity?.state()).toMatchObject({
+    waitingFor: expect.stringContaining(step),
+    remedy: step.includes("DNS") ? CHECK_DNS : undefined,
+  });
 });

@@ -1,10 +1,21 @@
 /** The connection for wake-ups of PostgreSQL, with a fake client. */
+import { EventEmitter } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { OwnClient, Server } from "../../../../src/backends/postgres/client.js";
 import { createInbox } from "../../../../src/backends/postgres/inbox.js";
+import { notificationsFor } from "../../../../src/backends/postgres/tickets.js";
 
 beforeEach(() => vi.useFakeTimers());
 afterEach(() => vi.useRealTimers());
+
+const SERVER: Omit<Server, "make"> = {
+  name: "h:1/d",
+  connectTimeout: () => 0,
+  location: "h:1",
+  database: "d",
+  onConnect: () => undefined,
+  data: () => ({}),
+};
 
 /** Closes the connection in the same packet as its reply to LISTEN. */
 function leavingClient(asked: string[]): OwnClient {
@@ -33,16 +44,7 @@ function leavingClient(asked: string[]): OwnClient {
 
 test("a connection that ends during LISTEN is opened again", async () => {
   const asked: string[] = [];
-  const server: Server = {
-    make: () => leavingClient(asked),
-    name: "h:1/d",
-    connectTimeout: () => 0,
-    location: "h:1",
-    database: "d",
-    onConnect: () => undefined,
-    data: () => ({}),
-  };
-  const inbox = createInbox(server);
+  const inbox = createInbox({ ...SERVER, make: () => leavingClient(asked) });
   inbox.watch(() => undefined);
   inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
   await vi.advanceTimersByTimeAsync(5_000);
@@ -58,15 +60,7 @@ test.each([
   { what: "has left", waitsMs: 60_000, leaves: true },
   { what: "has let its ticket expire", waitsMs: 5_500, leaves: false },
 ])("the connection stays open for a few seconds after the last waiter $what", async ({ waitsMs, leaves }) => {
-  const inbox = createInbox({
-    make: () => ({ ...leavingClient([]), on: () => undefined }),
-    name: "h:1/d",
-    connectTimeout: () => 0,
-    location: "h:1",
-    database: "d",
-    onConnect: () => undefined,
-    data: () => ({}),
-  });
+  const inbox = createInbox({ ...SERVER, make: () => ({ ...leavingClient([]), on: () => undefined }) });
   inbox.watch(() => undefined);
   inbox.joined?.({ id: "1", since: 1n, waitsMs });
   await vi.advanceTimersByTimeAsync(11_000);
@@ -77,4 +71,24 @@ test.each([
   expect(vi.getTimerCount()).toBeGreaterThan(0);
   await vi.advanceTimersByTimeAsync(1);
   expect(vi.getTimerCount()).toBe(0);
+});
+
+test("a malformed notification wakes nobody", async () => {
+  const [events, woken] = [new EventEmitter(), vi.fn()];
+  const inbox = createInbox({
+    ...SERVER,
+    make: () => ({ ...leavingClient([]), on: events.on.bind(events) }),
+  });
+  inbox.watch(woken);
+  inbox.joined?.({ id: "1", since: 1n, waitsMs: 60_000 });
+  await vi.advanceTimersByTimeAsync(1);
+  woken.mockClear();
+
+  for (const payload of [undefined, "1 soon", "1 50"]) events.emit("notification", { payload });
+  expect(woken.mock.calls).toEqual([["1", 50]]);
+  inbox.close();
+});
+
+test("no notification goes to a channel that isn't an inbox", () => {
+  expect(notificationsFor({ waiting: [], reserved: { id: "1|orders", until: 1 } })).toEqual([[], []]);
 });
