@@ -2,11 +2,15 @@
  * Faults between a locker and a real Consul. Each gives a coded error in time that names backend and cause.
  */
 import { createServer as createHttpServer, type RequestListener } from "node:http";
+import { createServer as createHttpsServer } from "node:https";
 import { readFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
+import { createConsulBackend } from "../../../src/backends/consul/create-backend.js";
 import { acquire, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { certificate } from "../../tools/servers/certificates.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { ask, backendOn, test } from "./kit.ts";
 
 const PAGE = new URL("../../../docs/adapters/consul.md", import.meta.url);
@@ -149,9 +153,53 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
       code: "BACKEND_REFUSED",
       words: /leadership lost/,
     },
+    {
+      what: "an election",
+      listener: answering(500, "No cluster leader"),
+      code: "BACKEND_LOADING",
+      words: /has no leader/,
+    },
+    {
+      what: "a conflict without a reason",
+      listener: answering(409, "{}"),
+      code: "BACKEND_REFUSED",
+      words: /status 409/,
+    },
   ])("$what is a coded error", async ({ listener, code, words }, { session, after }) => {
     const { port } = await listening(createHttpServer(listener), after);
     await expectFault(acquire(session(backendOn({ port })), "k"), code, words);
+  });
+
+  test.for([
+    [200, '{"Results":null}', "written"],
+    [409, '{"Errors":[{"What":"index is stale"}]}', "conflict"],
+  ] as const)("the terse answer %i %s to a write means %s", async ([status, text, outcome], { after }) => {
+    let listener = answering(200, '{"Results":[]}');
+    const server = await listening(
+      createHttpServer((...args) => listener(...args)),
+      after,
+    );
+    const writes = await pendingWrites(backendOn(server), after);
+    listener = answering(status, text);
+
+    expect(await writes.job()).toBe(outcome);
+  });
+
+  test("is only reached over HTTPS if its certificate is trusted", async ({ session, after }) => {
+    const [ca, cert, key] = ["ca.pem", "server.pem", "server.key"].map((name) =>
+      readFileSync(certificate(name)),
+    );
+    const { port } = await listening(
+      createHttpsServer({ cert, key }, answering(200, '{"Results":[]}')),
+      after,
+    );
+    const peekWith = (tls: object) =>
+      session(
+        createConsulBackend(`https://127.0.0.1:${port}`, {}, { servername: "locks.internal", ...tls }),
+      ).peek();
+
+    expect(await peekWith({ ca })).toEqual({ kind: "unused" });
+    await expectFault(peekWith({}), "BACKEND_NOT_CONNECTED", /certificate/);
   });
 });
 

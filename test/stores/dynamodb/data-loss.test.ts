@@ -1,6 +1,7 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import type { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { expect } from "vitest";
+import { LOCK_MARKER } from "../../../src/backends/shared/record-text.js";
 import { NO_JOB, type JobRecord } from "../../../src/jobs/rules/job-record.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
@@ -47,22 +48,28 @@ await describeWithServer("dynamodb", "what is stored in DynamoDB", () => {
     await grant(frankfurt, "k");
   });
 
-  test("foreign items are refused and not changed", async ({ client, place, session }) => {
-    const theirs = client(place);
-    const opened = session(backendOn(theirs, place));
-    await putInService(opened);
-    const foreign = { key: { S: "key k" }, text: { S: "foreign data" } };
-    await theirs.putItem({ TableName: place.table, Item: foreign });
-    await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
-    await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
-    expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
-    await opened.quarantine();
-    expect(await itemOf(theirs, place, "key k")).toEqual(foreign);
-    const metadata = { key: { S: "meta" }, text: { S: "foreign data" } };
-    await theirs.putItem({ TableName: place.table, Item: metadata });
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format.*foreign data/);
-    expect(await itemOf(theirs, place, "meta")).toEqual(metadata);
-  });
+  test.for<[object, RegExp]>([
+    [{ text: { S: "foreign data" } }, /unknown format.*foreign data/],
+    [{ text: { SS: [LOCK_MARKER] }, version: { S: "1" } }, /unknown format/],
+  ])(
+    "foreign items with %j are refused and not changed",
+    async ([fields, words], { client, place, session }) => {
+      const theirs = client(place);
+      const opened = session(backendOn(theirs, place));
+      await putInService(opened);
+      const foreign = { key: { S: "key k" }, ...fields };
+      await theirs.putItem({ TableName: place.table, Item: foreign });
+      await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
+      await expectFault(opened.release("k", ALICE), "BACKEND_WRONG_TYPE");
+      expect(await opened.list({ prefix: "", cursor: undefined, pageSize: 10 })).toMatchObject({ keys: [] });
+      await opened.quarantine();
+      expect(await itemOf(theirs, place, "key k")).toEqual(foreign);
+      const metadata = { key: { S: "meta" }, ...fields };
+      await theirs.putItem({ TableName: place.table, Item: metadata });
+      await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", words);
+      expect(await itemOf(theirs, place, "meta")).toEqual(metadata);
+    },
+  );
 
   test("DynamoDB may delete old items, but never a live lock or the metadata record", async ({
     client,

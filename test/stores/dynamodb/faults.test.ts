@@ -1,10 +1,12 @@
 /** What only DynamoDB and its client do wrong. The faults of every store are in test/stores/faults. */
+import { Agent } from "node:http";
 import { DynamoDB } from "@aws-sdk/client-dynamodb";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { dynamodb } from "../../../src/backends/dynamodb.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, ALICE, BOB, expectFault, grant, putInService } from "../../tools/kit.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { backendOn, test } from "./kit.ts";
 import { refusal, type Meddle, type Reply } from "./meddler.ts";
 
@@ -89,6 +91,24 @@ await describeWithServer("dynamodb", "a client that repeats requests", () => {
     await expectFault(acquire(opened, "k"), "BACKEND_NOT_CONNECTED", /closed/);
     expect((await theirs.describeTable({ TableName: place.table })).Table?.TableStatus).toBe("ACTIVE");
   });
+
+  test("keeps a proxy's agent or a custom handler, which can't be copied", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const httpAgent = new (class ProxyAgent extends Agent {})();
+    const connect = vi.spyOn(httpAgent, "createConnection");
+    const { region, credentials, requestHandler: stock } = client(place).config;
+    const handle = vi.fn(stock.handle.bind(stock));
+
+    for (const requestHandler of [{ httpAgent }, { handle }]) {
+      const endpoint = `http://127.0.0.1:${place.port}`;
+      await session(backendOn(new DynamoDB({ region, credentials, endpoint, requestHandler }), place)).peek();
+    }
+    expect(connect).toHaveBeenCalled();
+    expect(handle).toHaveBeenCalled();
+  });
 });
 
 await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
@@ -128,6 +148,25 @@ await describeWithServer("dynamodb", "what DynamoDB refuses", () => {
     refusing.on = true;
     expect((await expectFault(acquire(opened, "k"), code, new RegExp(name))).effect).toBe(effect);
     expect(refusing.sent).toBe(1);
+  });
+
+  test("a refused write doesn't fail the rest of its batch", async ({ place, meddled, after }) => {
+    const throttling: Meddle = async ({ operation, text }, forward) =>
+      operation === "PutItem" && text.includes('"key a"') ? refusal("ThrottlingException") : forward();
+    const writes = await pendingWrites(backendOn(await meddled(place, throttling), place), after);
+
+    expect(await writes.batch()).toMatchObject([{ code: "BACKEND_BUSY" }, { version: expect.any(String) }]);
+  });
+
+  test("answers may omit their empty fields", async ({ place, meddled, after }) => {
+    const terse: Meddle = async (_, forward) => ({ ...(await forward()), text: "{}" });
+    const store = backendOn(await meddled(place, terse), place).open(DEPLOYMENT);
+    after(() => store.close());
+    const page = { prefix: "", cursor: undefined, pageSize: 9 };
+
+    expect((await store.read("k", { mayLockForMs: undefined })).key).toBeUndefined();
+    expect([await store.list(page), await store.listJobs(page)]).toEqual([{ keys: [] }, { keys: [] }]);
+    expect((await store.checkHealth()).findings).toMatchObject([{ level: "warning" }]);
   });
 
   test("a grant that cannot be confirmed has an unknown effect", async ({ place, meddled, session }) => {

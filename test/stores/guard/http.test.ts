@@ -369,3 +369,15 @@ test("Fastify doesn't run the handler for a stale holder that disconnects before
   await expect.poll(() => steps).toContain("sent");
   expect(steps).not.toContain("handled");
 });
+
+test("if the original URL can't be decoded, the rewritten one takes its place", async ({ close }) => {
+  const keyOf = (request: IncomingMessage): string => String(Reflect.get(request, "originalUrl"));
+  const { middleware } = guardHttp({ marks: memoryMarks(), keyOf });
+  const { url } = close(
+    await listening((request, response) =>
+      middleware(Object.assign(request, { originalUrl: "/%zz" }), response, () => response.end()),
+    ),
+  );
+  expect((await put(`${url}/7`, { key: "/7", token: 1 })).status).toBe(200);
+  expect((await put(`${url}/7`, { key: "/%zz", token: 1 })).status).toBe(400);
+});

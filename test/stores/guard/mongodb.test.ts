@@ -1,4 +1,16 @@
 import { Mongoose } from "mongoose";
+import { expect, test, vi } from "vitest";
+import { guardMongodb } from "../../../src/guard/mongodb.js";
 import { describeMongodbGuard } from "./mongodb.cases.ts";
 
 await describeMongodbGuard("9", async () => Mongoose);
+
+test("the end of a transaction is noticed even if the session has no object for it", async () => {
+  const findOneAndUpdate = async () => ({ value: { _id: "7", fence: 1 } });
+  const accounts = { findOneAndUpdate, findOne: vi.fn(), updateOne: vi.fn() };
+  const session = { inTransaction: () => true };
+  const account = await guardMongodb(accounts, { key: "7", token: 1 }, { _id: "7" }, { session });
+
+  session.inTransaction = () => false;
+  await expect(account?.update({ $set: { balance: 1 } })).rejects.toThrow(/has ended/);
+});

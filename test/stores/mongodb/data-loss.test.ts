@@ -1,7 +1,10 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
+import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
+import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { backendOn, test, type Document } from "./kit.ts";
 
 await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
@@ -54,5 +57,48 @@ await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
     await opened.quarantine();
 
     expect(await locks.countDocuments({ g: { $exists: true } })).toBe(2_500);
+  });
+
+  test("a swap that saw no metadata record conflicts once there is one", async ({
+    place,
+    client,
+    session,
+    after,
+  }) => {
+    const backend = backendOn(client(place), place);
+    const writes = await pendingWrites(backend, after);
+    await session(backend).status();
+
+    expect(await writes.alone()).toBe("conflict");
+  });
+
+  test("a job record without a version can be replaced, but only once", async ({
+    place,
+    client,
+    session,
+  }) => {
+    const theirs = client(place);
+    await theirs
+      .db(place.database)
+      .collection<Document>("locks")
+      .insertOne({ _id: { job: "j" }, text: "edited" });
+    const { jobTexts } = session(backendOn(theirs, place));
+    const seen = await jobTexts.read("j", READ_ONLY);
+
+    expect(await jobTexts.swap("j", "first", seen)).not.toBe("conflict");
+    expect(await jobTexts.swap("j", "second", seen)).toBe("conflict");
+  });
+
+  test("a page of the list ends after a bounded number of free keys", async ({ place, client, session }) => {
+    const theirs = client(place);
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    const free = Array.from({ length: SCANNED_PER_LISTED_KEY + 1 }, (_, n) => ({ _id: `free-${n}` }));
+    await theirs.db(place.database).collection<Document>("locks").insertMany(free);
+    await grant(opened, "locked");
+
+    const first = await opened.list({ prefix: "", cursor: undefined, pageSize: 1 });
+    const second = await opened.list({ prefix: "", cursor: first.next, pageSize: 1 });
+    expect([first.keys, second.keys]).toEqual([[], ["locked"]]);
   });
 });

@@ -1,10 +1,12 @@
 /** Faults between a locker and MongoDB. Each gives a coded error in time that names backend and cause. */
-import { expect } from "vitest";
+import { Collection, Db, MongoClient } from "mongodb";
+import { expect, vi } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { faultOf, notConnected } from "../../../src/backends/mongodb/faults.js";
 import { describeError } from "../../../src/errors/format.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { backendOn, recordingClient, test } from "./kit.ts";
 
 await describeWithServer("mongodb-8", "the caller's client", () => {
@@ -80,6 +82,18 @@ await describeWithServer("mongodb-8", "the caller's client", () => {
     expect(levels.filter((level) => level !== "majority")).toEqual(["local"]);
   });
 
+  test("works even if its driver hides the class of its connections", async ({ place, session }) => {
+    class Opaque extends MongoClient {
+      override async connect(): Promise<this> {
+        const isProbe = this.options.hosts[0]?.socketPath !== undefined;
+        return isProbe ? this : super.connect();
+      }
+    }
+    const opened = session(backendOn(new Opaque(`mongodb://127.0.0.1:${place.port}`), place));
+    await putInService(opened);
+    expect((await acquire(opened, "k")).kind).toBe("granted");
+  });
+
   test("the health check describes the server and changes nothing", async ({ place, client, session }) => {
     const opened = session(backendOn(client(place), place));
     const { server, wallMs, findings } = await opened.checkHealth();
@@ -98,6 +112,61 @@ await describeWithServer("mongodb-8", "errors of the driver and the server", () 
   }) => {
     const theirs = client(place, { auth: { username: "nobody", password: "wrong" } });
     await expectFault(acquire(session(mongodb(theirs)), "k"), "BACKEND_AUTH", /Authentication failed/);
+  });
+
+  test("a wrong replica set is reported without waiting for it", async ({ place, client, session }) => {
+    const opened = session(mongodb(client(place, { replicaSet: "rs9" })));
+    await expectFault(opened.status(), "BACKEND_NOT_CONNECTED", /not in the replica set rs9/);
+  });
+
+  test.for([
+    ["job", { errorCode: 13 }, "BACKEND_NO_PERMISSION"],
+    ["batch", { errorCode: 13 }, "BACKEND_NO_PERMISSION"],
+    ["batch", { closeConnection: true }, "BACKEND_DISCONNECTED"],
+  ] as const)(
+    "the write of a %s that meets %j fails with %s",
+    async ([write, fault, code], { place, client, after }) => {
+      const theirs = client(place);
+      const writes = await pendingWrites(backendOn(theirs, place), after);
+      const data = { failCommands: ["insert", "update"], ...fault };
+      await theirs.db("admin").command({ configureFailPoint: "failCommand", mode: { times: 1 }, data });
+
+      await expectFault(writes[write](), code);
+    },
+  );
+
+  test("a batch that fails after its first write says so", async ({ place, client, session, after }) => {
+    const theirs = client(place);
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    for (const key of ["a", "b"]) await grant(opened, key);
+    const { a, b, batch } = await pendingWrites(backendOn(theirs, place), after);
+    await theirs.db(place.database).command({ collMod: "locks", validator: { _id: "a" } });
+
+    await expectFault(batch([b, a]), "BACKEND_REFUSED", /request failed/);
+    await expectFault(batch([a, b]), "BACKEND_REFUSED", /failed midway/);
+  });
+
+  test("an imitation that ignores a lost metadata record grants nothing", async ({
+    place,
+    client,
+    session,
+    after,
+  }) => {
+    const opened = session(backendOn(client(place), place));
+    await putInService(opened);
+    const result = { matchedCount: 1, upsertedCount: 2, upsertedIds: { 0: "k", 1: { ql: "never" } } };
+    const bulkWrite = vi.spyOn(Collection.prototype, "bulkWrite").mockResolvedValue(result as never);
+    after(() => bulkWrite.mockRestore());
+
+    await expectFault(acquire(opened, "k"), "BACKEND_REFUSED", /lost its metadata record/);
+  });
+
+  test("an imitation that reports no clock is refused", async ({ place, client, session, after }) => {
+    const command = vi.spyOn(Db.prototype, "command").mockResolvedValue({ ok: 1 });
+    after(() => command.mockRestore());
+
+    await expectFault(session(backendOn(client(place), place)).status(), "BACKEND_UNSUPPORTED", /its clock/);
   });
 
   test.for([
@@ -132,6 +201,17 @@ await describeWithServer("mongodb-8", "errors of the driver and the server", () 
     [{ name: "MongoServerError", code: 189, message: "stepped down" }, "BACKEND_REFUSED", "unknown"],
     [{ name: "MongoWriteConcernError", code: 64, message: "waiting" }, "BACKEND_TIMEOUT", "unknown"],
     [{ name: "MongoNetworkError", message: "reset" }, "BACKEND_DISCONNECTED", "unknown"],
+    [{ name: "Error", code: "EPIPE", message: "write" }, "BACKEND_DISCONNECTED", "unknown"],
+    [
+      { name: "MongoNetworkError", cause: { code: "ECONNREFUSED" }, message: "x" },
+      "BACKEND_NOT_CONNECTED",
+      "none",
+    ],
+    [
+      { name: "MongoNetworkError", errorLabelSet: new Set(["HandshakeError"]), message: "x" },
+      "BACKEND_NOT_CONNECTED",
+      "none",
+    ],
     [{ name: "MongoNetworkTimeoutError", message: "late" }, "BACKEND_DISCONNECTED", "unknown"],
     [{ name: "MongoServerSelectionError", message: "none" }, "BACKEND_NOT_CONNECTED", "none"],
     [{ name: "MongoServerSelectionError", cause: { code: 18 }, message: "none" }, "BACKEND_AUTH", "none"],

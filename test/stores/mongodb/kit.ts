@@ -27,7 +27,7 @@ export interface Place {
 
 /** A document of the adapter or of another application. */
 export interface Document {
-  _id: string | { ql: "meta" };
+  _id: string | { ql: "meta" } | { job: string };
   v?: string;
   text?: string;
   retainUntil?: Date;
@@ -61,7 +61,10 @@ export const test = plainTest.extend<MongoKit>({
   },
   place: placeOn(
     // Once a minute, the TTL monitor would delete the expired documents that tests insert and then look for.
-    () => startMongodb("mongodb-8", { args: ["--setParameter", "ttlMonitorEnabled=false"] }),
+    () =>
+      startMongodb("mongodb-8", {
+        args: ["--setParameter", "ttlMonitorEnabled=false", "--setParameter", "enableTestCommands=1"],
+      }),
     (port, n) => ({ port, database: `place${n}` }),
   ),
 });

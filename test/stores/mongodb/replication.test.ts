@@ -71,4 +71,37 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
     expect((await store.readJob("report", { mayLockForMs: undefined })).job).toBeUndefined();
     expect((await store.read("k", { mayLockForMs: 1_000 })).metadata).toEqual(metadata);
   });
+
+  // This comes last, because it leaves the replica set without a primary.
+  test("keeps its connection until it steps down, and the next dial waits for an election", async ({
+    after,
+  }) => {
+    let isInMaintenance = false;
+    class Watching extends MongoClient {
+      override connect(): Promise<this> {
+        this.on(
+          "serverDescriptionChanged",
+          ({ newDescription }) => (isInMaintenance ||= newDescription.type === "RSOther"),
+        );
+        return super.connect();
+      }
+    }
+    const store = mongodb(new Watching(set.url)).open(DEPLOYMENT);
+    after(() => store.close());
+    const state = () => store.connectivity?.state();
+    await eventually("it is connected", () => store.checkHealth());
+
+    await adminCommand(set.members[1] ?? expect.fail("no secondary"), { replSetMaintenance: true });
+    await eventually("the driver has noticed", async () => isInMaintenance);
+    expect(state()?.kind).toBe("open");
+
+    // Without a primary, closing a client would take half a minute.
+    await theirs.close();
+    await adminCommand(set.members[0] ?? expect.fail("no primary"), { replSetStepDown: 60, force: true });
+    await eventually("it waits for the election", async () => {
+      store.connectivity?.connect();
+      const now = state();
+      return now?.kind === "dialing" && now.waitingFor === "the replica set's primary";
+    });
+  });
 });

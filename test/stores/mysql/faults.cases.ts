@@ -52,6 +52,7 @@ export async function describeRefusals(product: MysqlServerName): Promise<void> 
       await admin.query("SET GLOBAL read_only = 1");
       const readonly = await expectFault(acquire(right, "k"), "BACKEND_READONLY", /read-only/);
       expect(readonly.effect).toBe("none");
+      expect((await right.inspect("held")).counter, "a replica can be inspected").toBeGreaterThan(0n);
       expect((await right.checkHealth()).findings).toContainEqual(
         expect.objectContaining({ level: "problem", topic: "role" }),
       );
@@ -86,6 +87,10 @@ export async function describeRefusals(product: MysqlServerName): Promise<void> 
       expect(missing.message).toContain(
         "GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON `locks`.`held` TO 'app'@'%'",
       );
+      await admin.query("GRANT SELECT ON locks.* TO app");
+      const reader = session(mysql(pool(as("app", server)), { table: "locks.held" }));
+      await expectFault(acquire(reader, "k"), "BACKEND_NO_PERMISSION", /CREATE command denied/);
+      await admin.query("REVOKE SELECT ON locks.* FROM app");
       await admin.query(mysqlSchema({ table: "locks.held" }));
       await expectFault(acquire(opened, "k"), "BACKEND_NO_PERMISSION", /lacks permissions/);
       await admin.query("GRANT SELECT, INSERT, UPDATE, DELETE ON locks.held TO app");

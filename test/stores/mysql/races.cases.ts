@@ -2,10 +2,12 @@
 import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { purge } from "../../../src/backends/mysql/statements.js";
+import type { BackendError } from "../../../src/errors/errors.js";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
 import { DEPLOYMENT, grant, placeOn } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { USES } from "../every/uses.ts";
 import { test as plainTest } from "./kit.ts";
 
@@ -46,6 +48,26 @@ export async function describeRaces(product: MysqlServerName): Promise<void> {
       expect(outcomes).toEqual(keys.map(() => "conflict"));
       expect((await admin.query(`SELECT * FROM ${table}`))[0]).toEqual(before);
     });
+
+    test.for([
+      ["a deadlock", 1213, "conflict", ["skipped", "skipped"]],
+      ["a dropped table", 1146, "conflict", ["skipped", "skipped"]],
+      ["an interruption", 1317, "BACKEND_BUSY", ["skipped", "skipped"]],
+      ["a locked row", 1205, "BACKEND_BUSY", "BACKEND_BUSY"],
+      ["a revoked privilege", 1142, "BACKEND_NO_PERMISSION", "BACKEND_NO_PERMISSION"],
+    ] as const)(
+      "%s (%i) gives %j for one write, and %j for a batch",
+      async ([, errno, alone, batch], { place, pool, after }) => {
+        const { table } = place;
+        const admin = pool(place);
+        const writes = await pendingWrites(mysql(admin, { table }), after);
+        await admin.query(`CREATE TRIGGER ${table} BEFORE INSERT ON ${table} FOR EACH ROW
+        SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = ${errno}`);
+
+        expect(await writes.alone().catch(({ code }: BackendError) => code)).toEqual(alone);
+        expect(await writes.batch().catch(({ code }: BackendError) => code)).toEqual(batch);
+      },
+    );
 
     test("a demotion stops a purge", async ({ place, pool, ready, after }) => {
       const { table } = place;

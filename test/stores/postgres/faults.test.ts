@@ -101,6 +101,9 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const status = await opened.status();
     await opened.endQuarantine(status.identity.incarnation);
     await grant(opened, "k");
+    await client.query("GRANT DELETE ON locks.held TO PUBLIC");
+    expect(await remedyOf(opened)).toBe('REVOKE ALL ON "locks"."held" FROM PUBLIC');
+    await client.query(await remedyOf(opened));
     expect((await opened.checkHealth()).findings.filter(({ level }) => level !== "good")).toEqual([]);
     await client.query("REVOKE EXECUTE ON FUNCTION pg_notify(text, text) FROM PUBLIC");
     expect(await opened.release("k", ALICE), "calls nobody, which it may not").toBe("released");
@@ -115,6 +118,17 @@ await describeWithServer("postgres", "what a server refuses", () => {
     const opened = session(postgres(pool(server)));
     await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE", /not have the schema of a lock table/);
     expect((await client.query("SELECT * FROM quorum_lock")).rows).toEqual([{ id: 7 }]);
+  });
+
+  test("rows that were edited by hand give an ordinary reply or a coded error", async ({ inUse }) => {
+    const { session, client } = await inUse();
+    const fence = await grant(session, "k");
+    await client.query("UPDATE quorum_lock SET owner = NULL, retain_until = 'infinity' WHERE key = 'k'");
+    expect(await acquire(session, "k", { owner: BOB })).toMatchObject({ kind: "held", holderFence: fence });
+    expect((await session.inspect("k")).counter).toBe(fence);
+
+    await client.query("UPDATE quorum_lock SET owner = NULL");
+    await expectFault(session.status(), "BACKEND_METADATA_MISMATCH", /unknown format/);
   });
 
   test("a row that another transaction has locked is reported as busy, and other keys go on", async ({

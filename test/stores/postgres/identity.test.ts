@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
+import { identify } from "../../../src/backends/postgres/identity.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { eventualFault, eventually, putInService } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
@@ -55,6 +56,8 @@ await describeWithServer("postgres", "a server with restricted functions", () =>
     await putInService(await connected(open("main")));
     expect(await stateOf(open("main"))).toBe("in-service");
     expect(await stateOf(open("restored"))).toBe("quarantined");
+    const { findings } = await (await connected(open("main"))).checkHealth();
+    expect(findings).toContainEqual({ level: "good", topic: "durability", text: "durable: Neon's storage" });
   });
 
   test.concurrent("any other is quarantined after every restart, and the last resort is named", async ({
@@ -84,6 +87,16 @@ await describeWithServer("postgres", "a server with restricted functions", () =>
       "BACKEND_UNSUPPORTED",
       /rejects .*pg_postmaster_start_time.*not here/,
     );
+  });
+});
+
+test("a server whose functions all return null is identified by its start time", async () => {
+  const ask = async (sql: string) => [
+    sql.includes("pg_control_system") ? ["1", "7", null] : ["1", "unknown", "1798"],
+  ];
+  expect(await identify("b", ask)).toMatchObject({
+    origin: "unknown.1798",
+    fallbackReason: "it reports neither a timeline nor an instance",
   });
 });
 

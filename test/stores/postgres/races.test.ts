@@ -5,8 +5,9 @@ import { postgres } from "../../../src/backends/postgres.js";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { statementsOn } from "../../../src/backends/postgres/statements.js";
-import { acquire, ALICE, BOB, DEPLOYMENT, eventually, grant } from "../../tools/kit.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, eventually, expectFault, grant } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { USES } from "../every/uses.ts";
 import { test } from "./kit.ts";
 
@@ -64,6 +65,36 @@ await describeWithServer("postgres", "between a read and its write", () => {
 
     const change = "UPDATE quorum_lock SET owner = 'second' WHERE owner = 'first'";
     expect(await overtaken(client, () => jobTexts.swap("job", "third", seen), change)).toBe("conflict");
+  });
+
+  test("a write follows a table that has moved, and conflicts if it is gone", async ({
+    inUse,
+    pool,
+    after,
+  }) => {
+    const { server, client } = await inUse();
+    const writes = await pendingWrites(postgres(pool(server)), after);
+
+    await client.query("ALTER TABLE quorum_lock SET SCHEMA public");
+    expect(await writes.job()).toBe("written");
+    await client.query("DROP TABLE quorum_lock");
+    expect(await writes.alone()).toBe("conflict");
+  });
+
+  test("a write of the metadata record waits eight times for its locked row", async ({
+    inUse,
+    pool,
+    after,
+  }) => {
+    const { server, client } = await inUse();
+    const writes = await pendingWrites(postgres(pool(server)), after);
+    // A rollback doesn't undo a sequence's count.
+    await client.query(`CREATE SEQUENCE public.tries;
+      ALTER TABLE quorum_lock ADD try int; ALTER TABLE quorum_lock ALTER try SET DEFAULT nextval('public.tries')`);
+    await client.query("BEGIN; SELECT FROM quorum_lock FOR UPDATE");
+
+    await expectFault(writes.metadata(), "BACKEND_BUSY", /55P03/);
+    expect((await client.query("SELECT last_value FROM tries")).rows).toEqual([{ last_value: "8" }]);
   });
 
   test.for(Object.entries(USES))(

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { freshPlace } from "../every/store.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
@@ -62,13 +63,15 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
     expect(await session.release("k", ALICE)).toBe("released");
   });
 
-  test("a server that cannot notify releases locks all the same", async ({ admin, ready }) => {
+  test("a server that cannot notify releases locks all the same, but no other error is ignored", async ({
+    admin,
+    ready,
+  }) => {
     const table = freshPlace();
     const opened = await ready(server, { table });
+    const client = await admin(server);
     // Simulates a full queue of notifications.
-    await (
-      await admin(server)
-    ).query(`CREATE FUNCTION full_queue() RETURNS trigger LANGUAGE plpgsql AS
+    await client.query(`CREATE FUNCTION full_queue() RETURNS trigger LANGUAGE plpgsql AS
         $$ BEGIN RAISE EXCEPTION 'too many notifications in the NOTIFY queue' USING ERRCODE = '54000'; END $$;
       CREATE TRIGGER full_queue BEFORE UPDATE ON ${table} FOR EACH ROW
         WHEN (NEW.fence IS NULL AND NEW.owner IS NOT NULL) EXECUTE FUNCTION full_queue()`);
@@ -78,6 +81,32 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
     expect(await opened.release("k", ALICE)).toBe("released");
     expect((await acquire(opened, "k", { owner: BOB })).kind).toBe("granted");
     expect(await opened.forceRelease("k")).toBe(true);
+
+    await client.query(`DROP TRIGGER full_queue ON ${table};
+      ALTER TABLE ${table} ADD CONSTRAINT unreserved CHECK (fence IS NOT NULL OR owner IS NULL) NOT VALID`);
+    await grant(opened, "k");
+    await opened.acquire({ key: "k", owner: BOB, ttlMs: 15_000, proposal: proposal(), ticket });
+    await expectFault(opened.release("k", ALICE), "BACKEND_REFUSED", /unreserved/);
+  });
+
+  test("a batch skips the keys that have waiters, whose tickets it would drop", async ({ pool, after }) => {
+    const { a, b, batch } = await pendingWrites(postgres(pool(server), { table: freshPlace() }), after);
+    const queue = { waiting: [{ id: "1", since: 1n, until: 1 }], reserved: undefined };
+    const queued = { ...a, next: { ...a.next, queue } };
+
+    expect(await batch([queued])).toEqual(["skipped"]);
+    expect(await batch([queued, b])).toEqual(["skipped", "written"]);
+  });
+
+  test("malformed tickets are ignored", async ({ admin, ready }) => {
+    const table = freshPlace();
+    const session = await ready(server, { table });
+    await grant(session, "k");
+    const times = `${"7".padStart(20, "0")} ${String(Date.now() + 60_000).padStart(16, "0")}`;
+    const tickets = [null, "junk", `${times} other_channel|1`, `${times} ql_0123456789abcdef|2`];
+    await (await admin(server)).query(`UPDATE ${table} SET wait_queue = $1 WHERE key = 'k'`, [tickets]);
+
+    expect((await session.inspect("k")).waiting).toEqual({ tickets: 1, since: 7n });
   });
 
   test("the holder has no ticket, even if an extension created its lock again before the acquire", async ({

@@ -1,12 +1,13 @@
 /** Restarts of the host, clocks, and files that were replaced. */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import fs, { existsSync, rmSync } from "node:fs";
 import { rename, rm, writeFile } from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { dirname } from "node:path";
 import { expect, vi } from "vitest";
-import { sqlite } from "../../../src/backends/sqlite.js";
+import { sqlite, type SqliteLike } from "../../../src/backends/sqlite.js";
+import { faultOf } from "../../../src/backends/sqlite/faults.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
 import { InvalidOptionError } from "../../../src/errors/errors.js";
 import {
@@ -20,6 +21,7 @@ import {
   grant,
   putInService,
 } from "../../tools/kit.ts";
+import { pendingWrites } from "../every/pending-writes.ts";
 import { test } from "./kit.ts";
 
 const HOUR_MS = 3_600_000;
@@ -94,6 +96,25 @@ test.runIf(process.platform === "linux")(
   },
 );
 
+test("without /proc, locks expire by the wall clock, and the health check says so", async ({
+  path,
+  onHost,
+}) => {
+  const read = vi.spyOn(fs, "readFileSync").mockImplementation(() => expect.fail("ENOENT"));
+  syncBuiltinESMExports();
+  const host = thisHost();
+  read.mockRestore();
+  syncBuiltinESMExports();
+  const session = onHost(path, host);
+  await putInService(session);
+  await grant(session, "k");
+
+  expect(Math.abs(host.monotonicMs() - Date.now())).toBeLessThan(60_000);
+  expect(host.bootedAtWallMs(), "no lock counts as older than the boot").toBe(0);
+  expect((await acquire(onHost(path, {}), "k", { owner: BOB })).kind).toBe("held");
+  expect((await session.checkHealth()).findings.at(-1)).toMatchObject({ level: "warning", topic: "clock" });
+});
+
 const SHIFTED = ["--user", "--map-root-user", "--fork", "--time", "--monotonic", "100000"];
 const canShift = spawnSync("unshare", [...SHIFTED, "true"]).status === 0;
 
@@ -132,6 +153,56 @@ test("a deleted or replaced file counts as a data loss, even for a process that 
   await putInService(session);
   await rename(path, `${path}.old`);
   expect((await acquire(session, "k", { owner: BOB })).kind).toBe("quarantined");
+});
+
+test("a file that is deleted while it is being opened counts as a data loss", async ({
+  path,
+  ready,
+  hooked,
+  session,
+}) => {
+  await ready(path);
+  const remove = vi.fn().mockImplementationOnce((on: SqliteLike) => {
+    // Before its first read, SQLite would notice the deletion itself.
+    on.exec("SELECT 1 FROM quorum_lock WHERE false");
+    rmSync(path);
+  });
+  const database = hooked(path, (sql, on) => sql.startsWith("PRAGMA synchronous") && remove(on));
+
+  expect((await acquire(session(sqlite(database)), "k")).kind).toBe("quarantined");
+});
+
+test("a dropped table counts as a data loss", async ({ path, database, ready }) => {
+  const session = await ready(path);
+  database(path).exec("DROP TABLE quorum_lock");
+
+  expect((await acquire(session, "k")).kind).toBe("quarantined");
+});
+
+test("a swap that saw no metadata record conflicts once there is one", async ({
+  path,
+  database,
+  ready,
+  after,
+}) => {
+  const writes = await pendingWrites(sqlite(database(path)), after);
+  await ready(path);
+
+  expect(await writes.alone()).toBe("conflict");
+});
+
+test("a closed store doesn't open its file again", async ({ path, database }) => {
+  const store = sqlite(database(path)).open(DEPLOYMENT);
+  await store.close();
+
+  await expectFault(store.checkHealth(), "BACKEND_NOT_CONNECTED", /closed/);
+});
+
+test.for([
+  [new Error("EACCES: permission denied, stat"), "BACKEND_NOT_CONNECTED"],
+  [null, "BACKEND_REFUSED"],
+])("%s, which has no result code, is %s", ([error, code]) => {
+  expect(faultOf({ backend: "b", path: "locks.db" }, error).code).toBe(code);
 });
 
 test("a file that is not a database and a missing directory have distinct errors", async ({
@@ -175,6 +246,21 @@ test("a network file system is refused, and the error names it", async ({ path, 
   await expectFault(acquire(session, "k"), "BACKEND_UNSUPPORTED", /NFS, which several hosts share/);
 });
 
+test.for([
+  ["FUSE", 0x65_73_55_46, true],
+  ["an unknown file system", undefined, false],
+] as const)("%s (%s) is accepted, with a warning: %s", async ([, type, warns], { path, onHost }) => {
+  const { findings } = await onHost(path, { fileSystem: () => type }).checkHealth();
+  expect(findings.some(({ text }) => text.includes("another host may share"))).toBe(warns);
+});
+
+test.for([{ synchronous: "off" }, { table: "main.locks" }])(
+  "%j is refused",
+  (options, { path, database }) => {
+    expect(() => sqlite(database(path), options as never)).toThrow(InvalidOptionError);
+  },
+);
+
 test("a database in memory and other values are refused at once", async ({ database }) => {
   expect(() => sqlite(database(":memory:"))).toThrow(InvalidOptionError);
   expect(() => sqlite({} as never)).toThrow(/an open database from better-sqlite3, libsql or node:sqlite/);
@@ -190,6 +276,32 @@ test("counters are deleted after their retention, but never live locks or the me
   await expectCountersDeleted("SQLite", session, async () =>
     client.prepare("SELECT 1 FROM quorum_lock").all(),
   );
+});
+
+test("a purge keeps a job record whose retention has just been lifted", async ({
+  path,
+  database,
+  ready,
+  hooked,
+  after,
+}) => {
+  await ready(path);
+  const other = database(path);
+  other.exec(
+    "INSERT INTO quorum_lock (key, owner, counter, retain_until_wall_ms) VALUES (x'ff61', 'lifted', 0, 1), (x'ff62', 'old', 0, 1)",
+  );
+  const jobs = () => other.prepare("SELECT owner FROM quorum_lock WHERE key > x'ff'").all();
+  const lift = "UPDATE quorum_lock SET retain_until_wall_ms = NULL WHERE owner = 'lifted'";
+  // The first sweep is due a second after the store is opened.
+  const now = vi.spyOn(performance, "now").mockReturnValue(-1_000);
+  const backend = sqlite(hooked(path, (sql) => sql.startsWith("BEGIN") && other.exec(lift)));
+  const store = backend.open(DEPLOYMENT);
+  after(() => store.close());
+  now.mockRestore();
+
+  await store.read("k", { mayLockForMs: undefined });
+  await eventually("it has purged", async () => jobs().length < 2);
+  expect(jobs()).toEqual([{ owner: "lifted" }]);
 });
 
 test("a quarantine under a clock that was ahead begins again when the clock is corrected", async ({

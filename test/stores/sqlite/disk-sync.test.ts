@@ -1,7 +1,7 @@
 /** Which writes wait for the disk. A power failure may lose all others. */
 import { dirname } from "node:path";
 import Database from "libsql";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
 import type { BackendSession } from "../../../src/store/backend.js";
@@ -115,4 +115,12 @@ test("a write whose sync fails has an unknown effect, and the next write tries a
 
   await expectFault(writeJob(session, "invoices"), "BACKEND_DISCONNECTED", /synced to disk.*EIO/);
   expect(await writeJob(session, "invoices")).not.toBe("conflict");
+});
+
+test("a write whose sync hangs times out after a minute", async ({ path, onHost, after }) => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  after(() => vi.useRealTimers());
+  const session = onHost(path, { sync: () => new Promise(() => void vi.advanceTimersByTime(60_000)) });
+
+  await expectFault(writeJob(session, "invoices"), "BACKEND_TIMEOUT", /within 60000 ms/);
 });

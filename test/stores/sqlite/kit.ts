@@ -15,6 +15,8 @@ interface Kit {
   /** A path where no file exists. */
   readonly path: string;
   readonly database: (path: string) => Database.Database;
+  /** Calls `hook` before the adapter runs SQL without parameters, such as "COMMIT". */
+  readonly hooked: (path: string, hook: (sql: string, on: Database.Database) => void) => Database.Database;
   /** A session in service. */
   readonly ready: (
     path: string,
@@ -33,6 +35,19 @@ export const test = redisTest.extend<Kit>({
   database: async ({ after }, use) => {
     await use((path) => {
       const database = new Database(path);
+      after(() => database.close());
+      return database;
+    });
+  },
+  hooked: async ({ after }, use) => {
+    await use((path, hook) => {
+      class Hooked extends Database {
+        override exec(sql: string): this {
+          hook(sql, this);
+          return super.exec(sql);
+        }
+      }
+      const database = new Hooked(path);
       after(() => database.close());
       return database;
     });
