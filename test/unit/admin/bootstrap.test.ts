@@ -285,3 +285,11 @@ it("with skipUnreachable, leaves a member in quarantine, since the missing one m
   expect((await stage.error(locker.acquire("job", { waitMs: 1_000 }))).code).toBe("QUARANTINED");
   expect(initialized).toEqual([]);
 });
+
+it("with skipUnreachable, still needs a majority, and doesn't claim that all backends must respond", async () => {
+  const stage = createStage();
+  const { locker, links } = stage.client();
+  for (const link of links.slice(1)) link.kill();
+  const { code, message } = await stage.error(locker.admin.bootstrap({ skipUnreachable: true }));
+  expect([code, message]).toEqual(["NO_QUORUM", expect.not.stringContaining("every backend must respond")]);
+});

@@ -56,6 +56,16 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
   });
 
+  it("rejects, and blames no backend, if the locker is closed while it waits for a page", async () => {
+    const { stage, locker, links } = await startedStage();
+    for (const link of links) link.setDelay({ toMs: [0, 0], backMs: [10, 10] });
+    const listing = locker.admin.list();
+    const reports = all(listing);
+    while (links[0]?.calls.list === 0) await stage.time.advance(1);
+    expect((await stage.error(Promise.all([reports, locker.close()]))).code).toBe("CLOSED");
+    expect(outcomes(listing)).not.toContain("fault");
+  });
+
   it("finds more keys than fit on a page, and stops at the limit and says so", async () => {
     const { stage, locker } = await startedStage();
     const keys = Array.from({ length: 1_203 }, (_, i) => `k${i}`);

@@ -8,6 +8,7 @@ import {
 } from "../../../src/index.js";
 import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
+import { alteredAdmin, failWith } from "./altered-admin.ts";
 
 const MAX = 2 ** 53 - 2;
 
@@ -90,6 +91,13 @@ describe("forceRelease", () => {
     expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("NO_QUORUM");
   });
 
+  it("blames the settings if a backend that has other ones would complete the quorum", async () => {
+    const { stage, locker, links } = await startedStage();
+    await stage.wait(stage.client({ of: [0], maxValidityMs: 50_000 }).locker.admin.quarantine("b1"));
+    links[1]?.kill();
+    expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("DEPLOYMENT_MISMATCH");
+  });
+
   it("does nothing for a locker that is configured otherwise, or has a server twice", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
@@ -157,6 +165,15 @@ describe("quarantine", () => {
     await stage.wait(locker.acquire("key"));
   });
 
+  it("waits far longer than usual for a store that has to rewrite its keys", async () => {
+    const stage = createStage();
+    for (const each of stage.memoryBackends)
+      Object.assign(each, { capabilities: { ...each.capabilities, quarantineRewritesKeys: true } });
+    const { locker, links } = await startedClient(stage);
+    links[0]?.setDelay({ toMs: [30_000, 30_000], backMs: [0, 0] });
+    expect(await stage.wait(locker.admin.quarantine("b1"))).toMatchObject({ backend: "b1" });
+  });
+
   it("rejects for a name that no backend has, and with what the backend answers", async () => {
     const { stage, locker, links } = await startedStage();
     expect((await stage.error(locker.admin.quarantine("b9"))).message).toMatch(/"b1", "b2", "b3"/);
@@ -218,6 +235,40 @@ describe("checkHealth", () => {
 });
 
 describe("checkHealth", () => {
+  it.each([
+    ["BACKEND_NO_PERMISSION", "BACKEND_NO_PERMISSION"],
+    ["BACKEND_REFUSED", undefined],
+  ] as const)("reports a write that fails with %s as the denial %s", async (code, denial) => {
+    const { stage } = await startedStage();
+    const [first] = await stage.wait(
+      alteredAdmin(stage, () => ({ probeWrite: () => failWith(code) })).checkHealth(),
+    );
+    expect(first?.writeDenial?.code).toBe(denial);
+  });
+
+  it("doesn't report a timeout as the latency of a server that has answered another request", async () => {
+    const { stage } = await startedStage();
+    const admin = alteredAdmin(stage, (store) => ({
+      checkHealth: () => stage.time.sleep(7).then(() => store.checkHealth()),
+      read: () => stage.time.sleep(50).then(() => failWith("BACKEND_TIMEOUT")),
+    }));
+    expect((await stage.wait(admin.checkHealth()))[0]?.latencyMs).toBeCloseTo(7);
+  });
+
+  it.each([
+    ["durability", false],
+    ["eviction", true],
+  ] as const)("starts the recovery of a member whose problem is %s: %s", async (topic, recovers) => {
+    const { stage } = await startedStage();
+    stage.memoryBackends[0]?.restart("lost");
+    const findings = [{ level: "problem", topic, text: "a wrong setting" }] as const;
+    const admin = alteredAdmin(stage, (store) => ({
+      checkHealth: async () => ({ ...(await store.checkHealth()), findings }),
+    }));
+    await stage.wait(admin.checkHealth({ startsRecovery: true }));
+    expect((await stage.session(0).peek()).kind).toBe(recovers ? "quarantined" : "unused");
+  });
+
   it.each([false, true])(
     "repairs a member that has lost its data only with startsRecovery: %s",
     async (startsRecovery) => {

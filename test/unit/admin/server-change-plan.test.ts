@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { openSession } from "../../../src/store/session.js";
-import { ANY_DEPLOYMENT, createStage } from "../locker/stage.js";
+import { ANY_DEPLOYMENT, createStage, startedStage } from "../locker/stage.js";
+import { alteredAdmin } from "./altered-admin.ts";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0 } as const;
 
@@ -49,6 +50,9 @@ it("lists the locks that a change may free, and makes the change only once that 
   const stage = createStage({ n: 3 });
   const { locker: before } = stage.client({ ...QUICK, of: [0] });
   await stage.wait((await stage.wait(before.acquire("order:42", { ttlMs: 3_600_000 }))).detach());
+  expect((await stage.error(stage.client(QUICK).locker.admin.changeServers())).message).toContain(
+    '("order:42")',
+  );
   await stage.wait(before.acquire("long", { ttlMs: 600_000 }));
   await stage.wait(before.acquire("ordinary"));
   expect((await stage.wait(before.admin.planServerChange())).longLocks).toBeUndefined();
@@ -75,4 +79,12 @@ it("reports that it can't tell which locks a change may free", async () => {
   const { admin } = stage.client(QUICK).locker;
   await stage.wait(admin.changeServers({ without: ["b3"], onProgress: ({ state }) => states.push(state) }));
   expect(states).toContain("unlisted");
+});
+
+it("doesn't take a listed key for a long lock if no server has its lock any more", async () => {
+  const { stage } = await startedStage();
+  for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
+  const admin = alteredAdmin(stage, () => ({ list: async () => ({ keys: ["gone"], next: undefined }) }));
+  const { longLocks } = await stage.wait(admin.planServerChange({ without: ["b3"] }));
+  expect(longLocks).toEqual({ locks: [], isComplete: false });
 });

@@ -8,15 +8,21 @@ import { type ChangeServersOptions } from "../../../../src/admin/index.js";
 import { BackendError } from "../../../../src/errors/errors.js";
 import { faulty, type FaultyBackend } from "../../../../src/testing/index.js";
 import { parseMetadata } from "../../../../src/protocol/metadata.js";
-import { parseMembership } from "../../../../src/protocol/membership.js";
+import {
+  formatMembership,
+  parseMembership,
+  type StoredMembership,
+} from "../../../../src/protocol/membership.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
   makeVolatile,
   startedClient,
+  startedStage,
   type Client,
   type Stage,
 } from "../../locker/stage.js";
+import { alteredAdmin, failWith } from "../altered-admin.ts";
 import { tryWithDetails } from "../../../tools/try-with-details.ts";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0 } as const;
@@ -33,6 +39,25 @@ async function memberships(stage: Stage): Promise<readonly (string | undefined)[
   return stored.map((membership) => {
     const number = (id: string): number => stored.findIndex((each) => each?.self === id);
     return membership?.ids.map(number).sort().join("");
+  });
+}
+
+async function storedOn(stage: Stage, server: number): Promise<StoredMembership> {
+  const { identity } = await stage.session(server).status();
+  return parseMembership(identity.membership) ?? expect.fail("it stores no membership");
+}
+
+async function overwrite(
+  stage: Stage,
+  server: number,
+  membership: StoredMembership,
+  pending?: StoredMembership,
+): Promise<void> {
+  const { identity } = await stage.session(server).status();
+  const expected = { ...identity, membership: identity.membership, pending: undefined };
+  const next = { membership: formatMembership(membership), pending: pending && formatMembership(pending) };
+  expect(await stage.session(server).updateMembership({ ballot: 1n, expected, next })).toMatchObject({
+    result: "written",
   });
 }
 
@@ -482,6 +507,74 @@ describe("changeServers()", () => {
     const error = await stage.error(client.locker.admin.changeServers({ without: ["b3"] }));
     expect(error).toMatchObject({ backend: "b2" });
     expect(await memberships(stage)).toEqual(["012", "012", "012"]);
+  });
+
+  it.each([
+    ["BACKEND_AUTH", 0],
+    ["BACKEND_NOT_CONNECTED", 2],
+  ] as const)(
+    "gives up on a member that fails with %s during the change, after %i minutes",
+    async (code, minutes) => {
+      const { stage, locker, links } = await startedStage();
+      const onProgress = (): void =>
+        links[0]?.refuse(new BackendError(code, { backend: "b1", detail: "no" }));
+      const changing = locker.admin.changeServers({ without: ["b3"], onProgress });
+      expect((await stage.lasting(changing)) / 60_000).toBeCloseTo(minutes, 0);
+      await expect(changing).rejects.toMatchObject({ code, backend: "b1" });
+    },
+  );
+
+  it("gives up if the membership can't be restored on a member that has lost it", async () => {
+    const { stage } = await startedStage();
+    stage.memoryBackends[0]?.restart("lost");
+    const admin = alteredAdmin(stage, (store) => ({
+      swapMetadata: (text, ...rest) =>
+        parseMetadata(text)?.membership === undefined
+          ? store.swapMetadata(text, ...rest)
+          : failWith("BACKEND_REFUSED"),
+    }));
+    expect(await stage.error(admin.changeServers())).toMatchObject({
+      code: "BACKEND_NOT_A_MEMBER",
+      backend: "b1",
+    });
+  });
+
+  it("asks a server again to save the membership if the request times out", async () => {
+    const { stage } = await startedStage();
+    const save = vi.fn(async () => true).mockReturnValueOnce(new Promise(() => undefined));
+    await stage.wait(alteredAdmin(stage, () => ({ save })).changeServers());
+    expect(save).toHaveBeenCalledTimes(2);
+  });
+
+  it.each([
+    ["finishes a later", 1],
+    ["drops an outdated", 0],
+  ])("gives a twin its own id back, and %s step that is pending there", async (_, ahead) => {
+    const { stage } = await startedStage();
+    const [first, last] = [await storedOn(stage, 0), await storedOn(stage, 2)];
+    const step = { ...last, version: last.version + ahead, changeId: "step" };
+    await overwrite(stage, 2, first, { ...step, self: "pending" });
+    await change(stage, stage.client());
+    expect(await storedOn(stage, 2)).toEqual(ahead > 0 ? step : last);
+  });
+
+  it("refuses to go on with only a server that was removed earlier", async () => {
+    const { stage, ...client } = await startedStage(QUICK);
+    await change(stage, client, { without: ["b3"] });
+    const { locker, links } = stage.client(QUICK);
+    for (const link of links.slice(0, 2)) link.kill();
+    const error = await stage.error(
+      locker.admin.changeServers({ without: ["b1", "b2"], othersAreStopped: true }),
+    );
+    expect(error.message).toContain("at least one current member");
+  });
+
+  it("refuses servers that don't know whether their bootstrap has reached all members", async () => {
+    const { stage } = await startedStage();
+    for (const i of [0, 1]) await overwrite(stage, i, { ...(await storedOn(stage, i)), version: 1 });
+    expect((await stage.error(stage.client({ of: [0, 1] }).locker.admin.changeServers())).message).toContain(
+      "bootstrap is not complete",
+    );
   });
 
   it("refuses an unknown name, all servers at once, and new servers", async () => {
