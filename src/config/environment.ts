@@ -57,11 +57,12 @@ function fieldsOf(env: Environment): RawConfig["fields"] {
 function rejectMisspelled(env: Environment): void {
   const known = [...SETTING_NAMES, "backends" as const, "config" as const].map(variableOf);
   for (const name of Object.keys(env)) {
-    const field = FIELD_VARIABLE.exec(name);
-    const names = field === null ? known : FIELD_NAMES.map((each) => fieldVariableOf(Number(field[1]), each));
+    const [, number, field] = FIELD_VARIABLE.exec(name) ?? [];
+    const names =
+      field === undefined ? known : FIELD_NAMES.map((each) => fieldVariableOf(Number(number), each));
     if (!name.startsWith("QUORUM_LOCK_") || names.includes(name)) continue;
 
-    const shared = field === null ? "QUORUM_LOCK_".length : name.length - (field[2] ?? "").length;
+    const shared = field === undefined ? "QUORUM_LOCK_".length : name.length - field.length;
     const tails = names.map((each) => each.slice(shared));
     const near = nearest(name.slice(shared), tails, 3);
     const isList = /^QUORUM_LOCK_(BACKEND_\d+_)?(URL|SERVER)S?$/.test(name);

@@ -18,7 +18,7 @@ export const memcachedKind: Kind = {
   async open({ hosts: [server], fields, connectTimeoutMs = 0 }) {
     const { memcached } = await import("../../backends/memcached.js");
     const { Client, Server } = await loadPackage<typeof memjs>("memjs", "Server");
-    const { host = "localhost", port = 11_211 } = server ?? {};
+    const { host, port } = server ?? { host: "localhost", port: 11_211 };
     // This client is only a template. The adapter opens its own connections.
     const one = new Server(host, port, fields.user, fields.password, {
       conntimeout: connectTimeoutMs / 1_000,

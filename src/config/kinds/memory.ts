@@ -17,7 +17,7 @@ export const memoryKind: Kind = {
   port: 0,
   pathIs: "nothing",
   packages: [],
-  async open({ fields }, index = 0) {
+  async open({ fields }, index) {
     const { memory } = await import("../../backends/memory.js");
     const { name = `memory-${index + 1}` } = fields;
     const entry = shared.get(name) ?? { backend: memory({ name }), users: 0 };

@@ -1,13 +1,16 @@
 /** pg and mongodb read their own URLs. Each test compares a configured backend with what the driver makes of its URL. */
+import { Cluster, Redis } from "ioredis";
 import { MongoClient, MongoServerSelectionError } from "mongodb";
 import pg from "pg";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { postgres } from "../../../src/backends/postgres.js";
+import { redis } from "../../../src/backends/redis.js";
 import { readCode } from "../../../src/config/code.js";
 import { loadConfig } from "../../../src/config/index.js";
 import { readConfig } from "../../../src/config/read-config.js";
-import type { Backend } from "../../../src/store/backend.js";
+import { reopen } from "../../../src/config/reopen.js";
+import type { Backend, BackendData } from "../../../src/store/backend.js";
 import { certificate } from "../../tools/servers/certificates.ts";
 
 const [CA, CERT, KEY] = ["ca.pem", "client.pem", "client.key"].map(certificate);
@@ -199,4 +202,20 @@ test.each([
   const error: unknown = await opened(url).catch((thrown: unknown) => thrown);
   expect(error).toMatchObject({ code: "INVALID_CONFIG", message: expect.stringMatching(reason) as string });
   expect(String(error)).not.toContain("hunter2");
+});
+
+test("the renewal worker gets an ioredis client for the same server, with its certificate as a Buffer", async () => {
+  const settings = { lazyConnect: true, tls: { ca: Buffer.from("a certificate") } };
+  for (const [client, path] of [
+    [new Redis({ host: "a", ...settings }), "options.tls.ca"],
+    [
+      new Cluster([{ host: "a", port: 1 }], { lazyConnect: true, redisOptions: settings }),
+      "options.redisOptions.tls.ca",
+    ],
+  ] as const) {
+    const original = redis(client);
+    const { backend } = await reopen(structuredClone(original.asData?.() as BackendData));
+    expect(backend.address).toBe(original.address);
+    expect(backend.client).toHaveProperty(path, expect.any(Buffer));
+  }
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { formatMs } from "../../../src/config/duration.ts";
+import { exactMs, formatMs } from "../../../src/config/duration.ts";
 import { readValue } from "../../../src/config/entry.ts";
 
 /** As an option of the command line. */
@@ -73,4 +73,8 @@ test("reads what it writes", () => {
   for (const ms of [1, 999, 1000, 1500, 59_900, 60_000, 61_000, 3_600_000, 86_399_000]) {
     expect(parse(formatMs(ms))).toBe(ms);
   }
+});
+
+test.each(["7d", "36h", "61001ms"])("writes %s without rounding it", (text) => {
+  expect(exactMs(Number(parse(text)))).toBe(text);
 });

@@ -1,4 +1,4 @@
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type * as os from "node:os";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +7,7 @@ import { embeddedBackend, embeddedPath } from "../../../src/config/embedded.js";
 import { openBackends } from "../../../src/config/open.js";
 import type { InvalidConfigError } from "../../../src/errors/errors.js";
 
+vi.mock("node:fs", { spy: true });
 // As in a container whose user has no entry in /etc/passwd.
 vi.mock("node:os", async (original) => ({
   ...(await original<typeof os>()),
@@ -54,13 +55,22 @@ it("the error names a folder that cannot be made, the reason and the variable", 
   expect(inState).toMatch(/^variable XDG_STATE_HOME must be .*\(or configure a backend with --backend/);
 });
 
-it("the error names a file that SQLite cannot open, and the reason", async () => {
-  const path = join(folder, "missing", "locks.db");
+it("another process may create the folder at the same moment", () => {
+  const first = embeddedBackend({ HOME: folder });
+  vi.mocked(existsSync).mockReturnValueOnce(false);
+  expect(embeddedBackend({ HOME: folder })).toEqual(first);
+});
+
+it.each([
+  ["missing/locks.db", "ENOENT: no such file"],
+  [".local", ".*[Uu]nable to open"],
+])("the error names %s, which SQLite cannot open, and the reason", async (name, reason) => {
+  const path = join(folder, name);
   const place = { kind: "option", name: "--backend" } as const;
   const settings = { ...embeddedBackend({ HOME: folder }), path, place };
   await expect(openBackends([settings])).rejects.toMatchObject({
     code: "INVALID_CONFIG",
-    message: expect.stringMatching(/^option --backend must be .*missing\/locks.db" \(ENOENT: no such file/),
+    message: expect.stringMatching(`^option --backend must be .*${name}" \\(${reason}`),
   });
 });
 

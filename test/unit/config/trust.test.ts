@@ -5,7 +5,7 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { readFile } from "../../../src/config/file.ts";
 
 const OTHER_USER = 65_534;
@@ -47,6 +47,21 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
     await expect(found()).rejects.toThrow(/anyone can replace it/);
     chmodSync(folder, 0o1777);
     expect(await found()).toBe(1);
+  });
+
+  it("is read on Windows, which has no user ids and shows every file as writable", async () => {
+    chmodSync(file, 0o666);
+    const getuid = vi.spyOn(process, "getuid").mockReturnValue(undefined as never);
+    onTestFinished(() => getuid.mockRestore());
+    expect(await found()).toBe(1);
+  });
+
+  it("is not skipped if it can't be read", async () => {
+    rmSync(file);
+    mkdirSync(file, { mode: 0o755 });
+    await expect(found()).rejects.toThrow(
+      "quorum-lock.yaml:1:1: the file must be a readable YAML file (EISDIR)",
+    );
   });
 
   it("is read regardless of its permissions if it is named explicitly", async () => {
