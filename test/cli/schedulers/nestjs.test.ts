@@ -12,6 +12,7 @@ import {
   type CronOptions,
   type LockModuleOptions,
 } from "../../../src/nestjs/index.js";
+import { lockerLogger } from "../../../src/nestjs/locker-logger.js";
 
 const EVERY_SECOND = "* * * * * *";
 const YEARLY = "0 0 1 1 *";
@@ -82,7 +83,10 @@ describe("startup", () => {
     await expect(start({ imports })).rejects.toMatchObject({ code: "INVALID_CONFIG" });
   });
 
-  test("the plain module reads the environment, and provides its locker to every module", async () => {
+  test.each([
+    ["the plain module", LockModule],
+    ["forRoot()", LockModule.forRoot()],
+  ])("%s reads the environment, and provides its locker to every module", async (_, module) => {
     vi.stubEnv("QUORUM_LOCK_BACKENDS", "memory:");
     onTestFinished(() => void vi.unstubAllEnvs());
     class Payments {
@@ -93,7 +97,7 @@ describe("startup", () => {
     }
     InjectLocker()(Payments, undefined, 0);
 
-    const app = await start({ imports: [moduleOf({ providers: [Payments] }), LockModule] });
+    const app = await start({ imports: [moduleOf({ providers: [Payments] }), module] });
     const { locker } = app.get(Payments);
     expect(await locker.withLock("invoice", () => "paid")).toBe("paid");
     expect(linesWith("invoice")).toEqual([]);
@@ -157,6 +161,8 @@ describe("startup", () => {
       "allowLocalFallback",
       { imports: [lockModule({ allowLocalFallback: true } as LockModuleOptions)] },
     ],
+    ["a string for cronJobs", "cronJobs", { imports: [lockModule({ cronJobs: "false" as never })] }],
+    ["options that are no object", "options", { imports: [LockModule.forRoot(null as never)] }],
     ["a negative drainMs", "drainMs", { imports: [lockModule({ drainMs: -1 })] }],
   ])("fails for %s", async (_, option, metadata) => {
     await expect(jobsOf(metadata)).rejects.toMatchObject({ code: "INVALID_OPTION", option });
@@ -165,7 +171,17 @@ describe("startup", () => {
   test("@Cron rejects unsupported options and static methods", () => {
     expect(() => Cron(YEARLY, { utcOffset: 60 } as CronOptions)).toThrow("utcOffset");
     expect(() => Cron(YEARLY)(tasks(YEARLY), "run")).toThrow("static");
+    expect(() => Cron(YEARLY, { disabled: "false" as never })).toThrow("disabled must be true or false");
   });
+
+  test("forRootAsync needs a factory", () => {
+    expect(() => LockModule.forRootAsync({} as never)).toThrow("useFactory must be a function");
+  });
+});
+
+test("a log line without details is only its text", () => {
+  lockerLogger(logger).warn({ event: "warning" }, "only text");
+  expect(linesWith("only text")).toEqual(["warn only text"]);
 });
 
 describe.concurrent("a running job", () => {

@@ -6,6 +6,7 @@ import express, { type RequestHandler } from "express";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { createDashboard, type DashboardOptions } from "../../../src/dashboard/index.js";
+import { createHandler } from "../../../src/dashboard/handler.js";
 import { createLocker } from "../../../src/index.js";
 import { faulty } from "../../../src/testing/index.js";
 import { FORM, formIn, OWN_FORM, send, urlWith } from "../../tools/dashboard-client.ts";
@@ -204,6 +205,50 @@ test("a Run form works on any instance, but only once", async () => {
     expect(work).toHaveBeenCalledTimes(runs);
   }
   expect((await report())?.lastRun?.requestedBy).toBe("alice");
+});
+
+test.each([
+  ["job=report&action=run&after=0", 400, "the form is incomplete"],
+  ["job=report&action=run&scheduledAt=now", 400, "the form is incomplete"],
+  ["job=other&action=resume", 409, "There is no such job"],
+])("the form %s gets status %d", async (query, status, text) => {
+  const { url } = await (await deploy()).instance();
+  expect(await send(new URL(`?${query}`, url), "POST", OWN_FORM)).toMatchObject({
+    status,
+    body: expect.stringContaining(text),
+  });
+});
+
+test("a Rerun form starts nothing if that run has succeeded since the page was loaded", async () => {
+  const { time, instance, passTimeUntil } = await deploy();
+  const { url, locker } = await instance();
+  const work = vi.fn().mockRejectedValueOnce(new Error("disk full"));
+  await locker.schedule("sync", { cron: "*/5 * * * *", retries: 1, retryDelayMs: 20_000 }, work);
+  while (work.mock.calls.length === 0) await time.advance(5_000);
+  const form = formIn((await send(urlWith(url, { job: "sync" }))).body, "run", url);
+  await time.advance(60_000);
+
+  expect((await passTimeUntil(send(form, "POST", OWN_FORM))).body).toContain("has succeeded in the meantime");
+  expect(work).toHaveBeenCalledTimes(2);
+});
+
+test("a bug in planning a run fails the page, rather than disabling its button", async () => {
+  const { url, locker } = await (await deploy()).instance();
+  vi.spyOn(locker.admin, "planRun").mockRejectedValue(new TypeError("a bug"));
+  const { body } = await send(urlWith(url, JOB));
+  expect([body.includes("internal error"), body.includes("action=run")]).toEqual([true, false]);
+});
+
+test("a dashboard that is shutting down starts no run", async () => {
+  const { time, instance, work, passTimeUntil } = await deploy();
+  const { locker } = await instance();
+  const url = await serve(
+    createHandler(locker, { identify: async () => ALICE, signal: AbortSignal.abort() }),
+  );
+
+  expect((await passTimeUntil(send(await runFormOf(url), "POST", OWN_FORM))).status).toBe(409);
+  await time.advance(5_000);
+  expect(work).not.toHaveBeenCalled();
 });
 
 test("a double click starts one run, even if one instance stalls after it has checked the form", async () => {
