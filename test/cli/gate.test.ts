@@ -1,7 +1,9 @@
 /** The gate in front of a command. Uses the build, because the relay runs as a separate process. */
+import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { expect, test, vi } from "vitest";
 import type * as Gate from "../../src/cli/run/gate.js";
 
@@ -64,14 +66,17 @@ test.each([{ "with-dash": "1" }, {}] as Record<string, string>[])(
   },
 );
 
-test("ends with 127 if the interpreter of a script is missing", async () => {
+test.each([
+  [127, "missing", "/bin/no-such-shell\r"],
+  [126, "not executable", "/etc/passwd"],
+])("ends with %i if the interpreter of a script is %s", async (code, _, interpreter) => {
   const folder = mkdtempSync(join(tmpdir(), "quorum-lock-gate-"));
   const name = join(folder, "script");
-  writeFileSync(name, "#!/bin/no-such-shell\r\n", { mode: 0o755 });
+  writeFileSync(name, `#!${interpreter}\n`, { mode: 0o755 });
   for (const env of [{ "with-dash": "1" }, {}] as Record<string, string>[]) {
     const command = await startGated({ name, args: [], env });
     command.open();
-    expect(await command.ended).toBe(127);
+    expect(await command.ended).toBe(code);
   }
   rmSync(folder, { recursive: true });
 });
@@ -82,4 +87,16 @@ test("says that the arguments are too long", async () => {
     exitCode: 126,
     message: "cannot start the command: its arguments and environment are too long",
   });
+});
+
+test("gives Node's reason for any other failure to start", async () => {
+  await expect(startGated({ name: "true", args: ["\0"], env: {} })).rejects.toThrow(
+    /^cannot start the command: .*null bytes/,
+  );
+});
+
+test("the relay doesn't run the command if quorum-lock dies before it has opened the gate", () => {
+  const relay = fileURLToPath(new URL("relay.js", built));
+  const args = ["-c", 'printf {} | "$0" "$1" echo ran 3<&0', process.execPath, relay];
+  expect(spawnSync("sh", args, { encoding: "utf8" })).toMatchObject({ status: 0, stdout: "", stderr: "" });
 });

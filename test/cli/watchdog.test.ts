@@ -1,5 +1,6 @@
 import type * as ChildProcess from "node:child_process";
 import { spawn } from "node:child_process";
+import { EventEmitter } from "node:events";
 import { expect, test, vi } from "vitest";
 import { Watchdog } from "../../src/cli/run/watchdog.ts";
 
@@ -23,5 +24,17 @@ test("a watchdog that cannot be replaced for lack of memory is reported as lost"
   });
   first.kill("SIGKILL");
   await lost;
+  expect(spawn).toHaveBeenCalledTimes(2);
+});
+
+test("a watchdog that fails to start, without any pipes, is replaced only once", () => {
+  const [first, second] = [new EventEmitter(), new EventEmitter()];
+  vi.mocked(spawn)
+    .mockClear()
+    .mockReturnValue(second as never)
+    .mockReturnValueOnce(first as never);
+  void new Watchdog();
+  first.emit("error", new Error("spawn EMFILE"));
+  first.emit("exit");
   expect(spawn).toHaveBeenCalledTimes(2);
 });

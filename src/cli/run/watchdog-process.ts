@@ -51,8 +51,8 @@ function handleMessage(line: string): void {
   check();
 }
 
+/** May be called twice, which only brings the next check forward. */
 function goOnAlone(): void {
-  if (isAlone) return;
   isAlone = true;
   if (initialOrders === undefined) check();
   else handleMessage(initialOrders);

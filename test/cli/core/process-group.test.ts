@@ -1,10 +1,14 @@
 // Finding and signalling the processes of a command.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
-import { expect, test } from "vitest";
+import { existsSync, readFileSync } from "node:fs";
+import { afterEach, expect, test, vi } from "vitest";
 import { groupOf, livingGroups, signalAll, signalGroup } from "../../../src/cli/run/process-group.ts";
+import { Supervisor, type Supervised } from "../../../src/cli/run/supervise.ts";
 import { waitUntil } from "../../tools/servers/wait-until.ts";
+
+vi.mock("node:fs", { spy: true });
+afterEach(() => void vi.resetAllMocks().restoreAllMocks());
 
 /** Without /proc, as on macOS, only the command's own group can be found, and a reused pid goes unnoticed. */
 const testWithProc = test.runIf(existsSync("/proc/self/stat"));
@@ -21,16 +25,29 @@ function startFamily(): { readonly pid: number; readonly ended: Promise<string |
   return { pid: child.pid ?? 0, ended };
 }
 
-test("finds and signals the command's own group on any POSIX system", async () => {
-  const child = spawn("sleep", ["60"], { detached: true, stdio: "ignore" });
-  await once(child, "spawn");
-  const group = groupOf(child.pid ?? 0);
-  expect(livingGroups(group)).toEqual([child.pid]);
+const failWith = (code?: string) => (): never => {
+  throw Object.assign(new Error("a test says so"), { code });
+};
 
-  signalAll(group, "SIGTERM");
-  expect(await once(child, "exit")).toEqual([null, "SIGTERM"]);
-  expect(livingGroups(group)).toEqual([]);
-});
+test.each(["as it is", "missing", "unreadable"])(
+  "finds and signals the command's own group if /proc is %s",
+  async (proc) => {
+    if (proc === "missing") vi.mocked(existsSync).mockReturnValueOnce(false);
+    vi.resetModules();
+    const fresh = await import("../../../src/cli/run/process-group.ts");
+    if (proc !== "as it is")
+      vi.mocked(readFileSync).mockImplementation(failWith(proc === "missing" ? "ENOENT" : undefined));
+
+    const child = spawn("sleep", ["60"], { detached: true, stdio: "ignore" });
+    await once(child, "spawn");
+    const group = fresh.groupOf(child.pid ?? 0);
+    expect(fresh.livingGroups(group)).toEqual([child.pid]);
+
+    fresh.signalAll(group, "SIGTERM");
+    expect(await once(child, "exit")).toEqual([null, "SIGTERM"]);
+    expect(fresh.livingGroups(group)).toEqual([]);
+  },
+);
 
 testWithProc("finds all groups of a session, and signals one or all of them", async () => {
   const { pid, ended } = startFamily();
@@ -61,4 +78,34 @@ testWithProc("finds and signals nothing once the pid belongs to another process"
     signalAll(group, "SIGTERM");
   }
   expect(await ended).toBe("SIGTERM");
+});
+
+/** Higher than any real one. */
+const UNUSED_PID = 2 ** 30;
+
+test("another user's group counts as alive even if /proc hides it", () => {
+  vi.spyOn(process, "kill").mockImplementation(failWith("EPERM"));
+  expect(livingGroups(groupOf(UNUSED_PID))).toEqual([UNUSED_PID]);
+});
+
+test("the supervisor sends nothing to the ids of a command that has exited, since they may be reused", async () => {
+  // At first, another process of its group is still there.
+  const kill = vi.spyOn(process, "kill").mockImplementation(failWith("EPERM"));
+  const command = { pid: UNUSED_PID, ended: Promise.resolve(0) };
+  const supervisor = new Supervisor({
+    command,
+    locker: { on: () => vi.fn() },
+    lease: { keys: ["k"], remainingMs: 600_000 },
+    watchdog: { reportTo: vi.fn(), order: vi.fn() },
+    times: { graceMs: 1_000, marginMs: 0 },
+  } as unknown as Supervised);
+  await command.ended;
+  supervisor.signal("SIGUSR1");
+  expect(kill).not.toHaveBeenCalledWith(UNUSED_PID, "SIGUSR1");
+
+  kill.mockImplementation(failWith("ESRCH"));
+  await supervisor.outcome;
+  kill.mockClear();
+  supervisor.signal("SIGTERM");
+  expect(kill).not.toHaveBeenCalled();
 });

@@ -32,13 +32,11 @@ interface Stage {
   renew(slow?: string): void;
 }
 
-/** Five backends, a to e, with a quorum of three. `absent` never answered. */
-function stage({ absent = "" } = {}): Stage {
+/** By default five backends, a to e, with a quorum of three. `absent` never answered. */
+function stage({ absent = "", names = ["a", "b", "c", "d", "e"] } = {}): Stage {
   const faults = new Map<string, BackendError>();
   const onFault = ({ backend, error }: LockerEvents["backendError"]): void => void faults.set(backend, error);
-  const states = new Map<string, BackendStatus["state"]>(
-    ["a", "b", "c", "d", "e"].map((name) => [name, "voting"]),
-  );
+  const states = new Map<string, BackendStatus["state"]>(names.map((name) => [name, "voting"]));
   conditionsOf.mockImplementation(() =>
     [...states].map(([backend, state]) => {
       const error = faults.get(backend);
@@ -57,7 +55,7 @@ function stage({ absent = "" } = {}): Stage {
       })),
     }),
   } as unknown as Locker;
-  const options = { deployment: { quorum: 3 } } as unknown as ResolvedOptions;
+  const options = { deployment: { quorum: Math.ceil(names.length / 2) } } as unknown as ResolvedOptions;
   const set: Stage["set"] = (backend, state) => void states.set(backend, state);
   return {
     redundancy: new Redundancy(locker, options, "k"),
@@ -225,5 +223,20 @@ test("gives up a wait when so many refuse the password that no quorum is left, a
     "c fault",
     "d fault",
     "e not-awaited",
+  ]);
+});
+
+test("says that the only backend evicts keys, and later that it is back", () => {
+  const { redundancy, set, renew } = stage({ names: ["a"] });
+  conditionsOf.mockReturnValue([{ backend: "a", vote: "quarantined", cause: "eviction" }]);
+  redundancy.start();
+  set("a", "quarantined");
+  vi.advanceTimersByTime(SETTLED_MS);
+  set("a", "voting");
+  renew();
+  redundancy.stop();
+  expect(reported).toEqual([
+    expect.stringMatching(/^backend a evicts keys/),
+    "backend a is back; it holds the lock again",
   ]);
 });

@@ -69,7 +69,7 @@ const MODES = [
 ] as const;
 
 export const scenario = fc.record({
-  mode: fc.constantFrom(...MODES),
+  mode: fc.constantFrom<string>(...MODES),
   /** The last one makes a long lock. */
   ttlMs: fc.constantFrom(3_000, 1_000, 6_000, 30_000),
   /** As a share of the lease's validity. */

@@ -42,6 +42,7 @@ export interface History {
   readonly exitCode: number | undefined;
   /** Whether quorum-lock has claimed that it could not kill a process. */
   readonly hasGivenUp: boolean;
+  readonly hasReadJob: boolean;
   readonly hasEnded: boolean;
 }
 
@@ -58,7 +59,14 @@ const REPEAT_MS = 300;
 /** Far more than all faults, waits and commands of a scenario take together. */
 const MAX_SCENARIO_MS = 1_200_000;
 
-export function play(scenario: Scenario): Promise<History> {
+/** What no generated scenario has. */
+export interface Oddities {
+  readonly clockAheadMs?: number;
+  /** The command itself belongs to another user, as under sudo. */
+  readonly isForeign?: boolean;
+}
+
+export function play(scenario: Scenario & Oddities): Promise<History> {
   return new World(scenario).play();
 }
 
@@ -72,7 +80,7 @@ class World {
       onRelease: (key, owner) => this.#checkRelease(key, owner),
     }),
   );
-  readonly #scenario: Scenario;
+  readonly #scenario: Scenario & Oddities;
   readonly #lines: string[] = [];
   readonly #attempts: Attempt[] = [];
   readonly #lapses: Lapse[] = [];
@@ -82,7 +90,8 @@ class World {
   #watchdog: HostProcess | undefined;
   #exitCode: number | undefined;
 
-  constructor(scenario: Scenario) {
+  constructor(scenario: Scenario & Oddities) {
+    this.#holder.system.jumpWall(scenario.clockAheadMs ?? 0);
     this.#scenario = scenario;
   }
 
@@ -100,6 +109,7 @@ class World {
       faults: this.#faults,
       exitCode: this.#exitCode,
       hasGivenUp: this.#lines.some((line) => line.includes("could not be killed")),
+      hasReadJob: this.#servers.some(({ remote }) => remote.calls.readJob > 0),
       hasEnded: this.#host.living.length === 0,
     };
   }
@@ -172,7 +182,7 @@ class World {
   }
 
   #spawnGate(env: Environment): object {
-    const gate = this.#host.start();
+    const gate = this.#host.start({ isForeign: this.#scenario.isForeign === true });
     const { readable, writable } = pipe(this.#holder, gate);
     const giveUp = (): void => gate.exit(1);
     readable.once("end", giveUp).once("data", () => {

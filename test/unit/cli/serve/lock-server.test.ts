@@ -2,10 +2,12 @@
 import { once } from "node:events";
 import { createConnection, type AddressInfo, type Socket } from "node:net";
 import { duplexPair, type Duplex } from "node:stream";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.ts";
 import type { Locker } from "../../../../src/api/locker.ts";
 import { memory } from "../../../../src/backends/memory.ts";
+import { createHealthCheck } from "../../../../src/cli/serve/health-check.ts";
+import { createJobMetricsExporter } from "../../../../src/cli/serve/job-metrics.ts";
 import { createLockServer } from "../../../../src/cli/serve/lock-server.ts";
 import type { NotRun } from "../../../../src/jobs/run/run-outcome.ts";
 import { faulty } from "../../../../src/testing/index.ts";
@@ -99,6 +101,7 @@ test.each([
   ["key=a&waitMs=5s", "INVALID_OPTION"],
   ["key=a&waitMs=", "INVALID_OPTION"],
   ["key=a&waitMs=99999999999999999999", "INVALID_OPTION"],
+  ["key=a&ifUnknown=skip", "INVALID_OPTION"],
   ["key=a&ttlMs=1", "INVALID_OPTION"],
   ["key=a&permits=0", "INVALID_OPTION"],
   ["key=a&permits=2&everyMs=1000", "INVALID_OPTION"],
@@ -126,6 +129,7 @@ test("a misspelled option gets a suggestion", async () => {
   expect(await ask(lock("key=a&scheduled_at=1"))).toContain(
     String.raw`unknown option \"scheduled_at\" (did you mean scheduledAt?)`,
   );
+  expect(await ask(lock("key=a&colour=red"))).toContain("; expected one of key, ");
 });
 
 test("the error for passing the current time as scheduledAt doesn't assume a JavaScript client", async () => {
@@ -183,17 +187,18 @@ const CHUNKED = [HOST, "transfer-encoding: chunked"];
 const lastChunk = (text: string): string => `${text.length.toString(16)}\r\n${text}\r\n0\r\n\r\n`;
 
 test.each([
-  ["succeeded", "succeeded"],
-  ["failed: disk full", "failed"],
-  [`failed: ${"long ".repeat(50_000)}`, "failed"],
-  ["done", "interrupted"],
-])("body %# records the outcome, although the client disconnects right after it", async (body, outcome) => {
+  ["succeeded", { outcome: "succeeded" }],
+  ["failed: disk full", { outcome: "failed" }],
+  ["failed", { outcome: "failed", reason: expect.stringContaining("no reason given") }],
+  [`failed: ${"long ".repeat(50_000)}`, { outcome: "failed" }],
+  ["done", { outcome: "interrupted" }],
+])("body %# records the outcome, although the client disconnects right after it", async (body, run) => {
   const client = await connectByTcp();
   client.write(textOf({ ...lock("key=k&everyMs=60000"), headers: CHUNKED }));
   await once(client, "data");
   client.end(lastChunk(body));
   await vi.waitFor(() => expect(locker.status().leases).toBe(0));
-  expect((await locker.admin.job("k"))?.runs).toMatchObject([{ outcome }]);
+  expect((await locker.admin.job("k"))?.runs).toMatchObject([run]);
 });
 
 test("an outcome that is sent before the lock is granted is rejected", async () => {
@@ -223,6 +228,44 @@ test("/health fails unless a quorum of backends answers", async () => {
   expect(await ask({ line: "GET /health" })).toMatch(/^200 /);
   backends[1].kill();
   expect(await ask({ line: "GET /health" })).toMatch(/^503 /);
+});
+
+test("/health and /metrics ask the backends at most once a second", async () => {
+  const now = vi.spyOn(performance, "now").mockReturnValue(Math.ceil(performance.now()));
+  onTestFinished(() => now.mockRestore());
+  const requests = [vi.spyOn(locker.admin, "inspect"), vi.spyOn(locker.admin, "iterateJobs")];
+  const [hasQuorum, page] = [createHealthCheck(locker), createJobMetricsExporter(locker)];
+  for (const [laterMs, count] of [
+    [0, 1],
+    [999, 1],
+    [1, 2],
+  ] as const) {
+    now.mockReturnValue(performance.now() + laterMs);
+    expect(await hasQuorum()).toBe(true);
+    expect(await page.text()).toContain("dlock_jobs_incomplete 0");
+    for (const each of requests) expect(each).toHaveBeenCalledTimes(count);
+  }
+});
+
+test("HTTP/1.0 is no way around the check of the Host header", async () => {
+  const client = connect();
+  client.write("POST /lock?key=k HTTP/1.0\r\n\r\n");
+  expect(String((await once(client, "data"))[0])).toMatch(/^HTTP\/1.1 403 /);
+});
+
+test("a bug gets status 500, without its details", async () => {
+  vi.spyOn(locker, "withLock").mockRejectedValue(new TypeError("a test says so"));
+  expect(await ask({})).toMatch(/^500 [^]*{"message":"internal error"}/);
+});
+
+test("the response ends at once if the lease is lost before its first line", async () => {
+  const lease = await locker.acquire("k");
+  await locker.admin.forceRelease("k");
+  await expect(lease.extend()).rejects.toMatchObject({ code: "LEASE_LOST" });
+  vi.spyOn(locker, "withLock").mockImplementation(async (_key, _options, job) => job(lease as never));
+  const client = await connectByTcp();
+  client.write(textOf({}));
+  expect((await client.toArray()).join("")).toMatch(/{"untilMs":0,.*LEASE_LOST/);
 });
 
 /** Clients ignore a 409, so it is only for a run that some host or an operator is known to be taking care of. */

@@ -1,0 +1,156 @@
+// What the operator's commands say in rare situations. They run in this process, on a locker in virtual time.
+import { beforeEach, describe, expect, test, vi } from "vitest";
+import type { ServerChangePlan } from "../../src/admin/server-change-plan.ts";
+import { dispatch } from "../../src/cli/dispatch.ts";
+import { explain } from "../../src/cli/explain.ts";
+import { withOperatorLocker } from "../../src/cli/open-locker.ts";
+import { canAsk, canRedraw, print, printError, writeStderr } from "../../src/cli/output/terminal.ts";
+import type { JobReport, RunReport } from "../../src/jobs/records/job-report.ts";
+import { startedStage } from "../unit/locker/stage.ts";
+
+vi.mock("../../src/cli/open-locker.ts", { spy: true });
+vi.mock("../../src/cli/output/terminal.ts", { spy: true });
+
+beforeEach(() => {
+  vi.resetAllMocks();
+  vi.mocked(canAsk).mockReturnValue(false);
+  // The commands never remove their signal handlers.
+  const once = vi.spyOn(process, "once").mockReturnThis();
+  return () => once.mockRestore();
+});
+
+/** `cli` resolves to one line, with the exit code and then all output. */
+async function deploy(n = 3) {
+  const { stage, locker, links } = await startedStage({ n, maxValidityMs: 2_000 });
+  vi.mocked(withOperatorLocker).mockImplementation((_, use) => stage.wait(use(locker, undefined as never)));
+
+  async function cli(command: string): Promise<string> {
+    const output: string[] = [];
+    for (const each of [print, printError, writeStderr])
+      vi.mocked(each).mockImplementation((text) => void output.push(text));
+    const { exitCode, line } = await dispatch(`${command} --backend redis://unused`.split(" ")).then(
+      (code) => ({ exitCode: code, line: "" }),
+      explain,
+    );
+    return [exitCode, ...output, line].join(" ").replace(/\s+/g, " ").trim();
+  }
+  return { stage, locker, links, cli };
+}
+
+test.each([
+  [1, "b1 is"],
+  [2, "b1, b2 are"],
+])("init only goes on without %i of five backends if that is confirmed", async (dead, subject) => {
+  const { links, cli } = await deploy(5);
+  for (const link of links.slice(0, dead)) link.kill();
+  expect(await cli("init")).toContain(`64 ${subject} not responding, and may still hold locks`);
+  expect(await cli("init --yes")).toBe("0 membership installed on: none (already up to date)");
+});
+
+test("init asks first even if only one backend has been used before", async () => {
+  const { stage, cli } = await deploy();
+  for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
+  expect(await cli("init")).toMatch(/^64 b1 has been used before/);
+});
+
+test("release names a backend that keeps the lock", async () => {
+  const { stage, locker, links, cli } = await deploy();
+  await stage.wait(locker.acquire("k"));
+  links[0]?.kill();
+  expect(await cli("release k --force --yes")).toMatch(/^0 .*2 of 3 backends confirmed; b1 did not respond/);
+});
+
+describe("change-servers", () => {
+  test("says what to do after a removal", async () => {
+    const { cli } = await deploy();
+    expect(await cli("change-servers --without b3 --yes")).toMatch(/^0 .* Now remove b3 from every client's/);
+  });
+
+  test("repairs a member without any step, and without a warning about long locks", async () => {
+    const { stage, cli } = await deploy();
+    stage.memoryBackends[0]?.restart("lost");
+    const output = await cli("change-servers --yes");
+    expect(output).toMatch(/^0 .*b1 lost its data.*done: the members are b1, b2, b3\.$/);
+    expect(output).not.toMatch(/Nothing to change|long locks/);
+    expect(JSON.parse((await cli("change-servers --json")).slice(2))).toMatchObject({
+      changed: false,
+      longLocks: [],
+      longLocksComplete: true,
+    });
+  });
+
+  const locks = Array.from({ length: 22 }, (_, i) => ({
+    key: `k${i}`,
+    label: undefined,
+    remainingMs: 9_000,
+  }));
+  test.each<[string, Partial<ServerChangePlan>]>([
+    ["An earlier change was interrupted and will be resumed", { wasInterrupted: true }],
+    ["- k19: expires in 9s - and 2 more", { longLocks: { locks, isComplete: true } }],
+  ])("says in its plan: %s", async (text, part) => {
+    const { stage, locker, cli } = await deploy();
+    const plan = await stage.wait(locker.admin.planServerChange({ without: ["b3"] }));
+    vi.spyOn(locker.admin, "planServerChange").mockResolvedValue({ ...plan, ...part });
+    expect(await cli("change-servers --dry-run")).toContain(text);
+  });
+
+  test.each([
+    ["saving", "waiting for b1 to persist"],
+    ["unsaved", "data to disk now: disk full"],
+    ["uncopied", "pause any paused jobs again afterwards: disk full"],
+    ["unlisted", "Not all locks can be listed"],
+  ] as const)("explains the state %s, and a failure after it", async (state, text) => {
+    const { locker, cli } = await deploy();
+    vi.spyOn(locker.admin, "changeServers").mockImplementation(async (options) => {
+      options?.onProgress?.({ state, servers: ["b1"], quorum: 0, problem: "disk full" });
+      throw new Error("a bug");
+    });
+    expect(await cli("change-servers --without b3 --yes")).toMatch(new RegExp(`^70 .*${text}.*a bug`));
+  });
+});
+
+describe("jobs", () => {
+  test("says that there are none only on a terminal", async () => {
+    const { cli } = await deploy();
+    vi.mocked(canRedraw).mockReturnValue(false);
+    expect(await cli("jobs")).toBe("0");
+    vi.mocked(canRedraw).mockReturnValue(true);
+    expect(await cli("jobs")).toBe("0 no jobs");
+  });
+
+  test("exits with 1 for a job that has failed, and prints nothing but JSON with --json", async () => {
+    const { stage, locker, cli } = await deploy();
+    await stage.error(locker.runOnce("report", { everyMs: 3_600_000 }, () => expect.fail("disk full")));
+    expect(await cli("jobs report")).toMatch(/^1 .*disk full/);
+
+    const job = (await stage.wait(locker.admin.job("report"))) as JobReport;
+    const runs = job.runs.map((run) => ({ ...run, interrupted: { label: "web-1", token: 7 } }));
+    vi.spyOn(locker.admin, "job").mockResolvedValue({ ...job, runs });
+    expect(JSON.parse((await cli("jobs --pause report --json")).slice(2))).toMatchObject({
+      jobs: [{ runs: [{ interrupted: { label: "web-1", token: "7" } }] }],
+    });
+  });
+
+  test.each<[RunReport["outcome"], Partial<RunReport>, RegExp]>([
+    [
+      "interrupted",
+      { outcome: "interrupted" },
+      /^1 .*may still be running on old .*was interrupted on new: its host stopped/,
+    ],
+    [
+      "skipped",
+      { outcome: "succeeded", reason: "a caveat" },
+      /^0 .*which was skipped .*succeeded on new a caveat$/,
+    ],
+  ])("--run repeats a run that was %s, and reports %j", async (outcome, result, output) => {
+    const { locker, cli } = await deploy();
+    const scheduledAt = new Date(60_000);
+    const repeats = { outcome, label: "old" } as RunReport;
+    const planRun = vi
+      .spyOn(locker.admin, "planRun")
+      .mockResolvedValue({ scheduledAt, repeats, hasSucceeded: false });
+    vi.spyOn(locker.admin, "requestRun").mockResolvedValue({ ...result, label: "new" } as RunReport);
+    expect(await cli("jobs --run report --scheduled-at 60")).toMatch(output);
+    expect(planRun).toHaveBeenCalledWith("report", { scheduledAt });
+  });
+});
