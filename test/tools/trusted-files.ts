@@ -18,9 +18,13 @@ export function linksIn(text: string): readonly { readonly name: string; readonl
   return links.map(([, name = "", path = ""]) => ({ name, path }));
 }
 
+const linksByTitle = new Map<string, ReturnType<typeof linksIn>>();
+
 /** The length of the most specific path in a section that covers the file, or 0. */
 export function coverage(title: string, file: string): number {
-  const covering = linksIn(section(title)).filter(({ path }) => `${file}/`.startsWith(`${path}/`));
+  const links = linksByTitle.get(title) ?? linksIn(section(title));
+  linksByTitle.set(title, links);
+  const covering = links.filter(({ path }) => `${file}/`.startsWith(`${path}/`));
   return Math.max(0, ...covering.map(({ path }) => path.length));
 }
 

@@ -2,6 +2,7 @@
 import { parseCron } from "../../../src/jobs/run/cron.ts";
 import { drive, type Running } from "../../simulation/drain.ts";
 import { found } from "../../simulation/found.ts";
+import { trackAsyncStorages } from "../../tools/vitest/async-storages.ts";
 import { isCalm, type CallRecord, type History } from "../history.ts";
 import { majority, PERIOD_MS, type Scenario, type Step } from "../scenario.ts";
 import { Audit, SOON_MS } from "./audit.ts";
@@ -24,9 +25,11 @@ export async function play(scenario: Scenario): Promise<History> {
   // Failing requests create thousands of errors, and nobody reads their stacks.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
+  const disableStorages = trackAsyncStorages();
   try {
     return await drive(new Play(scenario).run());
   } finally {
+    disableStorages();
     Error.stackTraceLimit = stackTraceLimit;
   }
 }
