@@ -58,3 +58,13 @@ it("if most servers only read the time of day at their start, this host's clock 
     /this host .* If it is right, restart b1, b2 and b3/,
   );
 });
+
+it("a server that is down isn't blamed together with one whose clock is wrong", async () => {
+  const { stage, ...host } = await startedStage({ n: 5 });
+  host.links[0]?.kill();
+  stage.aheadMs[1] = HOUR;
+  const blamed = (await warningsOf(stage, host)).flatMap(
+    (text) => /^the clock of (\w+)/.exec(text)?.[1] ?? [],
+  );
+  expect(blamed).toEqual(["b2"]);
+});

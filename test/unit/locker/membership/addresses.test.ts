@@ -348,7 +348,7 @@ describe("a member that stores an abandoned deployment", () => {
 it("a client that only reveals its address later gets the same id, or keeps its first one if that fails", async () => {
   const [a, b] = [addressOf({ server: "a", namespace: [] }), addressOf({ server: "b", namespace: [] })];
   const backend = { ...(createStage().memoryBackends[0] as MemoryBackend), address: a };
-  const idsWith = (resolveAddress: () => Promise<string>) =>
+  const idsWith = (resolveAddress: () => Promise<typeof a>) =>
     resolveAddressIds([{ ...backend, resolveAddress }], "host");
 
   expect(await idsWith(async () => b)).toEqual(addressIdsOf([{ ...backend, address: b }], "host"));

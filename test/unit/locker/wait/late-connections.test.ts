@@ -1,5 +1,6 @@
 /** Which calls wait for a connection that is slow to open, and for how long. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
+import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker } from "../../../../src/index.js";
 import { notConnectedFault } from "../../../../src/store/backend-errors.js";
 import type { Backend } from "../../../../src/store/backend.js";
@@ -210,8 +211,20 @@ it("a slow connection is explained after a second, and only one that fails is re
   expect(heard).toEqual([...warnings, `failed: ${third}`]);
 });
 
-it("a long wait doesn't blame servers that are only slow to connect", async () => {
-  const { stage, locker, heard } = await lockerWith([9_000, 9_000, 9_000]);
+it("a long wait doesn't blame servers that are only slow to reconnect", async () => {
+  const stage = createStage();
+  const { locker, links, events } = await startedClient(stage);
+  for (const link of links)
+    link.refuse(notConnectedFault(link.name, undefined, "still waiting for the login"));
+  const ended = stage.time.sleep(5_000).then((): undefined => {
+    for (const link of links) link.refuse(undefined);
+  });
+  const dial = { kind: "dialing", forMs: 1, waitingFor: "the login", isPresumedDown: false, ended } as const;
+  for (const endpoint of QuorumLocker.coreOf(locker).endpoints) {
+    const state = vi.spyOn(endpoint, "connection").mockReturnValue(dial);
+    void ended.then(() => state.mockRestore());
+  }
+
   await stage.wait(locker.acquire("key", { waitMs: 60_000 }));
-  expect(heard.filter((text) => /failed|trying for/.test(text))).toEqual([]);
+  expect(events("warning")).toEqual([]);
 });

@@ -1,6 +1,7 @@
 /** Running a job on request, and pausing it for a while. `simulation/slow/requests.test.ts` adds the faults. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { QuorumLocker } from "../../../../../src/api/quorum-locker.js";
+import { JobLocks } from "../../../../../src/jobs/run/job-locks.js";
 import { startManualRun } from "../../../../../src/jobs/run/run-tracker.js";
 import type { HeldLease } from "../../../../../src/locker/hold/held-lease.js";
 import { BackendError, createLocker, type Backend, type ScheduledRun } from "../../../../../src/index.js";
@@ -423,6 +424,13 @@ describe("the sender of a request", () => {
     expect((await error(request({ scheduledAt: at("00:00") }))).message).toMatch(/which has [^,]+$/);
     await wait(request({ scheduledAt: new Date(START), force: true }));
     expect((await wait(admin.job("job")))?.problems).toEqual(["failed"]);
+  });
+
+  it("finds the reason in the host's log if taking the lock has thrown an error", async () => {
+    const { worker, request, error } = await idleJob();
+    using _ = vi.spyOn(JobLocks.prototype, "acquire").mockRejectedValue(new Error("wrong settings"));
+    await error(request({ requestedBy: "alice" }));
+    expect(worker.messages[0]).toMatch(/could not start the run that alice requested.*wrong settings/);
   });
 
   it("is told that the job has no run to repeat", async () => {

@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 import { createLocker } from "../../../../../src/api/create-locker.js";
 import { memory } from "../../../../../src/backends/memory.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
+import { JobView } from "../../../../../src/jobs/schedule/job-view.js";
 import { BackendError } from "../../../../../src/errors/errors.js";
 import { changed } from "../../../../tools/vitest/changed.js";
 import { HOUR, LIMIT, START, text, world, type Host } from "../../world.ts";
@@ -640,3 +641,15 @@ it.for(["stop", "close"] as const)(
     }
   },
 );
+
+it("a bug in a schedule's background work becomes a warning, and the job still runs", async () => {
+  const { time, runs, host } = world("2027-06-01T01:30Z");
+  const worker = host();
+  using _ = vi.spyOn(JobView.prototype, "syncAndObserve").mockRejectedValueOnce(new TypeError("a bug"));
+  await worker.schedule({ cron: "0 3 * * *" });
+  await time.advance(2 * HOUR);
+  expect([runs, worker.warnings]).toEqual([
+    ["06-01T03:00"],
+    [expect.stringMatching(/internal error.*a bug/)],
+  ]);
+});
