@@ -42,7 +42,7 @@ const PATTERNS = {
   specification: /^test\/docs\/specification\//,
   "planted-bugs": /^test\/simulation\/nightly\/mutants\./,
   "schedule-rules": /\/nightly\/schedule-rules\./,
-  properties: /^test\/properties\/(?!.*(each-request|more-failures|reconfiguration))/,
+  properties: /^test\/properties\/(?!slow|.*(each-request|reconfiguration))/,
   "each-request": /^test\/properties\//,
   "property-rules": /\/nightly\/(property|run)-rules\./,
   "other-rules": /\/nightly\/\w+-rules\./,

@@ -1,4 +1,4 @@
-/** Plants each bug, and expects a test of `npm test` to report the property that it violates. */
+/** Plants each bug, and expects a test of CI to report the property that it violates. */
 import { expect, test } from "vitest";
 import { PROPERTIES } from "../../properties/properties.ts";
 import { RANDOM_SEEDS } from "../../tools/fast-check.ts";
@@ -8,7 +8,7 @@ import { PROPERTY_BUGS } from "../property-bugs.ts";
 test.each(Object.entries(PROPERTY_BUGS))("a property fails if %s", async (_, bug) => {
   const [file, name = bug.violates] = bug.foundBy;
   const only = [`test/properties/${file}.test.ts`, "-t", `^${name}$`];
-  // The scenarios of `npm test`, even at night.
+  // The scenarios of CI, even at night.
   const failures = await failuresWith([bug], only, { [RANDOM_SEEDS]: "0" });
   expect(failures.map(({ message }) => message).join()).toContain(`Not true: ${bug.violates}.`);
 });

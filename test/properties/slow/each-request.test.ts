@@ -1,5 +1,5 @@
-import { itSurvivesEachFailedRequest, LONG_OPERATIONS } from "../each-request.cases.ts";
+import { itSurvivesEachFailedRequest, OPERATIONS } from "../each-request.cases.ts";
 
-itSurvivesEachFailedRequest(LONG_OPERATIONS, {
-  failures: ["it fails, and so do its repeats", "its reply is lost"],
+itSurvivesEachFailedRequest(OPERATIONS, {
+  failures: ["it fails, and so do its repeats", "its reply is lost", "its host is cut off for a second"],
 });

@@ -16,7 +16,7 @@ test.for(BUGS)("without the rule that $rule, the simulation of $seenBy fails", a
 test.for(Object.entries(FENCE_BUGS))(
   "without the rule that %s, a forced release repeats a run",
   async ([, edits]) => {
-    const failed = await failedWith(edits, ["test/unit/jobs/run/start.test.ts", "--bail=1"]);
+    const failed = await failedWith(edits, ["test/unit/jobs/run/slow/start.test.ts", "--bail=1"]);
     expect(failed).not.toEqual([]);
   },
 );

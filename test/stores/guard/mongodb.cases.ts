@@ -41,10 +41,11 @@ async function read(
   );
 }
 
-/** The driver is the one that this version of Mongoose comes with. */
+/** The driver is the one that this version of Mongoose comes with. The slow test of paused holders only uses that driver, unless `isThorough` is set. */
 export async function describeMongodbGuard(
   version: string,
   loadMongoose: () => Promise<typeof Mongoose>,
+  { isThorough = false } = {},
 ): Promise<void> {
   await describeWithServer("mongodb-8", `guardMongodb with Mongoose ${version} and its driver`, () => {
     let server: Awaited<ReturnType<typeof startReplicaSet>>;
@@ -129,7 +130,7 @@ export async function describeMongodbGuard(
               }),
           ),
       ],
-    ])("with %s", (_, open) => {
+    ])("with %s", (how, open) => {
       test("two debits in a transaction both commit, or both abort", async () => {
         const accounts = await open();
         const debitTwice = async (): Promise<ClientSession> => {
@@ -290,6 +291,8 @@ export async function describeMongodbGuard(
         const account = await read(await open(), newer);
         await expect(account.update(operators as never)).rejects.toMatchObject(invalid(words));
       });
+
+      if (how !== "the driver" && !isThorough) return;
 
       test("holders that are paused between their read and their write lose no update", async () => {
         const accounts = await open();

@@ -9,11 +9,12 @@ import { describeMongodbGuard } from "../mongodb.cases.ts";
 const projects: Installed[] = [];
 afterAll(() => Promise.all(projects.map((project) => project.remove())));
 
-for (const version of ["6", "7", "8"]) {
-  await describeMongodbGuard(version, async () => {
+for (const version of ["6", "7", "8", "9"]) {
+  const install = async (): Promise<typeof Mongoose> => {
     const project = await npmInstall({ mongoose: version });
     projects.push(project);
     return (createRequire(join(project.dir, "package.json"))("mongoose") as Mongoose)
       .Mongoose as typeof Mongoose;
-  });
+  };
+  await describeMongodbGuard(version, install, { isThorough: true });
 }

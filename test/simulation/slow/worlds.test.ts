@@ -1,3 +1,3 @@
-import { describeWorlds } from "./worlds.js";
+import { describeWorlds } from "../worlds.js";
 
 describeWorlds({ firstSeed: 1, inside: 5, outside: 5 });

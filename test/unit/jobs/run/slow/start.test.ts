@@ -1,11 +1,11 @@
 /** One table of faults against every way to start an attempt of a job. */
 import { describe, expect, it } from "vitest";
-import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
-import { writeJob } from "../../../../src/jobs/records/job-store.js";
-import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
-import { BackendError } from "../../../../src/errors/errors.js";
-import type { Locker } from "../../../../src/index.js";
-import { HOUR, START } from "../world.js";
+import { QuorumLocker } from "../../../../../src/api/quorum-locker.js";
+import { writeJob } from "../../../../../src/jobs/records/job-store.js";
+import { NO_JOB } from "../../../../../src/jobs/rules/job-record.js";
+import { BackendError } from "../../../../../src/errors/errors.js";
+import type { Locker } from "../../../../../src/index.js";
+import { HOUR, START } from "../../world.js";
 import {
   createWorld,
   CRON,
@@ -19,7 +19,7 @@ import {
   type Moment,
   type Way,
   type World,
-} from "./ways.js";
+} from "../ways.js";
 
 const { "a request": requested, trigger: triggered } = OTHER_WAYS;
 

@@ -1,5 +1,0 @@
-import { itSurvivesEachFailedRequest, OPERATIONS } from "./each-request.cases.ts";
-
-itSurvivesEachFailedRequest(OPERATIONS, {
-  failures: ["it fails, and so do its repeats", "its reply is lost", "its host is cut off for a second"],
-});
