@@ -56,6 +56,7 @@ export class Audit {
         for (const key of (await session.list({ prefix: "", cursor: undefined, pageSize: 100 })).keys) {
           const { lock } = await session.inspect(key);
           if (lock === undefined || !this.#isUnwanted(lock.owner, atMs)) continue;
+          if (this.#mayHaveArrivedAfterDetach(lock.owner, index)) continue;
           history.leftovers.push(
             `${name} still has ${lock.owner}'s lock on ${key} at ${timeText(kernel.nowMs)}`,
           );
@@ -72,6 +73,22 @@ export class Audit {
     return this.#world.history.faults
       .filter(({ fault }) => fault === "freeze" || fault === "partition")
       .some(({ servers, fromMs, untilMs }) => servers.includes(index) && untilMs - fromMs >= CONNECTION_MS);
+  }
+
+  /** A holder that has detached its lock never learns of the release, so it can't undo a request that a fault has delayed past it. */
+  #mayHaveArrivedAfterDetach(owner: string, index: number): boolean {
+    const { holds, faults } = this.#world.history;
+    const hold = holds.find((each) => each.ownerHash === ownerHash(owner));
+    if (hold?.call.continuesOn === undefined) return false;
+
+    const { releasedAtMs = Infinity, call } = hold;
+    return faults
+      .filter(({ fromMs, untilMs }) => fromMs < releasedAtMs && untilMs > call.atMs)
+      .some(({ fault, servers }) =>
+        fault === "freeze" || fault === "partition"
+          ? servers.includes(index)
+          : fault === "pause" || fault === "suspend",
+      );
   }
 
   #isUnwanted(owner: string, sinceMs: number): boolean {

@@ -1,4 +1,4 @@
-/** Mongoose 6, 7 and 8 come with versions 4, 5 and 6 of the driver. */
+/** Mongoose 6 to 9 come with versions 4 to 7 of the driver. */
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { Mongoose } from "mongoose";
