@@ -15,6 +15,9 @@ export function checkCommand(name: string, path: string = process.env["PATH"] ??
   if (found.includes("denied")) {
     throw refused(EXIT.cannotExecute, name, "is not executable (chmod +x)");
   }
+  // After `su`, PATH may still list another user's folders. They say nothing about this command.
+  if (!byPath && found.includes("inaccessible"))
+    throw refused(EXIT.cannotExecute, name, "is in a folder that this user can't access");
   if (!byPath && found.includes("no file")) throw refused(EXIT.cannotExecute, name, "is not a file");
   throw refused(EXIT.notFound, name, byPath ? "was not found in PATH" : "was not found");
 }
@@ -23,11 +26,11 @@ function refused(exit: ExitCode, name: string, why: string): CommandLineError {
   return new CommandLineError(exit, `command ${formatValue(name)} ${why}; nothing was locked`);
 }
 
-function kindOf(file: string): "executable" | "missing" | "no file" | "denied" {
+function kindOf(file: string): "executable" | "missing" | "no file" | "denied" | "inaccessible" {
   try {
     if (!statSync(file).isFile()) return "no file";
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "EACCES" ? "denied" : "missing";
+    return (error as NodeJS.ErrnoException).code === "EACCES" ? "inaccessible" : "missing";
   }
   try {
     accessSync(file, constants.X_OK);
