@@ -6,6 +6,7 @@ import { createLocker, type Lease, type Locker, type Logger } from "../../src/in
 import { observeLocker } from "../../src/locker/report/events.js";
 import { faulty } from "../../src/testing/index.js";
 import { eventually } from "../tools/kit.ts";
+import { trackRequests } from "../tools/track-requests.ts";
 
 type Job = (lease: Pick<Lease, "signal">) => Promise<unknown>;
 
@@ -117,3 +118,24 @@ it("a lease's events stay in its context when another request extends and releas
   expect(seen.filter(({ key, context }) => key !== "" && context !== key)).toEqual([]);
   expect(seen.map(({ what }) => what)).toEqual(expect.arrayContaining(["extended", "released", "lost"]));
 });
+
+it.for([
+  { fault: "hang", repair: "resume" },
+  { fault: "kill", repair: "revive" },
+] as const)(
+  "the error that a locker remembers after a $fault doesn't keep the failed request alive",
+  async ({ fault, repair }, { onTestFinished }) => {
+    const { backend, locker } = setUp();
+    onTestFinished(async () => void (await locker.close()));
+    await locker.withLock("first", () => undefined);
+    using requests = trackRequests();
+
+    backend[fault]();
+    const code = await requests.run("fails", () =>
+      locker.acquire("a", { waitMs: 50 }).then(String, (error: { readonly code: string }) => error.code),
+    );
+    expect(code).toBe("NO_QUORUM");
+    backend[repair]();
+    await requests.collected();
+  },
+);
