@@ -139,6 +139,27 @@ test("a step of the wall clock neither shortens nor lengthens a lock", async ({ 
   expect(lock?.remainingMs).toBeLessThanOrEqual(60_000);
 });
 
+test.for(["one", "other"])(
+  "pauses between reading the two clocks don't shorten a lock that container %j rewrites",
+  async (writer, { path, onHost }) => {
+    const startedMs = Date.now();
+    let elapsedMs = 0;
+    let pauseMs = 0;
+    const monotonicMs = (): number => (elapsedMs += pauseMs);
+    const inContainer = (bootId: string) =>
+      onHost(path, { bootId, monotonicMs, wallMs: () => startedMs + monotonicMs(), bootedAtWallMs: () => 0 });
+    const holder = inContainer("one");
+    await putInService(holder);
+    const fence = await grant(holder, "k", { ttlMs: 60_000 });
+
+    pauseMs = 1_000;
+    await inContainer(writer).raiseCounter("k", fence + 1n);
+    pauseMs = 0;
+    elapsedMs = 59_999;
+    expect((await acquire(inContainer("other"), "k", { owner: BOB })).kind).toBe("held");
+  },
+);
+
 test("a deleted or replaced file counts as a data loss, even for a process that has it open", async ({
   path,
   ready,
