@@ -34,8 +34,7 @@ export function startRedis(options: RedisOptions = {}): Promise<RunningRedis> {
     ...(password === undefined ? [] : [`requirepass ${quoted(password)}`]),
     ...aclLines,
     ...(aclLines.length === 0 ? [] : [`user harness on >${harnessSecret} ~* &* +@all`]),
-    // Redis 6.0 has no permissions for channels.
-  ].map((line) => (options.server === "redis-6" ? line.replace(/ &\S+/g, "") : line));
+  ].map((line) => (options.server === "redis-6" ? forRedis6(line) : line));
   const keep =
     options.appendOnly === undefined
       ? ["appendonly no"]
@@ -50,6 +49,11 @@ export function startRedis(options: RedisOptions = {}): Promise<RunningRedis> {
     auth: aclLines.length > 0 ? ["harness", harnessSecret] : password === undefined ? undefined : [password],
     credentials: password === undefined ? "" : `:${encodeURIComponent(password)}@`,
   });
+}
+
+/** As the page on Redis says: 6.0 has no permissions for channels, and needs one for a client's handshake. */
+function forRedis6(line: string): string {
+  return line.replace(/ &\S+/g, "") + (line.startsWith("user default ") ? " +hello" : "");
 }
 
 /** All or none: when one cannot be started, the others are stopped again. */
