@@ -153,8 +153,11 @@ export function createRecorder(kernel: Kernel): Recorder {
     failed(process: SimProcess, { key, reason, votes }: LockerEvents["acquireFailed"], quorum: number): void {
       if (reason !== "held" && reason !== "contended") return;
       const atMs = process.atMs();
-      const isOwn = ({ record, process: holder }: Entry): boolean =>
-        holder === process && record.key === key && record.overAtMs >= atMs;
+      // A lease outlasts its job while a nested call that has borrowed it still waits for other keys.
+      const isOwn = ({ record, lease, process: holder }: Entry): boolean =>
+        holder === process &&
+        record.key === key &&
+        (record.overAtMs >= atMs || (lease?.remainingMs ?? 0) > 0);
       // A process needn't ask anyone to know that it holds the key itself.
       if (votes.length === 0 && entries.some(isOwn)) return;
 
