@@ -47,7 +47,7 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
     "a swap without a lock ends a reservation": {
       find: "and sub(expectedLock, 1, 2) ~= 'r|' then",
       put: "then",
-      needs: ["conformance", "inspect, release, forced release and a healing extend do not treat a"],
+      needs: ["redis/scripts", "a write that takes no lock leaves a reservation alone"],
     },
     "the incarnation omits the replication id": {
       find: "return runId .. '.' .. replicationId",

@@ -65,6 +65,18 @@ export async function describeWaitQueue(name: ServerName): Promise<void> {
       return asked;
     }
 
+    test("a write that takes no lock leaves a reservation alone", async ({ server, inService }) => {
+      const redisServer = await server({ server: serverName });
+      const session = await inService(redisServer);
+      const fence = await grant(session, "k");
+      // A real reservation would expire too soon for a busy machine.
+      await redisServer.cli("SET", LOCK, "r|01", "PX", "600000");
+
+      await session.forceRelease("k");
+      await session.raiseCounter("k", fence + 1n);
+      expect(await redisServer.cli("GET", LOCK)).toBe("r|01");
+    });
+
     test("a release does not read the queue if nobody waited for the lock", async ({ server, inService }) => {
       const redisServer = await server({ server: serverName });
       const session = await inService(redisServer);
