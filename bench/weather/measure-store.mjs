@@ -25,7 +25,14 @@ const CALM_MS = 2_000;
 const MEASURED_PART = 2 / 3;
 const PAUSE_EVERY_MS = 8_000;
 
-const { store: storeName, conditions, forMs, leaseMs, delayFile } = JSON.parse(process.argv[2]);
+const {
+  store: storeName,
+  conditions,
+  forMs,
+  leaseMs,
+  leadInCommitMs = 0,
+  delayFile,
+} = JSON.parse(process.argv[2]);
 const store = STORES[storeName];
 const tools = await createTools({ quick: false });
 let keys = 0;
@@ -81,6 +88,10 @@ async function measure(servers, condition) {
   compete(run, rivals);
 
   await sleep(CALM_MS);
+  if (leadInCommitMs > 0) {
+    setCommitMs(leadInCommitMs);
+    await sleep(CALM_MS);
+  }
   const weather = endure(condition, { servers, routes });
   await sleep((1 - MEASURED_PART) * forMs);
   Object.assign(run, { ours: 0, plain: 0, handOvers: 0 });
@@ -140,7 +151,7 @@ async function repeat(run, aboutEveryMs, step) {
 /** Applies the condition for its time, and then ends it. */
 async function endure({ commitMs = 0, roundTripMs = 0, lateMs = 0, pauseMs = 0 }, { servers, routes }) {
   const ended = sleep(forMs);
-  setFlushMs(commitMs / (store.flushes ?? 1));
+  setCommitMs(commitMs);
   for (const route of routes) Object.assign(route, { roundTripMs, lateMs });
 
   for (let leftMs = pauseMs > 0 ? forMs : 0; leftMs >= PAUSE_EVERY_MS; leftMs -= PAUSE_EVERY_MS) {
@@ -151,12 +162,12 @@ async function endure({ commitMs = 0, roundTripMs = 0, lateMs = 0, pauseMs = 0 }
   }
 
   await ended;
-  setFlushMs(0);
+  setCommitMs(0);
   for (const route of routes) Object.assign(route, { roundTripMs: 0, lateMs: 0 });
 }
 
-function setFlushMs(ms) {
-  writeFileSync(`${delayFile}.new`, String(Math.round(ms)));
+function setCommitMs(ms) {
+  writeFileSync(`${delayFile}.new`, String(Math.round(ms / (store.flushes ?? 1))));
   renameSync(`${delayFile}.new`, delayFile);
 }
 

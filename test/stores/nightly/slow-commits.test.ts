@@ -5,16 +5,24 @@ import { measureOnSlowDisk } from "../../../bench/weather/on-slow-disk.mjs";
 import { hasPrograms } from "../../tools/servers/has-programs.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 
+const OTHER_CONDITIONS: Readonly<Record<string, string>> = {
+  // It stops serving while it flushes each deletion. With commits of 1.5 s, no lock works on it for long.
+  etcd: "commits of 400 ms",
+  // Its attempts take a single commit, and the attempt limit ignores delays below two seconds.
+  "Redis, durable": "commits of 3 s",
+};
+
 for (const [store, how] of Object.entries(STORES)) {
   if (!("server" in how)) continue;
-  // etcd stops serving while it flushes each deletion. With commits of 1.5 s, no lock works on it for long.
-  const condition = store === "etcd" ? "commits of 400 ms" : "commits of 1.5 s";
+  const condition = OTHER_CONDITIONS[store] ?? "commits of 1.5 s";
   await describeWithServer(how.server, store, () => {
     test.runIf(hasPrograms("cc"))(`keeps up with a plain lock under ${condition}`, async () => {
       const { outcomes } = await measureOnSlowDisk({
         store,
         conditions: [condition],
         forMs: 36_000,
+        // A gradual slowdown is the hardest to tell from a backlog.
+        leadInCommitMs: 150,
       });
       const [{ ours, plain, lostLeases, handOvers, overlaps } = expect.fail()] = outcomes;
       expect(ours).toBeGreaterThan(0.4 * plain);
