@@ -4,13 +4,14 @@ import { describe, expect, it } from "vitest";
 import { WaitQueue } from "../../../../src/locker/wait/wait-queue.js";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
+import { BackendError } from "../../../../src/errors/errors.js";
 import type { Ticket } from "../../../../src/protocol/key-queue.js";
 import type { FastPath } from "../../../../src/store/store.js";
 import type { Backend } from "../../../../src/store/backend.js";
 import { processSystem } from "../../../../src/locker/time/system.js";
 import { instant } from "../../../../src/protocol/time.js";
 import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
-import { createVirtualTime } from "../../../../src/testing/index.js";
+import { createVirtualTime, faulty } from "../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
 
 const LINK = { wakes: true, suspectInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
@@ -105,6 +106,36 @@ describe("a sleep in the queue", () => {
     await time.until(wait?.sleep(1_000, NOBODY, () => false) ?? Promise.reject(), { limitMs: 2_000 });
     expect(time.trueMs()).toBeLessThan(150);
   });
+});
+
+it("a waiter backs off if its grants come back as errors, although each of its releases wakes it", async () => {
+  const stage = createStage({ n: 1 });
+  const holder = await startedClient(stage);
+  const link = faulty(stage.memoryBackends[0] as Backend, { sleep: (ms) => stage.time.sleep(ms) });
+  link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+  const losingGrants: Backend = {
+    ...link,
+    open(deployment) {
+      const store = link.open(deployment);
+      const fast = store.fast as FastPath;
+      const acquire: FastPath["acquire"] = async (...args) => {
+        const answer = await fast.acquire(...args);
+        if (answer?.kind !== "granted") return answer;
+        throw new BackendError("BACKEND_DISCONNECTED", { backend: link.name, detail: "connection reset" });
+      };
+      return { ...store, fast: { ...fast, acquire } };
+    },
+  };
+  const waiter = createLocker({
+    backends: [losingGrants],
+    maxValidityMs: 60_000,
+    system: stage.time.process(),
+  });
+
+  void holder.locker.withLock("k", () => stage.time.sleep(100));
+  await stage.time.advance(10);
+  expect(await stage.error(waiter.acquire("k", { waitMs: 3_000 }))).toMatchObject({ code: "NO_QUORUM" });
+  expect(link.calls.acquire).toBeLessThan(60);
 });
 
 it("a waiter in a mixed quorum still relies on wake-ups while one of the two backends that send them is down", async () => {
