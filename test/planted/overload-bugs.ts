@@ -24,6 +24,12 @@ const LATENCY = "src/backends/connection/latency";
 
 export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
   // How long a call waits
+  "a waiter backs off after releasing a vote that has failed": {
+    file: "src/locker/vote/attempt",
+    find: 'answer instanceof BackendError || answer?.kind === "granted"',
+    put: 'answer?.kind === "granted"',
+    needs: ["test/unit/locker/wait/wait-queue.test.ts", "come back as errors"],
+  },
   "a wait ends": {
     file: "src/locker/time/wait-budget",
     find: "Math.max(0, this.limitMs - this.waitedMs(at))",
@@ -206,7 +212,7 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     file: LIMIT,
     find: "hasQueue ? 0 :",
     put: "",
-    needs: [OVERLOAD],
+    needs: [OVERLOAD, "five minutes"],
   },
   "a delay that remains at the lowest limit is distance": {
     file: LIMIT,
@@ -429,7 +435,7 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
     file: LATENCY,
     find: "keepsRunningOut ?",
     put: "false ?",
-    needs: [WEATHER, "late replies"],
+    needs: [OVERLOAD, "late replies"],
   },
   "a blocked process adds no patience": {
     file: LINK,

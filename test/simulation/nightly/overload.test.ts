@@ -10,6 +10,7 @@ test.each<[string, Partial<OverloadPlan>]>([
   ["calls that don't wait", { waitMs: 0, callsPerSecond: 75 }],
   ["a store without a fast path", { store: "memcached", callsPerSecond: 33 }],
   ["five minutes of overload", { hosts: 3, store: "memcached", callsPerSecond: 33, slowMs: 300_000 }],
+  ["five minutes of overload on a durable server", { hosts: 3, store: "postgres", slowMs: 300_000 }],
   ["three servers", { servers: [SLOW, SLOW, SLOW] }],
 ])("the same goes for %s", (_, changes) => expectNoHarm(changes));
 
@@ -42,4 +43,12 @@ test("one slow server of three slows nobody down", async () => {
   const { slowRate, lostLeases } = await run({ servers: [SLOW, DISTANT, DISTANT] });
   expect(slowRate).toBeGreaterThan(0.99 * USUAL.callsPerSecond);
   expect(lostLeases).toBe(0);
+});
+
+// Few worlds have several late replies in a row during a renewal.
+test("late replies from one Redis cost no lease in fifty worlds", async () => {
+  const changes = { hosts: 1, servers: [{ lateMs: 1_500 }], callsPerSecond: 4, waitMs: 0, adaptMs: 6_000 };
+  for (let seed = 1; seed <= 50; seed++) {
+    expect((await run({ ...changes, seed })).lostLeases, `seed ${seed}`).toBe(0);
+  }
 });
