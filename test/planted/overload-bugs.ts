@@ -373,8 +373,14 @@ export const OVERLOAD_BUGS: Readonly<Record<string, Removal>> = {
   },
   "renewals only get every other turn": {
     file: POOL,
-    find: "this.#wasUrgent ? (ordinary ?? urgent) : (urgent ?? ordinary)",
-    put: "urgent ?? ordinary",
+    find: "this.#wasUrgent || ",
+    put: "",
+    needs: ["test/unit/backends/connection/pool.test.ts"],
+  },
+  "renewals yield while they have the spare connection": {
+    file: POOL,
+    find: " || isUrgentAtLimit",
+    put: "",
     needs: ["test/unit/backends/connection/pool.test.ts"],
   },
   "a distant server gets more connections": {
