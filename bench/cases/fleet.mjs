@@ -98,6 +98,11 @@ export async function fleetTick(tools) {
     await sleep(due - Date.now() - 500);
     // A spare connection would stay open for ten seconds.
     const { waitsMs, connections } = await fleet.during(10_000);
+    // On a small machine, a hundred hosts can take longer than that.
+    for (let second = 10; second < 60 && waitsMs.length < 50; second++) {
+      await sleep(1_000);
+      waitsMs.push(...(await fleet.call("report")).flatMap((report) => report.waitsMs));
+    }
     return [waitsMs.length, Math.max(...waitsMs) / 1_000, connections];
   });
   return tableOf(["runs started, of 50", "latest start, s", "connections"], rows);
