@@ -166,9 +166,8 @@ export function isSameMembership(one: Membership, other: Membership): boolean {
  * the same deployment id from the servers' incarnations, but different member ids. Without a tie-break, A could
  * keep one spelling and B the other indefinitely. So the ids that sort first count as newer.
  *
- * They can also differ in their `quorum`, and then the smaller one wins. Suppose one client kept 2 and the other 3. The first
- * locks a key on A and B, and A restarts. The second believes that every lock is on all three servers, so it would take C
- * as the only witness ({@link witnessesNeeded}), and end A's quarantine while the lease is valid.
+ * They can also differ in their `quorum`, and then the smaller one wins. Otherwise the servers would disagree for good on
+ * how many of them may fail.
  */
 export function isNewer(one: Membership, other: Membership): boolean {
   const [ids, otherIds] = [one.ids.join(), other.ids.join()];
@@ -262,28 +261,6 @@ export function mayInstall(
   if (!isBootstrapped(membership) && !hasWaited) return false;
 
   return holdsLease || confirmedBy.some((other) => other !== id && membership.ids.includes(other));
-}
-
-/**
- * How many of the other members must be asked to be sure of finding every lease whose lock server `id` has lost.
- * Their answers let its quarantine end early.
- *
- * With A, B and C, a lease that A has lost is also on B or on C, so both must answer. A lease may date from the
- * previous membership, and members that have since been removed can't testify. Returns Infinity if a lease may exist
- * on no other member. A membership of two is such a case, because `id` may have been the only member before.
- */
-export function witnessesNeeded(membership: Membership, id: string): number {
-  const others = membership.ids.length - 1;
-  if (others < 2 || !membership.ids.includes(id)) return Infinity;
-
-  const before = membership.previous.at(-1);
-  const grantors = before?.ids.includes(id) === true ? [membership, before] : [membership];
-  const needed = grantors.map(({ ids, quorum }) => {
-    const removed = ids.filter((each) => !membership.ids.includes(each)).length;
-    const otherCopies = quorum - 1 - removed;
-    return otherCopies < 1 ? Infinity : others - otherCopies + 1;
-  });
-  return Math.max(...needed);
 }
 
 // Between two deployments that share a server

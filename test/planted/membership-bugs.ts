@@ -133,11 +133,6 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     history: "doesn't restore its lock any sooner",
   },
   {
-    without: "an early end goes by the stored length of a quarantine",
-    edits: [OWN_QUARANTINE_LENGTH],
-    history: "doesn't end the quarantine early any sooner",
-  },
-  {
     without: "the bootstrap pause goes by the stored length of a quarantine",
     edits: [OWN_QUARANTINE_LENGTH],
     history: "doesn't cut the bootstrap pause short",

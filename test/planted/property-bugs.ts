@@ -9,13 +9,6 @@ export interface PropertyBug extends Edit {
 }
 
 export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
-  "a quarantine ends early although a witness's lock couldn't be read": {
-    file: "src/locker/recovery/end-quarantine",
-    find: 'if (record.kind === "fault" || leftMs.size >= MAX_LOCKS) return undefined;',
-    put: 'if (record.kind === "fault") continue;',
-    violates: "a lock has one holder",
-    foundBy: ["slow/each-request", "recovery from data loss"],
-  },
   "a stopping leader releases the lock before its function returns": {
     file: "src/recipes/leader",
     find: "const [outcome] = await",

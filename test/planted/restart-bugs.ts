@@ -51,38 +51,6 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
     history: "a bootstrap misses one server, which dies during the wait",
   },
   {
-    without: "each member testifies once",
-    edits: [{ file: "src/locker/recovery/end-quarantine", find: "ids.indexOf(ids[i]) === i", put: "true" }],
-    history: "a witness's address comes to lead to the other witness",
-  },
-  {
-    without: "a quarantined server is no witness",
-    edits: [
-      {
-        file: "src/protocol/early-end",
-        find: "(mayTestify(each) ? longestMs(each, prolonged) : Infinity)",
-        put: "Math.max(longestMs(each, prolonged), each?.quarantineMs ?? 0)",
-      },
-    ],
-    history: "a quarantined witness evicts a lock",
-  },
-  {
-    without: "a new membership withdraws an early end",
-    edits: [
-      {
-        file: METADATA,
-        find: "metadata.fullQuarantineUntil ?? 0",
-        put: "0",
-      },
-    ],
-    history: "retired servers testify before the new membership arrives",
-  },
-  {
-    without: "a server with a new membership refuses an early end",
-    edits: [{ file: METADATA, find: "metadata.membership !== witnessed", put: "false" }],
-    history: "retired servers testify, and the new membership overtakes them",
-  },
-  {
     without: "the locks in a member's own snapshot are not suspect",
     edits: [{ file: SPLIT_BRAIN, find: "!isOurs(deploymentId) || !isOurs(deploymentBefore)", put: "true" }],
     history: "one server restarts from a snapshot with a released lock",

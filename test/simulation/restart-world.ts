@@ -70,22 +70,16 @@ export const INCIDENTS = {
     await world.contend(waiter, RECOVERY_MS);
   },
 
-  async "a witness's address comes to lead to the other witness"(world) {
+  async "a server is replaced while the old one still serves its connections"(world) {
     const [a, b, c] = (await world.deploy(3)) as Three;
-    await world.silence(await world.hold([a, b, c], { without: b }));
-    a.restart();
+    const replaced = [world.newServer(a.backend.name), b, c];
+    await world.nudge(world.newHost(replaced), 3_000 + world.upTo(5_000));
 
-    // The address changes just as the client starts to ask the witnesses.
-    const misled: Host = world.newHost([
-      a,
-      b,
-      c.withDetour({ to: b, isDue: () => misled.links[0]?.calls.swap !== 0 }),
-    ]);
-    await world.nudge(misled, 5_000);
-    await world.contend([a, b, c], RECOVERY_MS);
+    await world.silence(await world.hold([a, b, c], { without: c, ttlMs: 10_000 }));
+    await world.contend(replaced, RECOVERY_MS);
   },
 
-  async "a quarantined witness evicts a lock"(world) {
+  async "a quarantined server evicts a lock, and another restarts"(world) {
     const [a, b, c] = (await world.deploy(3)) as Three;
     const holder = await world.hold([a, b, c], { without: c });
     b.evict();
@@ -98,22 +92,9 @@ export const INCIDENTS = {
     await world.contend([a, b, c], 2 * RECOVERY_MS);
   },
 
-  async "retired servers testify before the new membership arrives"(world) {
+  async "a restarted server first gets the membership of retired ones"(world) {
     const { forgotten, members } = await restartAmongRetired(world);
     await world.nudge(forgotten, 4_000 + world.upTo(4_000));
-    await world.contend(members, RECOVERY_MS);
-  },
-
-  async "retired servers testify, and the new membership overtakes them"(world) {
-    const { forgotten, members } = await restartAmongRetired(world);
-    const [, b] = forgotten.links as readonly [FaultyBackend, FaultyBackend];
-    // The process stalls when it has A's list of locks, and only awaits B's.
-    b.setDelay({ toMs: [40, 40], backMs: [40, 40] });
-    void forgotten.locker.acquire("report").catch(() => undefined);
-    for (let i = 0; i < 2_000 && b.calls.list === 0; i++) await world.time.advance(5);
-    if (b.calls.list === 0) world.wrong.add("the retired servers were never asked");
-    forgotten.system.stall(300 + world.upTo(500));
-
     await world.contend(members, RECOVERY_MS);
   },
 
@@ -222,12 +203,12 @@ class World {
   /** A new host takes the lock for as long as a lease can last. */
   async hold(
     servers: readonly VolatileServer[],
-    { without }: { readonly without?: VolatileServer } = {},
+    { without, ttlMs = TTL_MS }: { readonly without?: VolatileServer; readonly ttlMs?: number } = {},
   ): Promise<Holder> {
     const host = this.newHost(servers);
     if (without !== undefined) host.links[servers.indexOf(without)]?.kill();
 
-    const lease = await this.until(host.locker.acquire(KEY, { ttlMs: TTL_MS }));
+    const lease = await this.until(host.locker.acquire(KEY, { ttlMs }));
     this.#judge(lease);
     await this.time.advance(100);
     return { ...host, lease };
@@ -252,7 +233,7 @@ class World {
     if (lease.signal.aborted) this.wrong.add("a good lease was lost");
   }
 
-  /** The host keeps trying another key, which makes it repair servers and end quarantines early. */
+  /** The host keeps trying another key, which makes it repair servers. */
   async nudge({ locker }: Host, forMs: number): Promise<void> {
     const untilMs = this.time.trueMs() + forMs;
     while (this.time.trueMs() < untilMs) {
@@ -262,11 +243,11 @@ class World {
     }
   }
 
-  newServer(): VolatileServer {
-    return new VolatileServer(`s${++this.#servers}`, this.time);
+  newServer(name = `s${++this.#servers}`): VolatileServer {
+    return new VolatileServer(name, this.time);
   }
 
-  newHost(servers: readonly Pick<VolatileServer, "backend">[]): Host {
+  newHost(servers: readonly VolatileServer[]): Host {
     const system = this.time.process();
     const { sleep, random } = this.time;
     const links = servers.map(({ backend }) => faulty(backend, { sleep, random, receive: system.awake }));

@@ -1,9 +1,6 @@
 /**
  * A server that answers some reads from an old snapshot, while its conditional writes stay correct. etcd and Galera
  * have both done that in healthy clusters.
- *
- * Assumption A7 sets the only limit: once a connection has written, its listings and inspections are current. The
- * reads that precede its writes, and those of the metadata record, may still be stale.
  */
 import type { MemoryBackend } from "../../src/backends/memory.js";
 import { withoutExpired, type LockRecord } from "../../src/protocol/lock-record.js";
@@ -39,11 +36,8 @@ export interface Lag {
 
 /** One connection's store. It behaves like `store` while `currentLag` returns undefined. */
 export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | undefined): Store<unknown> {
-  let wroteDuring: Lag | undefined;
-
-  function snapshotFor({ seesOwnWrites }: { readonly seesOwnWrites: boolean }): Snapshot | undefined {
+  function staleSnapshot(): Snapshot | undefined {
     const lag = currentLag();
-    if (seesOwnWrites && lag === wroteDuring) return undefined;
     return lag?.isStale() === true ? lag.snapshot : undefined;
   }
 
@@ -51,7 +45,7 @@ export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | un
     ...store,
     read(key, intent) {
       const reading = store.read(key, intent);
-      const snapshot = snapshotFor({ seesOwnWrites: intent.readOnly === true });
+      const snapshot = staleSnapshot();
       if (snapshot === undefined) return reading;
 
       const value = key === undefined ? undefined : snapshot.records.get(key);
@@ -61,13 +55,13 @@ export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | un
     },
     readJob(name, intent) {
       const reading = store.readJob(name, intent);
-      const snapshot = snapshotFor({ seesOwnWrites: false });
+      const snapshot = staleSnapshot();
       return snapshot === undefined
         ? reading
         : reading.then(async (read) => ({ ...read, job: (await snapshot.jobs).get(name) }));
     },
     list(request) {
-      const snapshot = snapshotFor({ seesOwnWrites: true });
+      const snapshot = staleSnapshot();
       if (snapshot === undefined) return store.list(request);
 
       return store.read(undefined, READ).then(({ now }) => {
@@ -75,16 +69,6 @@ export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | un
           ([key, record]) => key.startsWith(request.prefix) && withoutExpired(record, now).lock !== undefined,
         );
         return { keys: locked.map(([key]) => key), next: undefined };
-      });
-    },
-    swap(key, next, condition) {
-      const swapping = store.swap(key, next, condition);
-      const lag = currentLag();
-      if (lag === undefined) return swapping;
-
-      return swapping.then((outcome) => {
-        if (outcome !== "conflict") wroteDuring = lag;
-        return outcome;
       });
     },
   };

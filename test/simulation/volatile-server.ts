@@ -71,28 +71,6 @@ export class VolatileServer {
     this.#failsBootstrap = true;
   }
 
-  /** An address of this server that leads to another one, once `isDue`. */
-  withDetour({
-    to,
-    isDue,
-  }: {
-    readonly to: VolatileServer;
-    readonly isDue: () => boolean;
-  }): Pick<VolatileServer, "backend"> {
-    const open: Backend["open"] = (deployment) => {
-      const [before, after] = [this.backend.open(deployment), to.backend.open(deployment)];
-      const current = (): Store<unknown> => (isDue() ? after : before);
-      return {
-        ...before,
-        read: (...args) => current().read(...args),
-        swap: (...args) => current().swap(...args),
-        swapMetadata: (...args) => current().swapMetadata(...args),
-        list: (...args) => current().list!(...args),
-      };
-    };
-    return { backend: { ...this.backend, open } };
-  }
-
   get #records(): Map<string, LockRecord> {
     return this.#memory.client as Map<string, LockRecord>;
   }

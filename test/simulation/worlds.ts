@@ -49,7 +49,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
         // The first moments of a deployment are over before many leases are won.
         const isAboutTheStart = "fromTheStart" in PROFILES[name];
         // Backends that keep losing their data are in quarantine most of the time.
-        const minLeases = name === "decided" || name === "witnessed" ? 0.1 : isAboutTheStart ? 0.05 : 1;
+        const minLeases = name === "decided" ? 0.1 : isAboutTheStart ? 0.05 : 1;
         expect(leases / worlds).toBeGreaterThan(minLeases);
       },
       LIMIT_MS,

@@ -71,11 +71,10 @@ export class MetadataKeys {
       before?.incarnation === metadata?.incarnation;
     const lease = quarantineMs > 0 && !isOngoing ? await this.#leases.grant(quarantineMs) : undefined;
 
-    // Times mean nothing without a clock. And since a quarantine keeps its lease, there is no early end to withdraw.
+    // Times mean nothing without a clock.
     const timeless = metadata && {
       ...metadata,
       quarantinedUntil: 0,
-      fullQuarantineUntil: undefined,
       // The length belongs to the lease. A longer one from another client would make the quarantine look older than it is.
       quarantineMs: isOngoing ? before?.quarantineMs : metadata.quarantineMs,
     };

@@ -1,7 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Deployment } from "../../../src/adapter.js";
 import type { Locker, QuarantinedError } from "../../../src/index.js";
-import type { MemoryBackend } from "../../../src/backends/memory.js";
 import { createStage, makeVolatile, startedClient, startedStage } from "../locker/stage.js";
 
 describe("first contact with a new deployment", () => {
@@ -201,36 +199,33 @@ describe("a backend that restarted without its data", () => {
     expect(clients.flatMap(({ events }) => events("backendBootstrapped"))).toEqual([]);
   });
 
-  it("causes at most 1,001 pages of keys to be read from another backend, where other applications may have millions", async () => {
-    const stage = createStage();
-    const other = stage.memoryBackends[1] as MemoryBackend;
-    const open = other.open.bind(other);
-    let pages = 0;
-    const list = async (): Promise<object> => ({ keys: [], next: String(++pages) });
-    Object.assign(other, { open: (deployment: Deployment) => ({ ...open(deployment), list }) });
-    const { locker, links } = await startedClient(stage, { ttlMs: 10_000, maxValidityMs: 30_000 });
-    await stage.wait(locker.acquire("kept", { keepAlive: true }));
-    for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
-    stage.memoryBackends[0]?.restart("lost");
-    await stage.time.advance(9_000);
-    expect(pages).toBe(1_001);
-  });
+  it.for([
+    { apartMs: 2_000, pauses: true },
+    { apartMs: 5_000, pauses: true },
+    { apartMs: 10_000, pauses: true },
+    { apartMs: 35_000, pauses: false },
+  ])(
+    "costs no lease and fails no default wait if the others follow $apartMs ms apart; locking pauses: $pauses",
+    async ({ apartMs, pauses }) => {
+      const stage = createStage();
+      const defaults = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined };
+      const holder = await startedClient(stage, defaults);
+      const lease = await stage.wait(holder.locker.acquire("kept"));
 
-  it("votes again soon if the others restart in turn, 5 s apart", async () => {
-    for (let seed = 1; seed <= 10; seed++) {
-      const stage = createStage({ seed });
-      const figures = { ttlMs: 10_000, maxValidityMs: 30_000 };
-      const { locker } = await startedClient(stage, figures);
-      await stage.wait(locker.acquire("kept", { keepAlive: true }));
-      await stage.time.advance(stage.time.random() * 1_000);
-      for (const [i, backend] of stage.memoryBackends.entries()) {
-        if (i > 0) await stage.time.advance(5_000);
+      const waitsMs: Promise<number>[] = [];
+      for (const backend of stage.memoryBackends) {
         backend.restart("lost");
+        const askedAtMs = stage.time.trueMs();
+        const { locker } = stage.client(defaults);
+        waitsMs.push(locker.withLock(backend.name, () => stage.time.trueMs() - askedAtMs));
+        await stage.time.advance(apartMs);
       }
-      const tookMs = await stage.lasting(stage.client(figures).locker.acquire("new", { waitMs: 60_000 }));
-      expect(tookMs, `seed ${seed}`).toBeLessThan(13_000);
-    }
-  });
+
+      const longestMs = Math.max(...(await stage.wait(Promise.all(waitsMs))));
+      expect(longestMs).toBeCloseTo(pauses ? 32_400 : 0, -3);
+      expect(lease.signal.aborted).toBe(false);
+    },
+  );
 
   it("keeps the lease of a holder whose lock survived a restart", async () => {
     const { stage, locker, events } = await startedStage();

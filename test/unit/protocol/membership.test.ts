@@ -7,7 +7,6 @@ import {
   mayInstall,
   afterInstall,
   formatMembership,
-  witnessesNeeded,
   type Membership,
   type InstallEvidence,
 } from "../../../src/protocol/membership.js";
@@ -80,8 +79,8 @@ it.each([
 });
 
 describe("a client installs the membership on an empty server", () => {
-  const installs = (id: string, witness: Partial<InstallEvidence>): boolean =>
-    mayInstall(MEMBERSHIP, id, { holdsLease: false, confirmedBy: [], hasWaited: false, ...witness });
+  const installs = (id: string, evidence: Partial<InstallEvidence>): boolean =>
+    mayInstall(MEMBERSHIP, id, { holdsLease: false, confirmedBy: [], hasWaited: false, ...evidence });
 
   it("if another member has confirmed it since, or the client holds a lease", () => {
     expect(installs("a", {})).toBe(false);
@@ -94,20 +93,4 @@ describe("a client installs the membership on an empty server", () => {
     expect(installs("a", { confirmedBy: ["d"] })).toBe(false);
     expect(installs("d", { holdsLease: true })).toBe(false);
   });
-});
-
-it("enough other servers hold each lease that one has lost, including leases from the previous membership", () => {
-  expect(witnessesNeeded(MEMBERSHIP, "a")).toBe(2);
-  expect(witnessesNeeded({ ...MEMBERSHIP, ids: ["a", "b"] }, "a")).toBe(Infinity);
-  const grown = {
-    ...MEMBERSHIP,
-    ids: ["a", "b", "c", "d"],
-    quorum: 3,
-    previous: [{ ids: MEMBERSHIP.ids, quorum: 2 }],
-  };
-  expect(witnessesNeeded(grown, "a")).toBe(3);
-  expect(witnessesNeeded(grown, "d")).toBe(2);
-  // A lease from before may be on A and on the removed D alone, so no member is sure to have it.
-  const replaced = { ...MEMBERSHIP, previous: [{ ids: ["a", "b", "d"], quorum: 2 }] };
-  expect(witnessesNeeded(replaced, "a")).toBe(Infinity);
 });

@@ -299,7 +299,7 @@ async function lockedKeys(locker: Locker): Promise<readonly string[]> {
 }
 
 /** All leases share one timer of each, which stops the next time that it finds none. */
-const SHARED_TIMERS = ["locker/hold/renewer", "locker/recovery/heartbeat"];
+const SHARED_TIMERS = ["locker/hold/renewer", "locker/hold/heartbeat"];
 /** After an outage, this delivers the releases that the servers have missed. */
 const RETRY_TIMER = "locker/endpoint/retry-queue";
 /** A write lock listens to a signal that only it has, so both are collected together. */

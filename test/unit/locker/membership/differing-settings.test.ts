@@ -3,7 +3,6 @@ import { describe, expect, it } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker, type Locker } from "../../../../src/index.js";
-import { mayEndEarly } from "../../../../src/locker/recovery/end-quarantine.js";
 import { addressOf } from "../../../../src/store/address.js";
 import { diagnose, findingsOf } from "../../../../src/summary/diagnose.js";
 import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
@@ -180,19 +179,6 @@ describe("a client that allows for worse clocks than the one that started a quar
       await stage.time.advance(2_500);
       expect(await isRestored()).toBe(true);
     }
-  });
-
-  it("doesn't end the quarantine early any sooner", async () => {
-    const stage = createStage();
-    makeVolatile(stage);
-    const other = await startedClient(stage, USUAL);
-    const { locker } = await startedClient(stage, { ...USUAL, driftPpm: 100_000 });
-    await restartUnder(stage, other);
-
-    const core = QuorumLocker.coreOf(locker);
-    await stage.wait(locker.withLock("job", () => undefined));
-    expect(core.endpoints[0]?.quarantine).toBeDefined();
-    expect(core.endpoints.some((endpoint) => mayEndEarly(core, endpoint))).toBe(false);
   });
 
   it("doesn't cut the bootstrap pause short", async () => {

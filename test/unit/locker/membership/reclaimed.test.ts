@@ -24,7 +24,7 @@ function createForgetfulStage(seed = 1): Stage {
   return stage;
 }
 
-// A client that holds a lease extends it there, and checks whether the quarantine may end early.
+// A client that holds a lease extends it there.
 it.each([false, true])(
   "nobody else gets the stale client's lock; the others hold a lease: %s",
   async (holds) => {
@@ -285,32 +285,6 @@ it.each([1, 5, 20, 60])(
         await stage.time.advance(20);
       }
     }
-  },
-);
-
-it.each([false, true])(
-  "a quarantine ends early only if no reconfiguration step is pending; one server has a pending step: %s",
-  async (isNoted) => {
-    const stage = createForgetfulStage();
-    const { locker } = await startedClient(stage, OPTIONS);
-    await stage.wait(locker.acquire("job", { ttlMs: 2_000, keepAlive: true }));
-    const [first, ...others] = stage.memoryBackends.map((each) =>
-      openSession(each, { ...ANY_DEPLOYMENT, ...OPTIONS }),
-    );
-    if (isNoted) {
-      for (const session of others) {
-        const { identity } = await session.status();
-        const seen = { ...identity, membership: identity.membership, pending: undefined };
-        await session.updateMembership({
-          ballot: 1n,
-          expected: seen,
-          next: { membership: identity.membership, pending: "next" },
-        });
-      }
-    }
-    stage.memoryBackends[0]?.restart("lost");
-    await stage.time.advance(10_000);
-    expect((await first?.status())?.kind).toBe(isNoted ? "quarantined" : "in-service");
   },
 );
 

@@ -2,40 +2,28 @@
  * Probes every backend while this process holds a lease.
  *
  * Suppose all backends restart empty under a long lease that nobody extends. A new client would bootstrap them and
- * get the same lock. The heartbeat finds them within the bootstrap pause, and installs the membership again. It
- * also tries to end quarantines early.
+ * get the same lock. The heartbeat finds them within the bootstrap pause, and installs the membership again.
  */
-import { after, type Instant, type Timer } from "../../protocol/time.js";
+import type { Timer } from "../../protocol/time.js";
 import { heartbeatIntervalMs } from "../../protocol/bootstrap-pause.js";
-import { endQuarantineEarly, mayEndEarly } from "./end-quarantine.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 
-/** The number of heartbeats between two tries to shorten the same quarantine. */
-const SHORTEN_RETRY_BEATS = 20;
-
-export interface HeldByLocker {
-  readonly holdsLeases: () => boolean;
-  readonly extendLeases: () => Promise<void>;
-}
-
 export class Heartbeat {
   readonly #core: LockerCore;
-  readonly #held: HeldByLocker;
+  readonly #holdsLeases: () => boolean;
   readonly #intervalMs: number;
-  /** When to try again to shorten each endpoint's quarantine. */
-  readonly #askAt = new Map<Endpoint, Instant>();
   #timer: Timer | undefined;
 
-  constructor(core: LockerCore, held: HeldByLocker) {
+  constructor(core: LockerCore, holdsLeases: () => boolean) {
     this.#core = core;
-    this.#held = held;
+    this.#holdsLeases = holdsLeases;
     this.#intervalMs = heartbeatIntervalMs(core.resolved.deployment.maxValidityMs);
   }
 
   /**
-   * Called for each new lease, and when a quarantine blocks an attempt. The first probe is immediate: if the grants
-   * were slow to arrive, the servers may already have lost the lock, and their bootstrap pause may be running.
+   * Called for each new lease. The first probe is immediate: if the grants were slow to arrive, the servers
+   * may already have lost the lock, and their bootstrap pause may be running.
    */
   start(): void {
     if (this.#timer !== undefined) return;
@@ -44,7 +32,7 @@ export class Heartbeat {
     for (const endpoint of endpoints) this.#probe(endpoint);
     this.#timer = system.startTimer("watch", this.#intervalMs, () => {
       this.#timer = undefined;
-      if (this.#held.holdsLeases()) this.start();
+      if (this.#holdsLeases()) this.start();
     });
   }
 
@@ -71,20 +59,5 @@ export class Heartbeat {
         onFault: (fault) => membership.failed(endpoint, fault),
       });
     }
-    if (mayEndEarly(this.#core, endpoint)) this.#endQuarantineWhenDue(endpoint);
-    else this.#askAt.delete(endpoint);
-  }
-
-  /**
-   * The first try is immediate, because in a rolling restart the next backend is about to go down too. Processes
-   * beat at different times, so most of them find that another has already done the work.
-   */
-  #endQuarantineWhenDue(endpoint: Endpoint): void {
-    const now = this.#core.system.now();
-    const askAt = this.#askAt.get(endpoint);
-    if (askAt !== undefined && now < askAt) return;
-    this.#askAt.set(endpoint, after(now, SHORTEN_RETRY_BEATS * this.#intervalMs));
-    // Restore this process's own locks on the backend first, so that the quarantine need not wait for them.
-    void this.#held.extendLeases().then(() => endQuarantineEarly(this.#core, endpoint));
   }
 }
