@@ -112,7 +112,8 @@ export interface Admin {
   /**
    * Raises a key's counter to at least `token` on all backends, so that every later token is higher. Use it when a
    * guard has seen higher tokens than the backends now issue. The current holder keeps its lock and its lower
-   * token. Once the counter reaches 2^53 - 2, the key can't be locked again.
+   * token. Once the counter reaches 2^53 - 2, the key can't be locked again. A counter that is ahead of the clock can
+   * fall back when a backend that isn't durable restarts.
    *
    * Rejects with `NO_QUORUM` if fewer than a quorum confirm, or with `DEPLOYMENT_MISMATCH`, `SAME_BACKEND`,
    * `INVALID_KEY` or `INVALID_OPTION`.
@@ -138,12 +139,15 @@ export interface Admin {
   /** The steps that {@link Admin.changeServers} would take. Changes nothing. Rejects with `INVALID_OPTION`. */
   planServerChange(options?: ChangeServersOptions): Promise<ServerChangePlan>;
   /**
-   * Puts new backends into service, like `quorum-lock init`: it ends the quarantine of all backends. Otherwise the first
-   * lock waits for about 32 seconds on Redis servers (38 on memcached) that have just started, and on any new backend with
-   * `restartGuard: "strict"`. Rejects with `NO_QUORUM` if a backend doesn't respond.
+   * Skips the startup wait of new backends, like `quorum-lock init`. Otherwise the first lock waits for about 32 seconds
+   * on Redis servers (38 on memcached) that have just started, and on any new backend with `restartGuard: "strict"`. If any
+   * backend shows earlier use, it changes nothing, and resolves with the outcome "in-use".
    *
-   * It is only safe while no lease is in use, as on a test's fresh containers. **Never call it when your application
-   * starts.** Servers that have lost their data look new, so it could give a held lock a second holder.
+   * Call it where you create the servers, as in a test's setup. Servers that have all just restarted look new too: see
+   * "Running `init` at startup" in `docs/common-mistakes.md`.
+   *
+   * Rejects with `NO_QUORUM` if the backends look new and one doesn't respond, or with `DEPLOYMENT_MISMATCH`,
+   * `SAME_BACKEND` or `INVALID_OPTION`.
    */
   bootstrap(options?: BootstrapOptions): Promise<BootstrapReport>;
   /** The raw facts from which `quorum-lock check` makes its diagnosis. Writes nothing by default. @internal */

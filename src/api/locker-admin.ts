@@ -59,9 +59,10 @@ export class LockerAdmin implements Admin {
   }
 
   async bootstrap(options?: BootstrapOptions): Promise<BootstrapReport> {
-    const started = await bootstrapAll(this.#core, options);
-    for (const backend of started) this.#core.reporter.emit("backendBootstrapped", () => ({ backend }));
-    return { initialized: started };
+    const report = await bootstrapAll(this.#core, options);
+    for (const backend of report.initialized)
+      this.#core.reporter.emit("backendBootstrapped", () => ({ backend }));
+    return report;
   }
 
   async inspect(key: string): Promise<KeyReport> {

@@ -3,6 +3,7 @@
  * durations are in milliseconds.
  */
 import { maxAttemptMs } from "./deadlines.js";
+import { elapsedMs, type Instant } from "./time.js";
 
 type RestartGuard = "auto" | "strict" | "off";
 
@@ -36,13 +37,13 @@ export function bootstrapPauseMs(
 }
 
 /**
- * Only "auto" pauses before it bootstraps. Under "strict" an operator bootstraps, and "off" gives up this protection.
+ * `restartGuard: "off"` gives up this protection. Under "strict" only an operator needs it, since clients wait longer.
  *
  * A durable store, or one inside this process, would still know its deployment, so being empty proves that it is new.
  * One such store is not enough to skip the pause, since it may just have been added to the list.
  */
 export function needsBootstrapPause(restartGuard: RestartGuard, stores: readonly StoreKind[]): boolean {
-  return restartGuard === "auto" && stores.some(isVolatileServer);
+  return restartGuard !== "off" && stores.some(isVolatileServer);
 }
 
 function isVolatileServer({ durable, inProcess }: StoreKind): boolean {
@@ -66,6 +67,21 @@ export function mayHaveJustRestarted(
   { quarantineMs }: { readonly quarantineMs: number },
 ): boolean {
   return isVolatileServer(store) && uptimeMs < quarantineMs;
+}
+
+/**
+ * How long ago the latest of some quarantines began. Infinity if there are none. The startup wait counts from then on
+ * every listed server.
+ *
+ * Suppose A is the only member and restarts under a lease, while B and C have been listed as spares for hours. All three
+ * are empty now, so a client bootstraps them. The quarantines of B and C ran out long ago, and they would outvote A.
+ */
+export function latestQuarantineAgeMs(
+  quarantines: readonly { readonly quarantineMs: number; readonly endsAt: Instant }[],
+  now: Instant,
+): number {
+  const agesMs = quarantines.map(({ quarantineMs, endsAt }) => quarantineMs - elapsedMs(now, endsAt));
+  return Math.max(0, Math.min(...agesMs));
 }
 
 /** A server that serves its quarantine although a client has bootstrapped it. */

@@ -1,7 +1,6 @@
 /** Which backends are down, and whether the others still form a quorum. It sends no requests. */
 import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
-import type { StartupWait } from "../errors/details.js";
 import { formatList } from "../errors/format.js";
 import { adviceText, causesText, startupTextWithRemedy } from "../errors/messages.js";
 import { availabilityOf, conditionOf, noQuorumText, type Condition } from "../locker/query/condition.js";
@@ -21,11 +20,6 @@ export function isDown(locker: Locker, backend: string): boolean {
 export function conditionsOf(locker: Locker): readonly Condition[] {
   const core = QuorumLocker.coreOf(locker);
   return core.endpoints.map((endpoint) => conditionOf(core, endpoint));
-}
-
-/** Defined if the startup wait keeps a quorum from voting, going by the latest replies. */
-export function startupWaitOf(locker: Locker): StartupWait | undefined {
-  return QuorumLocker.coreOf(locker).membership.startupWait();
 }
 
 /** Why a request of this locker has just missed its quorum. */

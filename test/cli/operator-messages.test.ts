@@ -37,20 +37,22 @@ async function deploy(n = 3) {
   return { stage, locker, links, cli };
 }
 
-test.each([
-  [1, "b1 is"],
-  [2, "b1, b2 are"],
-])("init only goes on without %i of five backends if that is confirmed", async (dead, subject) => {
-  const { links, cli } = await deploy(5);
-  for (const link of links.slice(0, dead)) link.kill();
-  expect(await cli("init")).toContain(`64 ${subject} not responding, and may still hold locks`);
-  expect(await cli("init --yes")).toBe("0 membership installed on: none (already up to date)");
-});
+describe("init", () => {
+  test("changes nothing even if only one backend shows earlier use", async () => {
+    const { stage, cli } = await deploy();
+    for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
+    expect(await cli("init --yes")).toMatch(/^0 nothing was changed/);
+  });
 
-test("init asks first even if only one backend has been used before", async () => {
-  const { stage, cli } = await deploy();
-  for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
-  expect(await cli("init")).toMatch(/^64 b1 has been used before/);
+  test("only goes on without a missing backend if that is both forced and confirmed", async () => {
+    const { stage, links, cli } = await deploy();
+    for (const backend of stage.memoryBackends) backend.restart("lost");
+    links[0]?.kill();
+    expect(await cli("init --yes")).toMatch(/^69 .*every backend must respond/);
+    expect(await cli("init --force")).toMatch(/^64 .*two processes could hold.*needs confirmation/);
+    expect(await cli("init --force --yes")).toMatch(/^0 membership installed on: b2, b3;/);
+    expect(await cli("init --force --yes")).toMatch(/^0 nothing was changed/);
+  });
 });
 
 test("release names a backend that keeps the lock", async () => {

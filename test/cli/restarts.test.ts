@@ -7,11 +7,11 @@ import { STOCK_PERSISTENCE } from "../tools/servers/start-redis.ts";
 import { waitUntil } from "../tools/servers/wait-until.ts";
 import { backendsOf, test } from "./running-cli.ts";
 
-const ADVICE = "to skip the wait, run quorum-lock init, but only if the servers are new";
+const ADVICE = "if the servers are new, quorum-lock init skips the wait";
 const oneLine = (text: string): string => text.replace(/\s+/g, " ");
 
 await describeWithServer("redis-7", "servers that have just started", (server) => {
-  test.concurrent("make run and check advise init, which works after a first try", async ({
+  test.concurrent("make run and check advise waiting, and init ask first once a client waits", async ({
     cli,
     redises,
   }) => {
@@ -25,12 +25,16 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
     const during = cli(["check", ...backends]);
     expect(await during.exited).toBe(1);
     for (const text of [refused.lines().at(-1) ?? "", during.stdout()].map(oneLine)) {
-      expect(text).toMatch(/may have lost locks in a recent restart\. Locking starts in \d+s/);
+      expect(text).toMatch(/wait \d+s for locking to start: .* may have lost locks in a recent restart/);
       expect(text).toContain(ADVICE);
       expect(text).not.toContain("change-servers");
     }
 
-    const init = cli(["init", ...backends]);
+    const asked = cli(["init", ...backends]);
+    expect(await asked.exited).toBe(64);
+    expect(oneLine(asked.stderr())).toMatch(/wait \d+s .* a second client could get it.* needs confirmation/);
+
+    const init = cli(["init", "--yes", ...backends]);
     expect([await init.exited, init.stderr()]).toEqual([0, ""]);
     expect(await cli(run).exited).toBe(0);
   });
@@ -59,9 +63,9 @@ await describeWithServer("redis-7", "servers that have just started", (server) =
       expect(readOnly).not.toContain(": wait");
       expect(await first.cli("GET", "ql:meta")).toBe(record);
 
-      await check();
+      expect(await check()).toMatch(/wait \ds before you restart the next server/);
       await waitUntil({ what: "three votes", timeoutMs: 60_000 }, async () =>
-        (await check("--read-only")).includes("3 of 3 voting"),
+        (await check("--read-only")).includes("3 of 3 voting, 2 needed; the next server may restart now"),
       );
     },
   );

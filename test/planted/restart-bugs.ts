@@ -4,6 +4,7 @@ import type { BugWithHistory } from "./membership-bugs.ts";
 
 const BOOTSTRAPPER = "src/locker/membership/bootstrapper";
 const BOOTSTRAP_PAUSE = "src/protocol/bootstrap-pause";
+const INIT = "src/admin/bootstrap";
 const METADATA = "src/protocol/metadata";
 const SPLIT_BRAIN = "src/protocol/split-brain";
 
@@ -39,7 +40,7 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
     edits: [
       {
         file: BOOTSTRAPPER,
-        find: "if (mustWait) return session.installMembership(incarnation, text, { isStartup: true });",
+        find: "if (mustWait) return session.installMembership(incarnation, text, startupWait);",
         put: "if (mustWait) return session.status();",
       },
     ],
@@ -47,8 +48,71 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
   },
   {
     without: "a bootstrap may be finished during the wait",
-    edits: [{ file: BOOTSTRAPPER, find: "quarantine.isStartup && this.#view.isBootstrapping", put: "false" }],
+    edits: [{ file: BOOTSTRAPPER, find: "isUnfinished ? undefined", put: "false ? undefined" }],
     history: "a bootstrap misses one server, which dies during the wait",
+  },
+  {
+    without: "every listed server joins the startup wait",
+    edits: [{ file: BOOTSTRAPPER, find: "other !== endpoint", put: "false" }],
+    history: "the members restart beside listed spares",
+  },
+  {
+    without: "the startup wait counts from the latest quarantine",
+    edits: [
+      {
+        file: BOOTSTRAP_PAUSE,
+        find: "Math.min(...agesMs)",
+        put: "agesMs.length === 0 ? Infinity : Math.max(...agesMs)",
+      },
+    ],
+    history: "the members restart while new spares are still quarantined",
+  },
+  {
+    without: "a spare that is repaired joins the startup wait too",
+    edits: [
+      {
+        file: "src/locker/membership/tracker",
+        find: "this.#bootstrapper.unfinishedWaitAgeMs()",
+        put: "undefined",
+      },
+    ],
+    history: "a bootstrap misses the spares, and another client repairs them",
+  },
+  {
+    without: "a holder leaves its member to a deployment that the spares have joined",
+    edits: [
+      {
+        file: "src/protocol/membership-view",
+        find: "if (isClaimedBySpares(membership, endpoint, endpoints)) return undefined;",
+        put: "",
+      },
+    ],
+    history: "the only member keeps crashing beside spares, and its holder comes back in between",
+  },
+  {
+    without: "an empty spare shows earlier use",
+    edits: [{ file: "src/protocol/earlier-use", find: 'return phase === "quarantine"', put: "return true" }],
+    history: "a hook runs init after the members have restarted beside listed spares",
+  },
+  {
+    without: "a spare in the startup wait shows earlier use",
+    edits: [{ file: BOOTSTRAPPER, find: "isStartup: quarantine === undefined", put: "isStartup: false" }],
+    history: "a hook runs init after the members have restarted beside listed spares",
+  },
+  {
+    without: "init only ends the startup wait",
+    edits: [{ file: INIT, find: 'phase !== "startup-wait"', put: 'phase === "in-service"' }],
+    history: "a hook runs init after all servers have restarted under a healthy holder",
+  },
+  {
+    without: "init serves the pause under strict too",
+    edits: [{ file: BOOTSTRAPPER, find: "isStrict ? pauseMs : 0", put: "0" }],
+    history: "a strict hook runs init under a healthy holder",
+  },
+  {
+    without: "a forced membership starts a quarantine",
+    edits: [{ file: INIT, find: "{ leftover, quarantineAgeMs: 0 }", put: "{ leftover }" }],
+    history: "an operator forces the spares to go on without the members",
   },
   {
     without: "the locks in a member's own snapshot are not suspect",

@@ -6,6 +6,7 @@
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import type { Lease } from "../../src/index.js";
+import type { RestartGuard } from "../../src/store/backend.js";
 import {
   createVirtualTime,
   faulty,
@@ -68,6 +69,75 @@ export const INCIDENTS = {
     const waiter = world.newHost([a, b, c]);
     void world.time.sleep(2 * PAUSE_MS + world.upTo(20_000)).then(() => waiter.links[2]?.kill());
     await world.contend(waiter, RECOVERY_MS);
+  },
+
+  async "the members restart beside listed spares"(world) {
+    const { listed } = await restartBesideSpares(world);
+    await world.contend(listed, RECOVERY_MS);
+  },
+
+  async "the members restart while new spares are still quarantined"(world) {
+    const { listed } = await restartBesideSpares(world, { listedForMs: 5_000 + world.upTo(20_000) });
+    await world.contend(listed, RECOVERY_MS);
+  },
+
+  async "a bootstrap misses the spares, and another client repairs them"(world) {
+    const { listed, spares } = await restartBesideSpares(world);
+    for (const spare of spares) spare.failBootstrapOnce();
+    await world.nudge(world.newHost(listed), 1);
+    await world.contend(listed, RECOVERY_MS);
+  },
+
+  async "the only member keeps crashing beside spares, and its holder comes back in between"(world) {
+    const { listed, holder } = await restartBesideSpares(world, { size: 1 });
+    const rival = world.newHost(listed);
+    await world.nudge(rival, 1);
+
+    listed[0]?.restart();
+    for (const link of holder.links) link.revive();
+    await world.time.advance(10_000 + world.upTo(5_000));
+    // Whether the holder keeps its lease doesn't matter, as long as nobody else gets it too.
+    await world.until(holder.lease.extend().catch(() => undefined));
+    await world.silence(holder);
+
+    rival.links[0]?.kill();
+    await world.contend(rival, RECOVERY_MS);
+  },
+
+  async "a hook runs init after the members have restarted beside listed spares"(world) {
+    const { listed } = await restartBesideSpares(world);
+    await world.init(listed);
+    await world.nudge(world.newHost(listed), 1);
+    await world.init(listed);
+    await world.contend(listed, RECOVERY_MS);
+  },
+
+  async "a hook runs init after a majority has restarted"(world) {
+    const [a, b, c] = (await world.deploy(3)) as Three;
+    await world.silence(await world.hold([a, b, c]));
+    for (const server of [a, b]) server.restart();
+    await world.nudge(world.newHost([a, b, c]), world.pick([0, 1_000]));
+
+    await world.init([a, b, c], { force: world.pick([false, true]) });
+    await world.contend([a, b, c], RECOVERY_MS);
+  },
+
+  "a hook runs init after all servers have restarted under a healthy holder": (world) =>
+    initUnderHealthyHolder(world, "auto"),
+
+  "a strict hook runs init under a healthy holder": (world) => initUnderHealthyHolder(world, "strict"),
+
+  async "an operator forces the last server to go on alone"(world) {
+    const [a, b, c] = (await world.deploy(3)) as Three;
+    await world.silence(await world.hold([a, b, c], { without: a }));
+    await world.init([a], { force: true });
+    await world.contend([a], RECOVERY_MS);
+  },
+
+  async "an operator forces the spares to go on without the members"(world) {
+    const { spares } = await restartBesideSpares(world);
+    await world.init(spares, { force: true });
+    await world.contend(spares, RECOVERY_MS);
   },
 
   async "a server is replaced while the old one still serves its connections"(world) {
@@ -135,6 +205,35 @@ export async function runRestartWorld(incident: Incident, seed: number): Promise
   return [...world.wrong];
 }
 
+/** Clients list more spares than members, and nobody has changed the membership yet. */
+async function restartBesideSpares(
+  world: World,
+  { size = world.pick([1, 1, 2]), listedForMs = RECOVERY_MS } = {},
+) {
+  const members = await world.deploy(size);
+  const spares = Array.from({ length: size + 1 }, () => world.newServer());
+
+  // A host's first lock goes to the spares too, and would protect its key there.
+  const listed = [...members, ...spares];
+  const host = world.newHost(listed);
+  await world.nudge(host, 1);
+  await world.time.advance(listedForMs);
+
+  const holder = await world.hold(listed, { host });
+  for (const link of holder.links) link.kill();
+  for (const member of members) member.restart();
+  return { listed, spares, holder };
+}
+
+async function initUnderHealthyHolder(world: World, restartGuard: RestartGuard): Promise<void> {
+  const servers = await world.deploy(world.pick([1, 3]));
+  await world.hold(servers);
+  for (const server of servers) server.restart();
+
+  await world.init(servers, { restartGuard });
+  await world.contend(servers, RECOVERY_MS);
+}
+
 /** A, B and C have become A, D and E. A restarts under a lock that is on A and D, and a process still lists A, B and C. */
 async function restartAmongRetired(world: World): Promise<{ forgotten: Host; members: Three }> {
   const [a, b, c] = (await world.deploy(3)) as Three;
@@ -181,6 +280,12 @@ interface Holder extends Host {
   readonly lease: Lease;
 }
 
+interface HoldOptions {
+  readonly host?: Host;
+  readonly without?: VolatileServer;
+  readonly ttlMs?: number;
+}
+
 class World {
   readonly time: VirtualTime;
   readonly wrong = new Set<string>();
@@ -194,18 +299,16 @@ class World {
   /** Servers that have been in use for a while. */
   async deploy(count: number): Promise<readonly VolatileServer[]> {
     const servers = Array.from({ length: count }, () => this.newServer());
-    const { locker } = this.newHost(servers);
-    await this.until(locker.admin.bootstrap().then(() => locker.close()));
+    await this.init(servers);
     await this.time.advance(RECOVERY_MS);
     return servers;
   }
 
-  /** A new host takes the lock for as long as a lease can last. */
+  /** By default, a new host takes the lock for as long as a lease can last. */
   async hold(
     servers: readonly VolatileServer[],
-    { without, ttlMs = TTL_MS }: { readonly without?: VolatileServer; readonly ttlMs?: number } = {},
+    { host = this.newHost(servers), without, ttlMs = TTL_MS }: HoldOptions = {},
   ): Promise<Holder> {
-    const host = this.newHost(servers);
     if (without !== undefined) host.links[servers.indexOf(without)]?.kill();
 
     const lease = await this.until(host.locker.acquire(KEY, { ttlMs }));
@@ -243,17 +346,25 @@ class World {
     }
   }
 
+  async init(
+    servers: readonly VolatileServer[],
+    { force, restartGuard }: { readonly force?: boolean; readonly restartGuard?: RestartGuard } = {},
+  ): Promise<void> {
+    const { locker } = this.newHost(servers, restartGuard);
+    await this.until(locker.admin.bootstrap({ force }).then(() => locker.close()));
+  }
+
   newServer(name = `s${++this.#servers}`): VolatileServer {
     return new VolatileServer(name, this.time);
   }
 
-  newHost(servers: readonly VolatileServer[]): Host {
+  newHost(servers: readonly VolatileServer[], restartGuard?: RestartGuard): Host {
     const system = this.time.process();
     const { sleep, random } = this.time;
     const links = servers.map(({ backend }) => faulty(backend, { sleep, random, receive: system.awake }));
     for (const link of links) link.setDelay({ toMs: [0.5, 1], backMs: [0.5, 1] });
 
-    const locker = createLocker({ backends: links, system });
+    const locker = createLocker({ backends: links, system, restartGuard });
     locker.on("warning", ({ code, message }) => {
       if (code === "INTERNAL_ERROR" || code === "SECOND_HOLDER") this.wrong.add(message);
     });

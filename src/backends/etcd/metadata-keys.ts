@@ -54,20 +54,20 @@ export class MetadataKeys {
     const { lease } = quarantine;
     const quarantinedUntil = lease === ABSENT ? Number.MAX_SAFE_INTEGER : await this.#leases.endOf(lease);
     const value = formatMetadata({ ...parsed, quarantinedUntil });
-    return { ...basis, metadata: { value, version }, serverId };
+    return { ...basis, metadata: { value, version: { ...version, quarantinedUntil } }, serverId };
   }
 
   async swap(text: string, seen: Revisions | undefined, origin: string): Promise<Swapped> {
     const [metadataKey, quarantineKey] = this.keys;
     const metadata = parseMetadata(text);
     const before = seen?.text === undefined ? undefined : parseMetadata(seen.text);
-    const quarantineMs = (metadata?.quarantinedUntil ?? 0) - NOW.atMostMs;
+    const quarantinedUntil = metadata?.quarantinedUntil ?? 0;
+    const quarantineMs = quarantinedUntil - NOW.atMostMs;
 
-    // An ongoing quarantine keeps its lease. A new lease would be rounded to whole seconds, and might be shorter.
+    // A quarantine keeps its lease unless it has to last longer. A new lease is rounded to whole seconds, and might be shorter.
     const isOngoing =
       quarantineMs > 0 &&
-      seen !== undefined &&
-      seen.second !== ABSENT &&
+      quarantinedUntil <= (seen?.quarantinedUntil ?? 0) &&
       before?.incarnation === metadata?.incarnation;
     const lease = quarantineMs > 0 && !isOngoing ? await this.#leases.grant(quarantineMs) : undefined;
 

@@ -6,7 +6,7 @@ import { EXIT } from "../exit-codes.js";
 import { withOperatorLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { wrapped } from "../output/layout.js";
-import { print } from "../output/terminal.js";
+import { print, printError } from "../output/terminal.js";
 import { keyText } from "../../summary/text.js";
 
 /** Tokens are roughly microseconds since 1970, so one that is more than a day ahead is probably a typo. */
@@ -16,7 +16,7 @@ export async function raiseToken(args: Arguments): Promise<number> {
   const key = readKey(args);
   const token = args.number("at-least") ?? 0;
   const nowMicros = Date.now() * 1000;
-  return withOperatorLocker(await readCommonOptions(args), async (locker) => {
+  return withOperatorLocker(await readCommonOptions(args), async (locker, options) => {
     if (token > nowMicros + MAX_AHEAD_MICROS) {
       const what =
         `Tokens are roughly microseconds since 1970, currently ${nowMicros}. ${token} is far higher, and the counter can never be lowered. ` +
@@ -35,6 +35,16 @@ export async function raiseToken(args: Arguments): Promise<number> {
           `so that it acquires the lock again.`,
       ),
     );
+
+    const volatile = options.backends
+      .filter(({ capabilities }) => !capabilities.durable)
+      .map(({ name }) => name);
+    if (token > nowMicros && volatile.length > 0) {
+      printError(
+        `warning: this token is ahead of the clock, and a restart would erase it from ${formatList(volatile)}. ` +
+          "Tokens can then fall back, so run this command again after each restart until the clock has passed it",
+      );
+    }
     return EXIT.ok.code;
   });
 }

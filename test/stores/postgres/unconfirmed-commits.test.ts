@@ -32,7 +32,6 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
       const [session, operator] = [await ready(pooler ?? server), await admin(server)];
       for (const key of ["extended", "forced", "long"])
         await grant(session, key, { owner: LONG, ttlMs: 120_000 });
-      const { incarnation } = (await session.status()).identity;
       const record = { ...NO_JOB, claim: { scheduledMs: 1_000, revision: 1 } };
       const requests: readonly (() => Promise<unknown>)[] = [
         () => acquire(session, "new", { ttlMs: 120_000 }),
@@ -43,7 +42,6 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
         () => session.raiseCounter("raised", 7n),
         () => new Replica(session).merge("job", { record, claimAgeMs: 0, mustWrite: true }),
         () => session.updateMembership({ ballot: 7n }),
-        () => session.endQuarantine(incarnation, { mustWrite: true }),
         () => session.quarantine(),
       ];
 

@@ -21,7 +21,7 @@ import {
 
 export async function describeDataLoss(name: ServerName): Promise<void> {
   await describeWithServer(name, "a single server that loses data", (serverName) => {
-    test.concurrent("counts the delay of a bootstrap from its request, even while an older read is unanswered", async ({
+    test.concurrent("counts the startup wait from its request, even while an older read is unanswered", async ({
       server,
       proxyTo,
       client,
@@ -30,7 +30,7 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       const redisServer = await server({ server: serverName, aclLines });
       const proxy = await proxyTo(redisServer);
       const opened = session(redis(client(proxy)));
-      const { identity } = await quarantined(opened);
+      const { identity, quarantineMs } = await quarantined(opened);
       const serverMs = async (): Promise<number> => {
         const [seconds, micros] = (await redisServer.cli("TIME")) as [string, string];
         return Number(seconds) * 1_000 + Math.floor(Number(micros) / 1_000);
@@ -44,11 +44,11 @@ export async function describeDataLoss(name: ServerName): Promise<void> {
       const lookedBy = await serverMs();
       await eventually("a later time", async () => (await serverMs()) > lookedBy + 20);
       const askedAt = await serverMs();
-      const ended = opened.shortenQuarantine(identity, 1_000);
+      const installed = opened.installMembership(identity.incarnation, "d/2.0/a/a/1", { quarantineAgeMs: 0 });
       proxy.heal();
-      await Promise.all([looked, ended]);
+      await Promise.all([looked, installed]);
       const [, , , until] = String(await redisServer.cli("GET", "ql:meta")).split(" ");
-      expect(Number(until)).toBeGreaterThanOrEqual(askedAt + 1_000);
+      expect(Number(until)).toBeGreaterThanOrEqual(askedAt + quarantineMs);
     });
 
     test.concurrent("is quarantined within a second after an eviction", async ({

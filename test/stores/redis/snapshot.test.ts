@@ -8,8 +8,6 @@ import { eventually, test } from "../../tools/kit.ts";
 import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
-import { SNAPSHOTS } from "./change-servers.cases.ts";
-
 
 await describeWithServer("redis-7", "a restart from a snapshot", () => {
   test("with the stock configuration, brings back a released lock that blocks nobody and revokes no lease", async ({

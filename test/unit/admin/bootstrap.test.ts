@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Locker, QuarantinedError } from "../../../src/index.js";
-import { createStage, makeVolatile, startedClient, startedStage } from "../locker/stage.js";
+import { createStage, makeVolatile, startedClient, startedStage, type Stage } from "../locker/stage.js";
 
 describe("first contact with a new deployment", () => {
   it('takes eight round trips under "auto" and no pause', async () => {
@@ -29,14 +29,17 @@ describe("first contact with a new deployment", () => {
     const { locker, events } = stage.client({ restartGuard: "strict", waitMs: 100 });
     const error = (await stage.error(locker.acquire("key"))) as QuarantinedError;
     expect(error.code).toBe("QUARANTINED");
-    expect(error.message).toMatch(/Locking resumes in 6\d\.\d s/);
+    expect(error.message).toMatch(/wait 6\ds for locking to start/);
     expect(error.retryAfterMs).toBeGreaterThan(60_000);
     expect(error.votes.slice(0, 2).map(({ vote }) => vote)).toEqual(["quarantined", "quarantined"]);
     expect(events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1", "b2", "b3"]);
 
-    expect(await stage.wait(locker.admin.bootstrap())).toEqual({ initialized: ["b1", "b2", "b3"] });
+    expect(await stage.wait(locker.admin.bootstrap())).toEqual({
+      outcome: "initialized",
+      initialized: ["b1", "b2", "b3"],
+    });
     expect(await stage.lasting(locker.acquire("key"))).toBe(0);
-    expect(await stage.wait(locker.admin.bootstrap())).toEqual({ initialized: [] });
+    expect(await stage.wait(locker.admin.bootstrap())).toEqual({ outcome: "in-use", initialized: [] });
   });
 
   it('starts by itself under "strict" when the quarantine is over', async () => {
@@ -136,6 +139,50 @@ describe("bootstrap()", () => {
     await stage.time.advance(7);
     links[1]?.hang();
     expect((await stage.error(starting)).message).toMatch(/b2: timed out after/);
+  });
+
+  it.for<[string, (stage: Stage) => unknown]>([
+    ["all vote", () => undefined],
+    ["two have restarted", (stage) => [0, 1].map((i) => stage.memoryBackends[i]?.restart("lost"))],
+    [
+      "an operator has quarantined all",
+      (stage) => Promise.all([0, 1, 2].map((i) => stage.session(i).quarantine())),
+    ],
+  ])("writes nothing to used backends if %s, even while one is down", async ([, arrange]) => {
+    const { stage } = await startedStage();
+    await stage.time.advance(1_000);
+    await arrange(stage);
+
+    const { locker, links } = stage.client();
+    expect((await stage.wait(locker.admin.bootstrap())).outcome).toBe("in-use");
+    links[0]?.kill();
+    expect((await stage.wait(locker.admin.bootstrap())).outcome).toBe("in-use");
+    expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([0, 0, 0]);
+  });
+
+  it("leaves the startup wait alone if it doesn't list all members", async () => {
+    const stage = createStage();
+    makeVolatile(stage, { showsRestarts: true });
+    for (const backend of stage.memoryBackends) backend.restart("lost");
+    await stage.error(stage.client().locker.tryAcquire("key"));
+    expect((await stage.wait(stage.client({ of: [0, 1] }).locker.admin.bootstrap())).outcome).toBe("in-use");
+    expect((await stage.session(0).status()).kind).toBe("quarantined");
+  });
+
+  it("works from several processes at once, beside a waiting client", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const stage = createStage({ seed });
+      makeVolatile(stage, { showsRestarts: true });
+      for (const backend of stage.memoryBackends) backend.restart("lost");
+      const calls = [0, 1, 2].map((i) => {
+        const { locker, links } = stage.client();
+        for (const link of links) link.setDelay({ toMs: [1, 20], backMs: [1, 20] });
+        return i === 0 ? locker.acquire("key") : locker.admin.bootstrap();
+      });
+      await stage.wait(Promise.all(calls));
+      for (const i of [0, 1, 2])
+        expect((await stage.session(i).status()).kind, `seed ${seed}`).toBe("in-service");
+    }
   });
 
   it("rejects with CLOSED after close()", async () => {
@@ -264,7 +311,7 @@ it('the start pause is no excuse for a longer wait under "strict", where nobody 
   expect(await stage.lasting(locker.acquire("key").catch(() => undefined))).toBeLessThan(500);
 });
 
-it("with skipUnreachable, leaves a member in quarantine, since the missing one may have a lock that it has lost", async () => {
+it("with force, leaves a member in quarantine, since the missing one may have a lock that it has lost", async () => {
   const stage = createStage();
   const holder = await startedClient(stage);
   holder.links[1]?.kill();
@@ -276,15 +323,15 @@ it("with skipUnreachable, leaves a member in quarantine, since the missing one m
   // This gives the restarted server its membership back.
   await stage.wait(locker.acquire("other"));
   links[2]?.kill();
-  const { initialized } = await stage.wait(locker.admin.bootstrap({ skipUnreachable: true }));
+  const { initialized } = await stage.wait(locker.admin.bootstrap({ force: true }));
   expect((await stage.error(locker.acquire("job", { waitMs: 1_000 }))).code).toBe("QUARANTINED");
   expect(initialized).toEqual([]);
 });
 
-it("with skipUnreachable, still needs a majority, and doesn't claim that all backends must respond", async () => {
+it("with force, still needs a majority, and doesn't claim that all backends must respond", async () => {
   const stage = createStage();
   const { locker, links } = stage.client();
   for (const link of links.slice(1)) link.kill();
-  const { code, message } = await stage.error(locker.admin.bootstrap({ skipUnreachable: true }));
+  const { code, message } = await stage.error(locker.admin.bootstrap({ force: true }));
   expect([code, message]).toEqual(["NO_QUORUM", expect.not.stringContaining("every backend must respond")]);
 });

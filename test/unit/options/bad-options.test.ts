@@ -185,7 +185,7 @@ it.each<[string, string, (locker: Locker) => Promise<unknown>]>([
   ["runOnce", "job", (locker) => locker.runOnce("key", { everyMs: 60_000 }, undefined as never)],
   ["schedule", "job", (locker) => locker.schedule("key", { cron: "0 * * * *" }, undefined as never)],
   ["withLock", "withLock", (locker) => locker.withLock("key", (() => 1) as never, { ttlMs: 5_000 } as never)],
-  ["bootstrap", "skipUnreachable", ({ admin }) => admin.bootstrap({ skipUnreachable: "no" as never })],
+  ["bootstrap", "force", ({ admin }) => admin.bootstrap({ force: "no" as never })],
   ["requestRun", "signal", ({ admin }) => admin.requestRun("key", { signal: {} as never })],
   ["requestRun", "onStart", ({ admin }) => admin.requestRun("key", { onStart: 1 as never })],
 ])("%s rejects a wrong argument as %s, before any request", async (_, option, call) => {

@@ -833,10 +833,10 @@ describe("two of three servers that are empty, while the third is dead", () => {
       young.links[0]?.kill();
       for (const { locker } of [client, young]) {
         const error = await stage.error(locker.acquire("job", { waitMs: 20_000 }));
-        expect(error.message).toContain("quorum-lock init");
+        expect(error.message).toContain("quorum-lock init --force");
       }
-      expect((await stage.error(young.locker.admin.bootstrap())).code).toBe("NO_QUORUM");
-      await stage.wait(young.locker.admin.bootstrap({ skipUnreachable: true }));
+      expect((await stage.wait(young.locker.admin.bootstrap())).outcome).toBe("in-use");
+      await stage.wait(young.locker.admin.bootstrap({ force: true }));
       for (const { locker } of [client, young]) await stage.wait((await gets(stage, locker)).release());
     },
   );
@@ -854,7 +854,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
       client.links[0]?.kill();
       await stage.time.advance(699_000);
       const error = await stage.error(client.locker.acquire("other", { waitMs: 20_000 }));
-      expect(error.message, `asleep at ${asleepAt}`).toContain("quorum-lock init");
+      expect(error.message, `asleep at ${asleepAt}`).toContain("quorum-lock init --force");
     }
   });
 

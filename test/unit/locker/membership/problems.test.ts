@@ -60,7 +60,7 @@ async function quarantine(stage: Stage, client: Client, name: string): Promise<C
 }
 
 async function init(stage: Stage, client: Client): Promise<Client> {
-  await stage.wait(client.locker.admin.bootstrap({ skipUnreachable: true }));
+  await stage.wait(client.locker.admin.bootstrap({ force: true }));
   return client;
 }
 
@@ -187,11 +187,8 @@ const REFUSALS: readonly AcquireFailure[] = [
       stage.memoryBackends[1]?.restart("lost");
       return client;
     },
-    says: "run quorum-lock init",
-    follow: async (stage, refused) => {
-      await stage.wait(refused.locker.admin.bootstrap());
-      return refused;
-    },
+    says: "run quorum-lock init --force",
+    follow: init,
   },
   {
     name: "an interrupted bootstrap",
@@ -202,13 +199,13 @@ const REFUSALS: readonly AcquireFailure[] = [
   {
     name: "an interrupted bootstrap whose other servers are stopped",
     arrange: cutOff,
-    says: "If some are permanently gone, run quorum-lock init",
+    says: "If some are permanently gone, run quorum-lock init --force",
     follow: init,
   },
   {
     name: "servers that lost their data, while the last one is dead",
     arrange: forgottenByTwo,
-    says: "run quorum-lock init",
+    says: "run quorum-lock init --force",
     follow: init,
   },
   {
@@ -221,9 +218,9 @@ const REFUSALS: readonly AcquireFailure[] = [
       client.links[0]?.kill();
       return client;
     },
-    says: "run quorum-lock init",
+    says: "run quorum-lock init --force",
     follow: async (stage, refused) => {
-      const error = await stage.error(refused.locker.admin.bootstrap());
+      const error = await stage.error(refused.locker.admin.bootstrap({ force: true }));
       expect(error.message).toContain("remove permanently stopped ones from the list");
       return stage.client({ ...QUICK, of: [1] });
     },
@@ -232,7 +229,7 @@ const REFUSALS: readonly AcquireFailure[] = [
     name: "a change of servers that lost their data",
     arrange: forgottenByTwo,
     call: ({ locker }) => locker.admin.changeServers({ without: ["b3"], othersAreStopped: true }),
-    says: "run quorum-lock init with your application's options, and then run this command again",
+    says: "run quorum-lock init --force with your application's options, and then run this command again",
     follow: async (stage, refused) => {
       await init(stage, refused);
       await stage.wait(refused.locker.admin.changeServers({ without: ["b3"], othersAreStopped: true }));

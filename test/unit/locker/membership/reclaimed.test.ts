@@ -230,7 +230,7 @@ it("an operator overrules the membership that an overlooked client brings back",
   await lock(team);
   await lock(overlooked);
   expect((await stage.error(team.acquire("job"))).message).toContain("the membership now has 3 backends");
-  await stage.wait(team.admin.bootstrap({ skipUnreachable: true }));
+  await stage.wait(team.admin.bootstrap({ force: true }));
   await lock(team);
   const lease = await stage.wait(team.acquire("job", { keepAlive: true }));
   for (let i = 0; i < 10; i++) {
@@ -256,7 +256,7 @@ it("the bootstrap of a restarted server by an operator overrules nobody, and wai
     const alone = stage.client({ ...OPTIONS, of: [0] }).locker;
     const start = stage.wait(alone.admin.bootstrap());
     if (holds) await expect(start).rejects.toThrow("the membership now has 3 backends");
-    else expect(await start).toEqual({ initialized: ["b1"] });
+    else expect(await start).toEqual({ outcome: "initialized", initialized: ["b1"] });
     const other = await stage.wait(tryWithDetails(alone, "job").catch(() => undefined));
     expect(other?.acquired === true).toBe(!holds);
     const young = stage.client(OPTIONS).locker;

@@ -4,7 +4,7 @@ import { createStage, makeVolatile, type Client, type Stage } from "../stage.js"
 
 const DEFAULTS = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined } as const;
 const WAIT =
-  /^b1, b2 and b3 were empty, .* Locking starts in \d\ds; to skip the wait, run quorum-lock init, but only if the servers are new$/;
+  /^wait \d\ds for locking to start: b1, b2 and b3 were empty, .*; if the servers are new, quorum-lock init skips the wait$/;
 
 function justStarted(): Stage {
   const stage = createStage();
@@ -36,7 +36,7 @@ describe("on servers that have just started", () => {
       const error = await stage.error(locker.tryAcquire("k"));
       expect(error.code).toBe("QUARANTINED");
       expect(error.message.replace('lock "k" is unavailable: ', "")).toMatch(
-        /^b1.* Locking starts in 30s; to skip the wait, run quorum-lock init, but only if the servers are new$/,
+        /^wait 30s for locking to start: b1.*; if the servers are new, quorum-lock init skips the wait$/,
       );
     }
   });
@@ -110,3 +110,20 @@ it.for([{ durable: true }, { inProcess: true }])(
     expect(await stage.lasting(stage.client(DEFAULTS).locker.acquire("k"))).toBeLessThan(3_000);
   },
 );
+
+describe.for(["kill", "hang"] as const)("if all servers restart, and one stays down (%s)", (fault) => {
+  it.for(["new", "running"])("the error of a %s client doesn't count down", async (which) => {
+    const stage = justStarted();
+    const running = stage.client(DEFAULTS);
+    await stage.wait(running.locker.withLock("k", () => undefined));
+    await stage.time.advance(1_000);
+    for (const backend of stage.memoryBackends) backend.restart("lost");
+
+    const { locker, links } = which === "new" ? stage.client(DEFAULTS) : running;
+    links[2]?.[fault]();
+    const error = await stage.error(locker.acquire("k", { waitMs: 8_000 }));
+    expect(error).toMatchObject({ code: "NO_QUORUM", retryAfterMs: undefined });
+    expect(error.message).toContain("locking can't start without b3");
+    expect(error.message).not.toMatch(/for another|resumes|wait \d/);
+  });
+});
