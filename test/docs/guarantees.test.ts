@@ -215,7 +215,7 @@ describe("the remedies for one Redis server", () => {
 
   test.each([
     [/always pauses for (\d+ s)/, "flushed", { restartGuard: "strict" }],
-    [/doesn't \[vote\]\S+ for up to (\d+ s)/, "behind", {}],
+    [/doesn't \[vote\]\S+ for (\d+ s)/, "behind", {}],
   ] as const)("%s", async (sentence, how, options) => {
     const world = await createWorld(REDIS, 1, options);
     const client = await world.client();
