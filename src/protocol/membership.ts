@@ -282,6 +282,10 @@ export function isForcedAfter(one: Membership, other: Membership): boolean {
   return one.deploymentId !== other.deploymentId && forcedAt(one) > forcedAt(other);
 }
 
+export function isForced(membership: Membership | undefined): boolean {
+  return membership !== undefined && forcedAt(membership) > 0;
+}
+
 function forcedAt({ version }: Membership): number {
   return version < FIRST_FORCED_VERSION ? 0 : version;
 }

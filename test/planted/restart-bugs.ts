@@ -111,7 +111,7 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
   },
   {
     without: "a forced membership starts a quarantine",
-    edits: [{ file: INIT, find: "{ leftover, quarantineAgeMs: 0 }", put: "{ leftover }" }],
+    edits: [{ file: METADATA, find: "joinsByForce ? untilMs", put: "false ? untilMs" }],
     history: "an operator forces the spares to go on without the members",
   },
   {

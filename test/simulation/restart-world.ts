@@ -140,6 +140,14 @@ export const INCIDENTS = {
     await world.contend(spares, RECOVERY_MS);
   },
 
+  async "a forced membership misses the spares, and a client repairs them"(world) {
+    const { listed, spares } = await restartBesideSpares(world);
+    for (const spare of spares) spare.failBootstrapOnce();
+    // The command fails, since it has reached too few servers.
+    await world.init(listed, { force: true }).catch(() => undefined);
+    await world.contend(listed, RECOVERY_MS);
+  },
+
   async "a server is replaced while the old one still serves its connections"(world) {
     const [a, b, c] = (await world.deploy(3)) as Three;
     const replaced = [world.newServer(a.backend.name), b, c];

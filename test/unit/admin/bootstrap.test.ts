@@ -335,3 +335,22 @@ it("with force, still needs a majority, and doesn't claim that all backends must
   const { code, message } = await stage.error(locker.admin.bootstrap({ force: true }));
   expect([code, message]).toEqual(["NO_QUORUM", expect.not.stringContaining("every backend must respond")]);
 });
+
+it("with force, recovers from two such commands that have each taken one server", async () => {
+  const stage = createStage();
+  const operators = [0, 1].map((far) => {
+    const { locker, links } = stage.client();
+    links[2]?.kill();
+    links[far]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    return locker;
+  });
+  const outcomes = await stage.wait(
+    Promise.allSettled(operators.map(({ admin }) => admin.bootstrap({ force: true }))),
+  );
+  expect(outcomes.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
+
+  const { locker, links } = stage.client({ waitMs: undefined });
+  links[2]?.kill();
+  expect((await stage.wait(locker.admin.bootstrap({ force: true }))).outcome).toBe("recovered");
+  await stage.wait(locker.acquire("job"));
+});
