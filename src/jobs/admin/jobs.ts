@@ -7,7 +7,14 @@ import {
 } from "../../errors/errors.js";
 import { optionNames, checkInteger, rejectUnknownOptions } from "../../errors/validate.js";
 import { parseCron } from "../run/cron.js";
-import { jobNamesOn, observeJob, readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
+import {
+  isFormatError,
+  jobNamesOn,
+  observeJob,
+  readJob,
+  writeBack,
+  type JobSnapshot,
+} from "../records/job-store.js";
 import { withNextRun } from "../run/stored-schedule.js";
 import { awaitConnections } from "../../locker/query/await-connections.js";
 import { peekAt } from "../../locker/query/query.js";
@@ -35,15 +42,23 @@ const JOBS_AT_ONCE = 512;
 
 /**
  * The jobs, sorted by name. If too few backends respond or can list jobs, it yields those that it finds, and then rejects
- * with a backend's error. @internal
+ * with a backend's error. It does the same if a newer version has written some of the records. @internal
  */
 export async function* listJobs(core: JobCore): AsyncGenerator<JobReport, void, undefined> {
   const { names, gap } = await jobNames(core);
+  let failure = gap;
+  const deferFormatError = (error: unknown): undefined => {
+    if (!isFormatError(error)) throw error;
+    failure ??= error;
+  };
+
   for (let at = 0; at < names.length; at += JOBS_AT_ONCE) {
-    const reports = await Promise.all(names.slice(at, at + JOBS_AT_ONCE).map((name) => reportOf(core, name)));
+    const reports = await Promise.all(
+      names.slice(at, at + JOBS_AT_ONCE).map((name) => reportOf(core, name).catch(deferFormatError)),
+    );
     yield* reports.filter((report) => report !== undefined);
   }
-  if (gap !== undefined) throw gap;
+  if (failure !== undefined) throw failure;
 }
 
 /** `gap` says why names may be missing. */
@@ -233,7 +248,7 @@ export async function learnMembership(core: JobCore): Promise<void> {
 /** @internal */
 export async function readFromAll(core: JobCore, name: string): Promise<JobSnapshot> {
   const snapshot = await readJob(core, name, { waitFor: "all", isReadOnly: true });
-  if (!snapshot.hasQuorum) throw noQuorumError(core);
+  if (!snapshot.hasQuorum) throw snapshot.formatError ?? noQuorumError(core);
   return snapshot;
 }
 

@@ -281,7 +281,10 @@ class PendingRequest {
   async send(): Promise<void> {
     const record = announcement(inboxSlotOf(this.#name), this.#request);
     const { isWritten } = await writeJob(this.#core, INBOX, { record, claimAgeMs: 0, mustWrite: true });
-    if (!isWritten) throw noQuorumError(this.#core);
+    if (!isWritten) {
+      const { formatError } = await readJob(this.#core, INBOX, { waitFor: "quorum", isReadOnly: true });
+      throw formatError ?? noQuorumError(this.#core);
+    }
     // A write that failed may still have reached a backend, and hosts spread what they read. So the request is out either way.
     await this.#write(this.#request);
   }

@@ -1,4 +1,5 @@
 /** A job record as JSON that an operator can read. It is pure ASCII, so no database encoding can change it. */
+import { formatValue } from "../../errors/errors.js";
 import {
   mergeJobs,
   NO_JOB,
@@ -80,24 +81,41 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
   });
 }
 
-/** Never throws. `text` is undefined if the server has no record. */
-export function parseStoredJob(text: string | undefined): ParsedJob | { readonly kind: "newer-format" } {
+/**
+ * Never throws. `text` is undefined if the server has no record.
+ *
+ * Damage rarely leaves valid JSON. So an object with a `format` that we can't read in full counts as a newer version's, even
+ * if it only has one unknown field or outcome. If it counted as corrupt, it would be replaced: the job would lose its pause,
+ * and its last run could start again.
+ */
+export function parseStoredJob(
+  text: string | undefined,
+): ParsedJob | { readonly kind: "newer-format"; readonly problem: string } {
   if (text === undefined) {
     return { kind: "valid", job: { record: NO_JOB, claimedMs: undefined, rebuiltMs: undefined } };
   }
-  try {
-    const fields = new Fields(JSON.parse(text), "");
-    const format = fields.number("format");
-    if (format > FORMAT) return { kind: "newer-format" };
 
-    const server = fields.object("server");
-    const claimedMs = server.optionalNumber("claimedMs");
-    const rebuiltMs = server.optionalNumber("rebuiltMs");
-    return { kind: "valid", job: { record: recordIn(fields), claimedMs, rebuiltMs } };
+  let fields: Fields | undefined;
+  try {
+    fields = new Fields(JSON.parse(text), "");
+    return { kind: "valid", job: storedJobIn(fields) };
   } catch (error) {
     // The message of a syntax error would quote the text, which may be another application's data.
-    return { kind: "corrupt", problem: error instanceof FieldError ? error.message : "it is not JSON" };
+    const problem = error instanceof FieldError ? error.message : "it is not JSON";
+    return { kind: fields?.has("format") === true ? "newer-format" : "corrupt", problem };
   }
+}
+
+function storedJobIn(fields: Fields): StoredJob {
+  const format = fields.number("format");
+  if (format !== FORMAT) throw new FieldError(`it has format ${format}`);
+
+  const server = fields.object("server");
+  const claimedMs = server.optionalNumber("claimedMs");
+  const rebuiltMs = server.optionalNumber("rebuiltMs");
+  const record = recordIn(fields);
+  fields.rejectUnread();
+  return { record, claimedMs, rebuiltMs };
 }
 
 function isoOf(ms: number | undefined): string | undefined {
@@ -241,6 +259,8 @@ const MAX_TIME_MS = 253_402_300_800_000;
 class Fields {
   readonly #values: Readonly<Record<string, unknown>>;
   readonly #path: string;
+  readonly #namesRead: string[] = [];
+  readonly #children: Fields[] = [];
 
   constructor(value: unknown, path: string) {
     if (typeof value !== "object" || value === null || Array.isArray(value)) {
@@ -255,7 +275,7 @@ class Fields {
   }
 
   object(name: string): Fields {
-    return new Fields(this.#values[name], `${this.#path}${name}.`);
+    return this.#child(this.#read(name), name);
   }
 
   optional<T>(name: string, read: (fields: Fields) => T): T | undefined {
@@ -263,40 +283,40 @@ class Fields {
   }
 
   list(name: string): readonly Fields[] {
-    const value = this.#values[name];
+    const value = this.#read(name);
     if (!Array.isArray(value)) throw this.#invalid(name, "a list");
-    return value.map((element, i) => new Fields(element, `${this.#path}${name}[${i}].`));
+    return value.map((element, i) => this.#child(element, `${name}[${i}]`));
   }
 
   text(name: string, maxLength = Infinity): string {
-    const value = this.#values[name];
+    const value = this.#read(name);
     if (typeof value !== "string" || encodedLength(value) > maxLength)
       throw this.#invalid(name, "a valid string");
     return value;
   }
 
   oneOf<T extends string>(name: string, allowed: readonly T[]): T {
-    const value = allowed.find((each) => each === this.#values[name]);
+    const value = allowed.find((each) => each === this.#read(name));
     if (value === undefined) throw this.#invalid(name, `one of ${allowed.join(", ")}`);
     return value;
   }
 
   number(name: string): number {
-    const value = this.#values[name];
+    const value = this.#read(name);
     const isValid = typeof value === "number" && Number.isInteger(value) && Math.abs(value) <= 2 ** 53;
     if (!isValid) throw this.#invalid(name, "an integer");
     return value;
   }
 
   numbers(name: string, maxLength: number): readonly number[] {
-    const value = this.#values[name];
+    const value = this.#read(name);
     const isValid = Array.isArray(value) && value.length <= maxLength && value.every(Number.isSafeInteger);
     if (!isValid) throw this.#invalid(name, "a short list of integers");
     return value as readonly number[];
   }
 
   boolean(name: string): boolean {
-    const value = this.#values[name];
+    const value = this.#read(name);
     if (typeof value !== "boolean") throw this.#invalid(name, "true or false");
     return value;
   }
@@ -313,6 +333,24 @@ class Fields {
 
   optionalTime(name: string): number | undefined {
     return this.has(name) ? this.time(name) : undefined;
+  }
+
+  /** Throws if this object, or one inside it, has a field that nothing has read. A write would drop that field. */
+  rejectUnread(): void {
+    const name = Object.keys(this.#values).find((each) => !this.#namesRead.includes(each));
+    if (name !== undefined) throw new FieldError(`its field ${formatValue(this.#path + name)} is unknown`);
+    for (const child of this.#children) child.rejectUnread();
+  }
+
+  #read(name: string): unknown {
+    this.#namesRead.push(name);
+    return this.#values[name];
+  }
+
+  #child(value: unknown, name: string): Fields {
+    const child = new Fields(value, `${this.#path}${name}.`);
+    this.#children.push(child);
+    return child;
   }
 
   #invalid(name: string, expected: string): FieldError {

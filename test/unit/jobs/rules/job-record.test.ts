@@ -289,7 +289,7 @@ describe("the text of a job record", () => {
     expect(parseStoredJob(textOf({ ...NO_JOB, ...kept }))).toMatchObject({ job: { record: kept } });
   });
 
-  it("is corrupt if a flag is anything but true or false", () => {
+  it("is refused if a flag is anything but true or false", () => {
     const flags = { isForced: false, isTaken: false, isCancelled: false };
     const request = {
       ...flags,
@@ -300,7 +300,7 @@ describe("the text of a job record", () => {
       revision: 1,
     };
     expect(parseStoredJob(textOf({ ...NO_JOB, request }).replace("false", '"false"'))).toMatchObject({
-      kind: "corrupt",
+      kind: "newer-format",
       problem: expect.stringContaining("is not true or false"),
     });
   });
@@ -320,12 +320,22 @@ describe("the text of a job record", () => {
   it.each([
     ["", "it is not JSON"],
     ["null", "it is not an object"],
+    ['{"format":1,"runs":[', "it is not JSON"],
+    ["{}", "its field format is not an integer"],
+  ])("%j is corrupt because %s", (text, problem) => {
+    expect(parseStoredJob(text)).toEqual({ kind: "corrupt", problem });
+  });
+
+  it.each([
+    ['{"format":2}', "it has format 2"],
+    ['{"format":1}', "its field server is not an object"],
+    ['{"format":1,"server":{"zone":1},"runs":[]}', 'its field "server.zone" is unknown'],
     ['{"format":1.5}', "its field format is not an integer"],
     ['{"format":1,"server":{},"runs":{}}', "its field runs is not a list"],
     ['{"format":1,"server":{},"runs":[1]}', "its field runs[0] is not an object"],
     ['{"format":1,"server":{},"runs":[],"inbox":[1,"x"]}', "its field inbox is not a short list of integers"],
     ['{"format":1,"server":{},"runs":[{"attempt":"x"}]}', "its field runs[0].attempt is not an integer"],
-  ])("%j is corrupt because %s", (text, problem) => {
-    expect(parseStoredJob(text)).toEqual({ kind: "corrupt", problem });
+  ])("%j is left to a newer version because %s", (text, problem) => {
+    expect(parseStoredJob(text)).toEqual({ kind: "newer-format", problem });
   });
 });
