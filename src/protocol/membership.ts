@@ -132,10 +132,14 @@ export function formatMembership(membership: StoredMembership): string {
   return [deploymentId, `${version}.${changeId}`, self, ...voters, ...table].join("/");
 }
 
-/** Returns undefined for text in any other format. */
+const MEMBERSHIP_TEXT = /^\w+\/\d+\.\w+\/\w+(\/\w+(\.\w+)*\/\d+)+(\/\w+=\w+(\.\w+=\w+)*)?$/;
+
+/** Returns undefined for text in any other format. A server that stores such text is not empty: see `hasNewerFormat`. */
 export function parseMembership(text: string = ""): StoredMembership | undefined {
+  if (!MEMBERSHIP_TEXT.test(text)) return undefined;
+
   const [deploymentId, change, self, ...rest] = text.split("/");
-  const [, version, changeId] = /^(\d+)\.(\w+)$/.exec(change ?? "") ?? [];
+  const [version, changeId] = change?.split(".") ?? [];
   if (deploymentId === undefined || self === undefined || changeId === undefined) return undefined;
 
   const voters: Voters[] = [];

@@ -222,7 +222,7 @@ async function useAll(
 ): Promise<void> {
   const status = await session.status();
   if (status.kind === "quarantined") {
-    await session.installMembership(status.identity.incarnation, "set");
+    await session.installMembership(status.identity.incarnation, "one/2.0/a/a.b.c/2");
     await session.endQuarantine(status.identity.incarnation);
   }
   expect((await session.status()).kind).toBe("in-service");

@@ -35,7 +35,7 @@ export async function describeScripts(name: ServerName): Promise<void> {
         await flush();
         const { identity } = await session.status();
         await flush();
-        await session.installMembership(identity.incarnation, "set");
+        await session.installMembership(identity.incarnation, "one/2.0/a/a.b.c/2");
         await flush();
         await session.endQuarantine(identity.incarnation);
         expect((await session.status()).kind).toBe("in-service");

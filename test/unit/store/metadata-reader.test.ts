@@ -22,10 +22,10 @@ it("a missing metadata record, or one from another incarnation, is replaced by a
   const [first, second] = [metadataReader.read(readOf()), metadataReader.read(readOf())];
   expect([first.isStored, second.isStored]).toEqual([false, false]);
   expect(first.metadata.incarnation).not.toBe(second.metadata.incarnation);
-  const installed = formatMetadata({ ...first.metadata, membership: "members" });
+  const installed = formatMetadata({ ...first.metadata, membership: "one/2.0/a/a.b.c/2" });
   const elsewhere = metadataReader.read(readOf(installed, { origin: "elsewhere" }));
   expect(elsewhere.isStored).toBe(false);
-  expect(elsewhere.metadata.membership).toBe("members");
+  expect(elsewhere.metadata.membership).toBe("one/2.0/a/a.b.c/2");
   expect(elsewhere.metadata.incarnation).not.toContain(second.metadata.incarnation.split(".").at(-1));
 });
 

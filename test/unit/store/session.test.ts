@@ -160,3 +160,12 @@ it("neither reads nor overwrites the job record of a newer version", async () =>
   ).rejects.toThrow("newer version");
   expect((await store.readJob("job", INSPECT)).job?.value).toBe(text);
 });
+
+it("neither frees a key nor raises its counter under the metadata record of a newer version", async () => {
+  const { store, session } = await setUp();
+  const { metadata, origin } = await store.read(undefined, INSPECT);
+  await store.swapMetadata("ql2 v.c0ffee", metadata?.version, origin);
+
+  await expect(session.forceRelease("k")).rejects.toThrow("newer version");
+  await expect(session.raiseCounter("k", 7n)).rejects.toThrow("newer version");
+});

@@ -16,6 +16,7 @@ async function play(seconds: number, perSecond: number, keyOf: (n: number) => st
   let scans = 0;
   const sweep = createSweeper({
     retentionMs: RETENTION_MS,
+    readMetadata: async () => undefined,
     async scan({ from, maxRows }) {
       scans++;
       const first = from.toString();
@@ -66,6 +67,7 @@ it("scans a page a second under light traffic, and pauses for a tenth of the ret
   let scans = 0;
   const sweep = createSweeper({
     retentionMs: 100_000,
+    readMetadata: async () => undefined,
     scan: async () => ({ keys: [], next: ++scans < 2 ? Buffer.from("next") : undefined }),
     purge: async () => undefined,
   });
@@ -78,4 +80,23 @@ it("scans a page a second under light traffic, and pauses for a tenth of the ret
     counted.push(scans);
   }
   expect(counted).toEqual([0, 1, 1, 2, 2, 3]);
+});
+
+it.each([
+  ["ql1 d.c0ffee 30000 0 ? - 0 0", 1],
+  ["ql2 d.c0ffee", 0],
+])("only purges a table whose format it knows (%s)", async (metadata, purges) => {
+  const advance = fakeClock();
+  const purge = vi.fn(async () => undefined);
+  const sweep = createSweeper({
+    retentionMs: RETENTION_MS,
+    readMetadata: async () => metadata,
+    scan: async () => ({ keys: [Buffer.from("expired")], next: undefined }),
+    purge,
+  });
+
+  advance(1_000);
+  sweep("key", 1);
+  await new Promise(setImmediate);
+  expect(purge).toHaveBeenCalledTimes(purges);
 });

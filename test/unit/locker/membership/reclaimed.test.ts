@@ -304,7 +304,7 @@ it.each([false, true])(
         await session.updateMembership({
           ballot: 1n,
           expected: seen,
-          next: { membership: identity.membership, pending: "next" },
+          next: { membership: identity.membership, pending: identity.membership },
         });
       }
     }
