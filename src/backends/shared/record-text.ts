@@ -36,7 +36,9 @@ export function keyOfRecord(text: string): string | undefined {
 
 /** Parses a record and its key. Undefined if the text isn't a record. */
 export function recordIn(text: string): { readonly key: string; readonly value: LockRecord } | undefined {
-  const { ql, key, owner, fence, expiresAt, counter, retainUntil } = fieldsOf(text);
+  const { ql, key, owner, fence, expiresAt, counter, retainUntil, ...unknown } = fieldsOf(text);
+  // A newer version's field may say that the key is taken, and our write would drop it.
+  if (Object.keys(unknown).length > 0) return undefined;
   if (ql !== 1 || typeof key !== "string") return undefined;
   if (!isCount(counter) || typeof retainUntil !== "number") return undefined;
 
