@@ -1,5 +1,5 @@
 /**
- * One bug for each condition in an adapter or a guard that protects a guarantee. `stores/nightly/condition-rules.test.ts`
+ * One bug for each condition in an adapter, a guard or a format check that protects a guarantee. `stores/nightly/condition-rules.test.ts`
  * plants them one at a time, and expects the test that each one names to fail. All of those tests run in CI.
  */
 import type { Edit } from "./edit.ts";
@@ -1181,6 +1181,72 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       find: 'schema.path(field)?.instance !== "Number"',
       put: "false",
       needs: ["guard/mongodb", "arguments with which it couldn't work are rejected before anything is"],
+    },
+  }),
+  ...bugsIn("Format", "src/protocol/metadata", {
+    "an unknown membership counts as none": {
+      find: "membership === undefined || brokenMembershipInvariantOf(membership)",
+      put: "membership !== undefined && brokenMembershipInvariantOf(membership)",
+      needs: ["../unit/store/newer-records", "an unknown membership"],
+    },
+    "an unknown pending step counts as none": {
+      find: "[membership, pending];",
+      put: "[membership];",
+      needs: ["../unit/store/newer-records", "an unknown pending step"],
+    },
+  }),
+  ...bugsIn("Format", "src/protocol/membership", {
+    "a membership is parsed loosely": {
+      find: "!MEMBERSHIP_TEXT.test(text)",
+      put: "false",
+      needs: ["../unit/store/newer-records", "a further part in its membership"],
+    },
+  }),
+  ...bugsIn("Format", "src/store/session", {
+    "only votes check the metadata record's format": {
+      find: "this.reader.checkFormat(seen);",
+      put: "",
+      needs: ["../unit/store/session", "under the metadata record of a newer version"],
+    },
+  }),
+  ...bugsIn("Format", "src/jobs/records/job-record-text", {
+    "a newer job record counts as corrupt": {
+      find: 'fields?.has("format") === true',
+      put: "false",
+      needs: ["../unit/store/newer-records", "stops the job and its commands"],
+    },
+    "a job record's unknown fields are dropped": {
+      find: "fields.rejectUnread();",
+      put: "",
+      needs: ["../unit/store/stored-format", "every field of a job record"],
+    },
+  }),
+  ...bugsIn("Format", "src/backends/shared/record-text", {
+    "a lock record's unknown fields are dropped": {
+      find: "Object.keys(unknown).length > 0",
+      put: "false",
+      needs: ["../unit/store/stored-format", "every field of a lock record"],
+    },
+  }),
+  ...bugsIn("Format", "src/backends/shared/sweeper", {
+    "a newer table is purged": {
+      find: '!hasNewerFormat((await readMetadata()) ?? "")',
+      put: "true",
+      needs: ["../unit/backends/shared/sweeper", "whose format it knows"],
+    },
+  }),
+  ...bugsIn("Format", "src/backends/redis/lua", {
+    "a Redis lock may have further fields": {
+      find: "find(lock, '|', 1, true) < separatorAt",
+      put: "false",
+      needs: ["redis/scripts", "a lock with a further field"],
+    },
+  }),
+  ...bugsIn("Format", "src/backends/redis/keys", {
+    "the Redis keys are renamed": {
+      find: "`${prefix}:{:`",
+      put: "`${prefix}:{.`",
+      needs: ["format", "honors the lock"],
     },
   }),
 };

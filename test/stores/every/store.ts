@@ -1,6 +1,6 @@
 /**
  * Describes a store, so that the suites in this folder can run on all of them. `../kinds/` has one file for each
- * kind in `src/config/kinds.ts`, and that is the only file that a new store needs.
+ * kind in `src/config/kinds.ts`. A new store needs that file, and a sample in `../format/`.
  */
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
@@ -28,7 +28,7 @@ export interface Address {
   readonly connectTimeoutMs?: number | undefined;
 }
 
-/** "deployment": the tests of `deployment.ts` and `options.ts`, which need to run on only one variant of each kind. */
+/** "deployment": the tests of `deployment.ts`, `format.ts` and `options.ts`, which need to run on only one variant of each kind. */
 export type List = "conformance" | "faults" | "waiting" | "recipes" | "example" | "deployment";
 
 export interface Store {

@@ -1,0 +1,112 @@
+/**
+ * Pins what a store keeps on its server. If one of these tests fails, this version and the last one may hold the same lock
+ * at once. The samples are not snapshots, on purpose: see "Change the stored format" in CONTRIBUTING.md.
+ */
+import { hash } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { expect } from "vitest";
+import { parse } from "yaml";
+import { Replica } from "../../../src/jobs/records/replica.js";
+import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
+import { resolveAddressIds } from "../../../src/locker/endpoint/address-ids.js";
+import { formatMembership, initialMembership } from "../../../src/protocol/membership.js";
+import { openSession } from "../../../src/store/session.js";
+import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.ts";
+import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./sample.ts";
+import { start, type After, type StoreOfKind } from "./store.ts";
+
+const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
+const OWNER = "5ec2e7~3600000:web-1";
+const PAUSE = {
+  pausedMs: Date.parse("2025-01-20T03:00Z"),
+  resumedMs: undefined,
+  label: "alice",
+  revision: 1,
+};
+const PAUSING = { record: { ...NO_JOB, pause: PAUSE }, claimAgeMs: 0, mustWrite: true };
+const MARK = { key: "held", token: 42 };
+
+export function itKeepsItsFormat(store: StoreOfKind): void {
+  test("writes exactly what its sample shows", async ({ after }) => {
+    const { sample, raw, backend, session, counter, mask } = await setUp(store, after);
+    const [self = ""] = await resolveAddressIds([backend], "web-1");
+    const membership = formatMembership({
+      ...initialMembership("de9107ed", { ids: [self], quorum: 1 }),
+      self,
+    });
+
+    await eventually("the table exists", () => session.status());
+    await session.endQuarantine((await session.status()).identity.incarnation, { membership });
+    await grant(session, "held", { owner: OWNER, ttlMs: HOUR_MS });
+    await session.raiseCounter("counted", BigInt(counter));
+    await new Replica(session).merge("paused", PAUSING);
+    await raw.guard?.setUp?.();
+    await raw.guard?.pass(MARK);
+
+    expect(mask(await raw.dump())).toEqual(sample);
+  });
+
+  test("honors the lock, the counter, the pause and the mark in its sample", async ({ after, locker }) => {
+    const { sample, raw, backend, session, counter, fill } = await setUp(store, after);
+    await raw.load(fill(sample));
+    const client = locker({ backends: [backend] });
+    // It warns that the pause is older than the server.
+    client.on("warning", () => undefined);
+
+    expect(await session.peek()).toMatchObject({ kind: "in-service" });
+    expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
+    expect(await client.runOnce("paused", { everyMs: HOUR_MS }, () => "ran")).toEqual({
+      ran: false,
+      reason: "paused",
+    });
+
+    expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
+    const { lock } = await session.inspect("held");
+    expect(Math.round(Number(lock?.remainingMs) / HOUR_MS)).toBe(1);
+    expect(await session.release("held", OWNER)).toBe("released");
+
+    if (raw.guard === undefined) return;
+    await expect(raw.guard.pass({ ...MARK, token: 41 })).rejects.toMatchObject({ code: "STALE_TOKEN" });
+  });
+
+  test("changes nothing on a server whose membership only a newer version can read", async ({ after }) => {
+    const { sample, raw, session, counter, fill, mask } = await setUp(store, after);
+    const newer = mapTexts(sample, (text) => text.replace("<member>/1 ", "<member>/1/weights:2 "));
+    await raw.load(fill(newer));
+
+    for (const request of [
+      () => acquire(session, "counted"),
+      () => session.forceRelease("held"),
+      () => session.raiseCounter("new", BigInt(counter)),
+      () => session.quarantine(),
+      () => new Replica(session).merge("new", PAUSING),
+    ]) {
+      await expectFault(request(), "BACKEND_METADATA_MISMATCH", /newer version/);
+    }
+    expect(mask(await raw.dump())).toEqual(newer);
+  });
+}
+
+/** An empty server, and a backend with the default options, because the default names are part of the format. */
+async function setUp(store: StoreOfKind, after: After) {
+  const server = await start(store);
+  after(() => server.stop());
+  const { openRaw } = (await import(`../format/${store.kind}.ts`)) as { readonly openRaw: OpenRaw };
+  const raw = await openRaw(server, after);
+
+  const backend = store.fromUrl?.(server.url, after) ?? expect.fail("the store has no fromUrl");
+  const session = openSession(backend, SETTINGS, { newId: () => "c0ffee" });
+  after(() => session.close());
+
+  const file = await readFile(new URL(`../format/${store.kind}.yaml`, import.meta.url), "utf8");
+  const { address, data: sample } = parse(file) as { readonly address: string; readonly data: Data };
+  const member = hash(
+    "sha256",
+    address.replace("<port>", String(server.port)).replace("<dir>", server.dir),
+  ).slice(0, 8);
+
+  const nowMs = Date.now();
+  // Ahead of the clock, so that the next token depends on it.
+  const counter = (nowMs + 2 * HOUR_MS) * 1_000;
+  return { sample, raw, backend, session, counter, ...placeholdersOf(raw, member, nowMs) };
+}

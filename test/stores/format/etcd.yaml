@@ -1,0 +1,18 @@
+# Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
+address: localhost:<port> ["ql"]
+data:
+  ql/f/counted:
+    value: <us+2h>
+    leasedUntil: <ms+3h>
+  ql/f/held:
+    value: <us+0h>
+    leasedUntil: <ms+2h>
+  ql/j/paused:
+    value: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+  ql/l/held:
+    value: <us+0h> 5ec2e7~3600000:web-1
+    leasedUntil: <ms+1h>
+  ql/meta:
+    value: ql1 d.<origin>.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+  quorum-lock/server:
+    value: <random>

@@ -1,0 +1,15 @@
+# Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
+address: localhost:<port> ["ql"]
+data:
+  ql:job:paused:
+    value: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+  ql:k:counted:
+    value: '{"ql":1,"key":"counted","counter":"<us+2h>","retainUntil":<uptime+3h>}'
+    expiresAt: <s+3h>
+  ql:k:held:
+    value: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<uptime+1h>,"counter":"<us+0h>","retainUntil":<uptime+2h>}'
+    expiresAt: <s+2h>
+  ql:meta:
+    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+  quorum-lock:server:
+    value: <random>

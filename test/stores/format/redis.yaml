@@ -1,0 +1,23 @@
+# Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
+address: localhost:<port> [0,"ql"]
+data:
+  ql:meta:
+    value: ql1 v.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
+  ql:{:counted}:f:
+    value: <us+2h>
+    expiresAt: <ms+3h>
+  ql:{:held}:f:
+    value: <us+0h>
+    expiresAt: <ms+2h>
+  ql:{:held}:l:
+    value: 5ec2e7~3600000:web-1|<us+0h>
+    expiresAt: <ms+1h>
+  ql:{:}:jobs:
+    value:
+      - paused
+      - inf
+  ql:{:}:paused:j:
+    value: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+  "{held}:quorum-lock-mark:held":
+    value: "42"
+    expiresAt: <ms+1h>
