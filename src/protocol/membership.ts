@@ -34,8 +34,8 @@ export interface Membership extends Voters {
   readonly version: number;
   /** Random for each step, so that two commands that are unaware of each other never produce the same membership. */
   readonly changeId: string;
-  /** The last entry is the membership before this one. An entry before that lists servers that were removed earlier. */
-  readonly previous: readonly Voters[];
+  /** Lists of ids. The last one has the members before this step, and one before that has servers that were removed earlier. */
+  readonly previous: readonly (readonly string[])[];
   /**
    * The hashed address of each current or former member, unless that equals its id. Addresses only serve to recognize
    * a server that can't report its id, because it is empty or silent.
@@ -104,7 +104,7 @@ export function memberAt(membership: Membership, addressId: string): string | un
 
 /** The ids of the servers that were members once, and are no longer. */
 export function formerIds({ ids, previous }: Membership): readonly string[] {
-  return [...new Set(previous.flatMap((each) => each.ids))].filter((id) => !ids.includes(id));
+  return [...new Set(previous.flat())].filter((id) => !ids.includes(id));
 }
 
 /** Records the addresses of some members. Entries of other members, and of former ones, are kept. */
@@ -117,7 +117,7 @@ export function withAddresses(membership: Membership, addresses: Addresses): Mem
 // The stored format
 
 /**
- * `DEPLOYMENT/VERSION.CHANGE/SELF/ID.ID.ID/QUORUM`, followed by `/ID.ID/QUORUM` for each previous entry, and by
+ * `DEPLOYMENT/VERSION.CHANGE/SELF/ID.ID.ID/QUORUM`, followed by `/was:ID.ID` for each previous entry, and by
  * `/ID=ADDRESS.ID=ADDRESS` if there are any addresses.
  */
 export function formatMembership(membership: StoredMembership): string {
@@ -126,34 +126,40 @@ export function formatMembership(membership: StoredMembership): string {
   if (invariant !== undefined) broken(invariant);
 
   const { deploymentId, version, changeId, self, ids, quorum, previous } = membership;
-  const voters = [{ ids, quorum }, ...previous].map((each) => `${each.ids.join(".")}/${each.quorum}`);
+  const earlier = previous.map((each) => PREVIOUS + each.join("."));
   const addresses = Object.entries(membership.addresses).map((entry) => entry.join("="));
   const table = addresses.length === 0 ? [] : [addresses.sort().join(".")];
-  return [deploymentId, `${version}.${changeId}`, self, ...voters, ...table].join("/");
+  return [deploymentId, `${version}.${changeId}`, self, ids.join("."), quorum, ...earlier, ...table].join(
+    "/",
+  );
 }
 
-const MEMBERSHIP_TEXT = /^\w+\/\d+\.\w+\/\w+(\/\w+(\.\w+)*\/\d+)+(\/\w+=\w+(\.\w+=\w+)*)?$/;
+const PREVIOUS = "was:";
+/** An id ends in tildes if it was made up for a server whose address another member had. */
+const ID = String.raw`\w+~*`;
+const IDS = String.raw`${ID}(\.${ID})*`;
+const MEMBERSHIP_TEXT = new RegExp(
+  String.raw`^\w+/\d+\.\w+/${ID}/${IDS}/\d+(/${PREVIOUS}${IDS})*(/${ID}=\w+(\.${ID}=\w+)*)?$`,
+);
 
 /** Returns undefined for text in any other format. A server that stores such text is not empty: see `hasNewerFormat`. */
 export function parseMembership(text: string = ""): StoredMembership | undefined {
   if (!MEMBERSHIP_TEXT.test(text)) return undefined;
 
-  const [deploymentId, change, self, ...rest] = text.split("/");
-  const [version, changeId] = change?.split(".") ?? [];
-  if (deploymentId === undefined || self === undefined || changeId === undefined) return undefined;
-
-  const voters: Voters[] = [];
-  for (let i = 0; i + 1 < rest.length; i += 2) {
-    voters.push({ ids: (rest[i] as string).split("."), quorum: Number(rest[i + 1]) });
-  }
-
-  const table = rest.length % 2 === 0 ? [] : (rest.at(-1) as string).split(".");
-  const addresses = Object.fromEntries(table.map((entry) => entry.split("=") as [string, string]));
-
-  const [current, ...previous] = voters;
-  return (
-    current && { deploymentId, version: Number(version), changeId, self, ...current, previous, addresses }
-  );
+  const [deploymentId = "", change = "", self = "", ids = "", quorum, ...rest] = text.split("/");
+  const [version, changeId = ""] = change.split(".");
+  const earlier = rest.filter((part) => part.startsWith(PREVIOUS));
+  const table = rest[earlier.length]?.split(".") ?? [];
+  return {
+    deploymentId,
+    version: Number(version),
+    changeId,
+    self,
+    ids: ids.split("."),
+    quorum: Number(quorum),
+    previous: earlier.map((part) => part.slice(PREVIOUS.length).split(".")),
+    addresses: Object.fromEntries(table.map((entry) => entry.split("=") as [string, string])),
+  };
 }
 
 // Within one deployment

@@ -46,7 +46,7 @@ export function nextMembership(
 ): Membership | undefined {
   const { deploymentId, version, ids, quorum } = current;
   const step = (next: Voters): Membership => {
-    const previous = [...removedEarlier(current, next.ids), { ids, quorum }];
+    const previous = [...removedEarlier(current, next.ids), ids];
     const voters = { ids: [...next.ids].sort(), quorum: next.quorum };
     const { addresses } = current;
     const membership = { deploymentId, version: version + 1, changeId, ...voters, previous, addresses };
@@ -78,11 +78,11 @@ export function nextMembership(
 
 /**
  * The servers that earlier steps removed. Stale endpoint lists may still name them after they have been shut down,
- * and such a client must know that it needn't wait for them. The entry only lists ids, so its quorum is 0.
+ * and such a client must know that it needn't wait for them.
  */
-function removedEarlier(current: Membership, next: readonly string[]): readonly Voters[] {
+function removedEarlier(current: Membership, next: readonly string[]): Membership["previous"] {
   const ids = formerIds(current).filter((id) => !next.includes(id));
-  return ids.length === 0 ? [] : [{ ids, quorum: 0 }];
+  return ids.length === 0 ? [] : [ids];
 }
 
 /** True if a change stopped halfway: a step is pending, or the quorum is still that of a joint membership. */

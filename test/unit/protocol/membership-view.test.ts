@@ -86,7 +86,7 @@ describe("the membership that a client follows", () => {
 });
 
 describe("the last endpoint of a list", () => {
-  const withoutD = { ...ABC, previous: [{ ids: ["a", "b", "c", "d"], quorum: 3 }] };
+  const withoutD = { ...ABC, previous: [["a", "b", "c", "d"]] };
 
   it.each<readonly [string, boolean, string, readonly Said[]]>([
     ["member", true, "abc", [["a", ABC]]],

@@ -74,13 +74,13 @@ it("derives the same member ids as ever for remote, local and shared addresses",
 
 it("reads and writes every field of a metadata record", () => {
   const text =
-    "ql1 v.run.0.c0ffee 30000 9000 d/2.0/a/a/1 d/3.c/pending/a.b/2/a/1 7 5000 length=33000 before=e startup";
+    "ql1 v.run.0.c0ffee 30000 9000 d/2.0/a/a/1 d/3.c/pending/a.b/2/was:a 7 5000 length=33000 before=e startup";
   const metadata = {
     incarnation: "v.run.0.c0ffee",
     maxValidityMs: 30_000,
     quarantinedUntil: 9_000,
     membership: "d/2.0/a/a/1",
-    pending: "d/3.c/pending/a.b/2/a/1",
+    pending: "d/3.c/pending/a.b/2/was:a",
     ballot: 7n,
     since: 5_000,
     quarantineMs: 33_000,
@@ -91,16 +91,16 @@ it("reads and writes every field of a metadata record", () => {
 });
 
 it("reads and writes every field of a membership", () => {
-  const text = "d/3.c/b/a.b/2/a/1/a=x.b=y";
+  const text = "d/3.c/b~/a.b~/2/was:a/a=x.b~=y";
   const membership = {
     deploymentId: "d",
     version: 3,
     changeId: "c",
-    self: "b",
-    ids: ["a", "b"],
+    self: "b~",
+    ids: ["a", "b~"],
     quorum: 2,
-    previous: [{ ids: ["a"], quorum: 1 }],
-    addresses: { a: "x", b: "y" },
+    previous: [["a"]],
+    addresses: { a: "x", "b~": "y" },
   };
   expect([parseMembership(text), formatMembership(membership)]).toEqual([membership, text]);
 });
