@@ -1020,15 +1020,10 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "request, url",
       needs: ["guard/http", "refuses a key that does not protect the resource"],
     },
-    "an asynchronous mark store isn't awaited": {
-      find: 'typeof (done as Promise<void> | undefined)?.then === "function"',
-      put: "false",
-      needs: ["guard/http", "a store that fails later, by a promise of another kind lets nothing"],
-    },
-    "only a native promise is awaited": {
-      find: 'typeof (done as Promise<void> | undefined)?.then === "function"',
-      put: "done instanceof Promise",
-      needs: ["guard/http", "a store that fails later, by a promise of another kind lets nothing"],
+    "a mark store needn't confirm the token": {
+      find: 'checkConfirmed("guardHttp({ marks })", lease, mark);',
+      put: "",
+      needs: ["guard/http", "a store that fails to return the mark lets nothing pass"],
     },
     "a request passes if the mark store fails": {
       find: "if (problem === undefined) throw error;",
@@ -1086,14 +1081,19 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "THEN marks.token",
       needs: ["guard/postgres", "a stale transaction with a snapshot from before the hand-over is"],
     },
+    "the server needn't confirm the token": {
+      find: "mark !== token",
+      put: "false",
+      needs: ["guard/postgres", "a wrapper that only builds its statement is rejected"],
+    },
     "an equal token doesn't rewrite the row": {
       find: "`RETURNING pg_catalog",
       put: "`WHERE marks.token <> EXCLUDED.token RETURNING pg_catalog",
       needs: ["guard/postgres", "a newer holder waits for the transaction of the older one, and then"],
     },
     "it runs outside a transaction": {
-      find: 'if (on === "transaction") await tx.query(`LOCK',
-      put: "if (false) await tx.query(`LOCK",
+      find: 'if (on === "transaction") await resultOf(',
+      put: "if (false) await resultOf(",
       needs: ["guard/postgres", "refuses outside of a transaction, and changes nothing"],
     },
   }),

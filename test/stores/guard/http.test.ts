@@ -288,7 +288,10 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
         },
       },
     ],
-    ["without an error", { advance: () => new Promise<void>((_, reject) => queueMicrotask(reject)) }],
+    ["without an error", { advance: () => new Promise<number>((_, reject) => queueMicrotask(reject)) }],
+    ["to return the mark", { advance: () => undefined as never }],
+    ["by returning its error", { advance: async () => new Error("store down") as never }],
+    ["to raise the mark", { advance: () => 0 }],
   ] as const)("a store that fails %s lets nothing pass", async ([, marks], { close }) => {
     let written = 0;
     const { url } = close(await start({ marks }, async () => String(written++)));
@@ -310,7 +313,7 @@ test("fencingHeaders and guardHttp refuse invalid arguments", () => {
   expect(() => guardHttp({} as HttpGuardOptions)).toThrow(/marks/);
 });
 
-const advance = (marks: MarkStore, lease: CheckedLease): Promise<void> =>
+const advance = (marks: MarkStore, lease: CheckedLease): Promise<number> =>
   Promise.resolve(marks.advance(lease));
 
 await describeWithServer("redis-7", "marks of an HTTP guard in Redis", () => {

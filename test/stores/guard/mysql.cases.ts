@@ -13,6 +13,9 @@ const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIAL
 /** After a deadlock or a change since the snapshot the transaction has to run again. */
 const RETRYABLE = new Set([1213, 1020]);
 
+/** What is left of a result in an ORM that hides the server's status. */
+const onlyRows = ([rows]: readonly unknown[]): unknown => (Array.isArray(rows) ? rows : []);
+
 export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
   await describeWithServer(name, "guardMysql", () => {
     let server: RunningServer;
@@ -84,7 +87,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
 
     test("refuses outside of a transaction if an ORM hides the server's status", async () => {
       const connection = await connect();
-      const orm = { query: (sql: string) => connection.query(sql).then(() => []) };
+      const orm = { query: (sql: string) => connection.query(sql).then(onlyRows) };
       await expect(guardMysql(orm, { key: "hidden", token: 1 })).rejects.toThrow(NoTransactionError);
 
       await connection.query("START TRANSACTION");
@@ -98,8 +101,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       const orm = {
         async query(sql: string): Promise<unknown> {
           if (sql.startsWith("RELEASE")) await connection.end();
-          await connection.query(sql);
-          return [];
+          return onlyRows(await connection.query(sql));
         },
       };
       await expect(guardMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);

@@ -273,11 +273,39 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     },
   );
 
-  test("a wrapper that doesn't return its statement's result is rejected, since the statement may never run", async () => {
-    const forgetful: Connection = { query: async () => undefined };
-    await expect(db.guard(forgetful as Client, { key: "k", token: 1 })).rejects.toMatchObject({
+  test.for<[string, Connection["query"] | undefined]>([
+    ["returns nothing", async () => undefined],
+    ["returns no rows", async () => []],
+    ["only builds its statement", async (sql) => ({ sql, parameters: [] })],
+    ["has no query function", undefined],
+  ])("a wrapper that %s is rejected, since the server has confirmed nothing", async ([, query]) => {
+    await expect(db.guard({ query } as Client, { key: "k", token: 1 })).rejects.toMatchObject({
       code: "INVALID_OPTION",
     });
+  });
+
+  test.for<[string, (error: unknown) => unknown]>([
+    ["returns its error", (error) => error],
+    ["returns its error in an object", (error) => ({ error })],
+    ["swallows its error", () => undefined],
+  ])("a wrapper that %s hides neither a stale token nor a missing transaction", async ([key, onError]) => {
+    const client = await db.connect();
+    const wrapper = { query: (sql: string) => client.query(sql).catch(onError) } as Client;
+    await inTransaction({ key, token: 34 }, wrapper);
+
+    await expect(inTransaction({ key, token: 33 }, wrapper)).rejects.toThrow(/is stale|doesn't confirm/);
+    await expect(db.guard(wrapper, { key, token: 34 })).rejects.toThrow(
+      /outside a transaction|doesn't confirm/,
+    );
+  });
+
+  test("a stale token doesn't pass through a wrapper that turns errors into empty results", async () => {
+    const client = await db.connect();
+    const wrapper = { query: (sql: string) => client.query(sql).catch(() => []) } as Client;
+    await inTransaction({ key: "empty", token: 34 }, wrapper);
+    await expect(inTransaction({ key: "empty", token: 33 }, wrapper)).rejects.toThrow(
+      /is stale|doesn't confirm/,
+    );
   });
 
   test("a client that dies in its transaction leaves neither mark nor write", async () => {

@@ -1,0 +1,59 @@
+/**
+ * Finds the server's confirmation of a token in the result of any SQL driver or ORM. The lack of an error is no confirmation: a wrapper
+ * such as `async (text) => sql.raw(text)` only builds its statement, and would let every stale holder pass.
+ */
+import { types } from "node:util";
+import { InvalidOptionError } from "../errors/errors.js";
+import { tokenIn } from "../protocol/token.js";
+
+/** Runs a statement. Also throws an error that a wrapper returns as a value: by itself, or as in `{ error }` and `[error, rows]`. */
+export async function resultOf(
+  guard: string,
+  tx: { query(text: string): PromiseLike<unknown> },
+  statement: string,
+): Promise<unknown> {
+  if (typeof tx?.query !== "function") {
+    throw new InvalidOptionError(`${guard}(tx)`, "a connection, or an object with a query function", tx);
+  }
+  const result = await tx.query(statement);
+  if (result === undefined || result === null) throw unconfirmedError(guard);
+
+  const error = [result, ...Object.values(result)].find(types.isNativeError);
+  if (error !== undefined) throw error;
+  return result;
+}
+
+export function unconfirmedError(guard: string): Error {
+  const rule =
+    "a function that runs its statement, returns the rows and throws any error, such as Knex's (text) => trx.raw(text)";
+  return new InvalidOptionError(`${guard}({ query })`, rule, "one whose result doesn't confirm the token");
+}
+
+/** The server puts this before a mark. The joined text is nowhere in the statement, and no driver converts it to a number. */
+export const MARK_LABEL = "quorum-lock: mark ";
+const LABELED_MARK = new RegExp(`^${MARK_LABEL}(\\d+)$`);
+
+export function markIn(result: unknown): number | undefined {
+  return findNested(result, (value) =>
+    typeof value === "string" ? tokenIn(LABELED_MARK.exec(value)?.[1]) : undefined,
+  );
+}
+
+/** Drivers and ORMs nest a column in a table, in a row, in the rows, and in an array or object around them. */
+const MAX_DEPTH = 4;
+
+/** The first nested value for which `read` returns something. */
+export function findNested<T>(
+  value: unknown,
+  read: (value: unknown) => T | undefined,
+  depth = 0,
+): T | undefined {
+  // With a binary character set or `typeCast: false`, text arrives as bytes.
+  const own = read(Buffer.isBuffer(value) ? value.toString() : value);
+  if (own !== undefined || depth === MAX_DEPTH || typeof value !== "object" || value === null) return own;
+  for (const inner of Object.values(value)) {
+    const found = findNested(inner, read, depth + 1);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
