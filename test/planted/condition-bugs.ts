@@ -1058,9 +1058,14 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "if false then",
       needs: ["guard/redis", "a malformed mark is refused with its own error"],
     },
+    "a resent write runs again": {
+      find: "redis.call('DEL',",
+      put: "redis.call('EXISTS',",
+      needs: ["guard/redis", "a write whose reply is lost is applied once"],
+    },
     "the mark doesn't advance": {
-      find: "'PX', ARGV[2])",
-      put: "'PX', ARGV[2], 'NX')",
+      find: "mark, mine) else",
+      put: "mark, mine, 'NX') else",
       needs: ["guard/redis", "no stale holder writes and no current holder is refused, with eight"],
     },
   }),

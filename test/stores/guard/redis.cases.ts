@@ -4,7 +4,7 @@ import { Redis as Ioredis5 } from "ioredis-5";
 import { Redis as Ioredis54 } from "ioredis-5.4";
 import { createClient, RESP_TYPES } from "redis";
 import { createClient as createClient5 } from "redis-5";
-import { afterAll, beforeAll, describe, expect } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { StaleTokenError } from "../../../src/errors/errors.js";
 import {
@@ -19,17 +19,22 @@ import {
 import { figure, test } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.ts";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { testLostReply } from "./lost-reply.ts";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.ts";
 
 /** SET with a log of the writes, in one script. */
 const WRITE = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])";
-const SEVEN_DAYS_MS = 604_800_000;
 
-type Connected = RedisGuardClient & { disconnect(): unknown };
+type Connected = RedisGuardClient & {
+  disconnect(): unknown;
+  on(event: "error", listener: () => void): unknown;
+};
 
 /** Every client that can take a lock, with the settings that change how it sends keys or returns replies. */
 const CLIENTS: Readonly<Record<string, (url: string) => Connected | Promise<Connected>>> = {
   "ioredis 6": (url) => new Redis(url),
+  "ioredis 6 without resending": (url) => new Redis(url, { autoResendUnfulfilledCommands: false }),
   "ioredis 5": (url) => new Ioredis5(url, { enableAutoPipelining: true }),
   "ioredis 5.4": (url) => new Ioredis54(url),
   "node-redis 6": (url) => createClient({ url }).connect(),
@@ -38,7 +43,7 @@ const CLIENTS: Readonly<Record<string, (url: string) => Connected | Promise<Conn
     (await createClient({ url }).connect()).withTypeMapping({ [RESP_TYPES.BLOB_STRING]: Buffer }),
 };
 
-export async function describeRedisGuards(name: ServerName): Promise<void> {
+export async function describeRedisGuards(name: ServerName, { writesPerHolder = 1_000 } = {}): Promise<void> {
   await describeWithServer(name, "guards in Redis", () => {
     let server: RunningRedis;
     let client: Redis;
@@ -84,7 +89,7 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
     test("no stale holder writes and no current holder is refused, with eight holders and fifty pauses", async ({
       after,
     }) => {
-      const plan = planOf("holders", name === "redis-7" ? 10_000 : 1000);
+      const plan = planOf("holders", writesPerHolder);
       const verdict = await runHolders(
         resource("holders", (own) => after(() => own.disconnect())),
         plan,
@@ -101,6 +106,15 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
       );
 
     describe.each(Object.entries(CLIENTS))("with %s", (key, connect) => {
+      testLostReply(async () => {
+        const proxy = await startTcpProxy({ targetPort: server.port });
+        onTestFinished(() => proxy.close());
+        const proxied = await connect(`redis://127.0.0.1:${proxy.port}`);
+        proxied.on("error", () => undefined);
+        onTestFinished(async () => void (await proxied.disconnect()));
+        return { direct: client, proxied, proxies: [proxy] };
+      });
+
       test("an older holder is rejected as soon as a newer one has read", async ({ after }) => {
         const own = await connect(server.url);
         after(() => own.disconnect());
@@ -121,6 +135,9 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
         await guardRedis(own, newer, { key, value: Buffer.from("120"), expireMs: 60_000 });
         const add = guardRedisScript("return redis.call('INCRBY', KEYS[1], ARGV[1])");
         expect(await add.run(own, newer, { keys: [key], args: [1] })).toBe(121);
+        await expect(guardRedisScript("return {err = 'no funds'}").run(own, newer)).rejects.toThrow(
+          /^no funds/,
+        );
         await client.set(redisMarkKey(key), "north");
         await expect(guardRedisGet(own, newer, { key })).rejects.toMatchObject({ code: "MARK_CORRUPT" });
       });
@@ -156,9 +173,9 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
       expect(await client.pttl("data")).toBe(-1);
     });
 
-    test("keeps a mark for seven days after the last write, or for retentionMs", async () => {
+    test("keeps a mark forever, or for retentionMs after the last call", async () => {
       await guardRedis(client, { key: "lives", token: 1 }, { key: "data", value: "v" });
-      expect(await client.pttl(redisMarkKey("lives"))).toBeGreaterThan(SEVEN_DAYS_MS - 60_000);
+      expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
       await guardRedis(
         client,
         { key: "lives", token: 1 },
@@ -171,6 +188,32 @@ export async function describeRedisGuards(name: ServerName): Promise<void> {
       await redisMarks(client, { retentionMs: 60_000 }).advance({ key: "lives", token: 2 });
       expect(await client.pttl(redisMarkKey("lives"))).toBeLessThanOrEqual(60_000);
       expect(await client.get(redisMarkKey("lives"))).toBe("2");
+      await guardRedisGet(client, { key: "lives", token: 2 }, { key: "data" });
+      expect(await client.pttl(redisMarkKey("lives"))).toBe(-1);
+    });
+
+    test("a write leaves nothing but its mark behind, even if it is rejected", async () => {
+      await guardRedis(client, { key: "tidy", token: 34 }, { key: "data", value: "v" });
+      await stale({ key: "tidy", token: 33 });
+      expect(await client.keys("*tidy*")).toEqual([redisMarkKey("tidy")]);
+    });
+
+    test("nothing passes through a client that only queues the script, or returns its error", async ({
+      after,
+    }) => {
+      const inMulti = new Redis(server.url);
+      after(() => inMulti.disconnect());
+      await inMulti.multi({ pipeline: false });
+      const returnError = async () => new Error("QLSTALE 34");
+
+      for (const own of [inMulti, client.pipeline() as never, { evalsha: returnError, eval: returnError }]) {
+        const [lease, rejection] = [
+          { key: "queued", token: 33 },
+          { code: "INVALID_OPTION", option: "client" },
+        ];
+        await expect(redisMarks(own).advance(lease)).rejects.toMatchObject(rejection);
+        await expect(guardRedis(own, lease, { key: "data", value: "v" })).rejects.toMatchObject(rejection);
+      }
     });
 
     test("a guarded script gets its own KEYS and ARGV, and its result is returned", async () => {

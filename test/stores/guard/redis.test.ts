@@ -8,7 +8,7 @@ import { describeWithServer } from "../../tools/servers/needs.ts";
 import { startCluster, type RunningCluster } from "../../tools/servers/redis-server.ts";
 import { describeRedisGuards } from "./redis.cases.ts";
 
-await describeRedisGuards("redis-7");
+await describeRedisGuards("redis-7", { writesPerHolder: 3_000 });
 
 await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
   let cluster: RunningCluster;

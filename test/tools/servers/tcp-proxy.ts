@@ -41,6 +41,10 @@ export interface TcpProxy {
    * middle of an operation of several requests. Resolves then.
    */
   cutAfter(answers: number): Promise<void>;
+  /**
+   * Cuts one direction when a client sends `text`, so that either this request or its reply is held back. Resolves then.
+   */
+  cutAt(text: string, direction: Direction): Promise<void>;
   /** Ends every cut. */
   heal(): void;
   /** Resets all connections, to both sides, losing what was under way. New ones are welcome. */
@@ -62,6 +66,7 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     delayMs: options.delayMs ?? 0,
     cuts: new Set(),
     answered: () => undefined,
+    sent: () => undefined,
     requests: 0,
     replyBytes: 0,
     chain: { length: 0 },
@@ -126,7 +131,17 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
         };
         network.answered();
       }),
+    cutAt: (text, direction) =>
+      new Promise((resolve) => {
+        network.sent = (bytes) => {
+          if (!bytes.includes(text)) return;
+          network.sent = () => undefined;
+          network.cuts.add(direction);
+          resolve();
+        };
+      }),
     heal: () => {
+      network.sent = () => undefined;
       network.answered = () => undefined;
       network.cuts.clear();
       for (const link of links) link.pump();
@@ -163,6 +178,8 @@ interface Network {
   cuts: Set<Direction>;
   /** Called before a client gets a piece of an answer. */
   answered: () => void;
+  /** Called before a piece of a request is passed on. */
+  sent: (bytes: Buffer) => void;
   requests: number;
   replyBytes: number;
   /** The longest chain of answered requests. Each count has its own, so that it ignores replies to earlier requests. */
@@ -208,6 +225,7 @@ function openLink(
   };
   const listenTo = (source: Socket, lane: Lane): void => {
     source.on("data", (bytes) => {
+      if (source === client) network.sent(bytes);
       const counted = source === client ? extending(network.chain) : onReply;
       lane.push({ kind: "bytes", bytes, onReply: isFlowControl(bytes) ? undefined : counted });
     });
