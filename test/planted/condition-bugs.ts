@@ -1136,6 +1136,29 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
     },
   }),
 
+  ...bugsIn("a guarded transaction", "src/guard/run-transaction", {
+    "an aborted transaction counts as committed": {
+      find: 'state === "failed"',
+      put: "false",
+      needs: ["guard/postgres", "doesn't report success if the callback swallows an error"],
+    },
+    "statements wait in the driver's queue": {
+      find: "this.#queue.then(() => this.#send(method, args))",
+      put: "this.#send(method, args)",
+      needs: ["guard/mysql", "sends nothing after a deadlock"],
+    },
+    "statements go on after a hidden commit": {
+      find: "this.#connection.mayHaveEnded(result)",
+      put: "false",
+      needs: ["guard/postgres", "commits nothing more after a hidden COMMIT"],
+    },
+    "a lost commit counts as rolled back": {
+      find: "this.#connection.isRefusedCommit(error)",
+      put: "true",
+      needs: ["guard/postgres", "reports a connection that is cut before the commit"],
+    },
+  }),
+
   ...bugsIn("guardMongodb", "src/guard/mongodb", {
     "a stale read lowers the mark": {
       find: "{ $max: { [field]: token } }, wrapped",

@@ -269,7 +269,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
     [
       "at once",
       {
-        advance: () => {
+        advance: (): never => {
           throw new Error("store down");
         },
       },
@@ -291,7 +291,7 @@ describe.each(Object.entries(FRAMEWORKS))("the HTTP guard under %s", (_, start) 
     ["without an error", { advance: () => new Promise<number>((_, reject) => queueMicrotask(reject)) }],
     ["to return the mark", { advance: () => undefined as never }],
     ["by returning its error", { advance: async () => new Error("store down") as never }],
-    ["to raise the mark", { advance: () => 0 }],
+    ["to raise the mark", { advance: (): number => 0 }],
   ] as const)("a store that fails %s lets nothing pass", async ([, marks], { close }) => {
     let written = 0;
     const { url } = close(await start({ marks }, async () => String(written++)));

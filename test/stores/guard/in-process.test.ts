@@ -50,12 +50,12 @@ test("accepts a token in every form that a driver returns, and never rounds one"
   }
 });
 
-test.for([
+test.for<[string, () => unknown, string]>([
   ["is asynchronous", () => Promise.reject(new Error("stale")), "INVALID_OPTION"],
   ["confirms nothing", () => undefined, "INVALID_OPTION"],
   ["returns false", () => false, "INVALID_OPTION"],
   ["returns a higher mark", () => 34, "STALE_TOKEN"],
-] as const)("nothing passes if the mark store %s", ([, advance, code]) => {
+])("nothing passes if the mark store %s", ([, advance, code]) => {
   expect(() => guardInProcess({ advance } as never, { key: "k", token: 33 })).toThrow(
     expect.objectContaining({ code }),
   );

@@ -1,13 +1,14 @@
 import mysql from "mysql2/promise";
 import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
 import { DATA_TABLES, settled, testSqlGuard } from "./sql.ts";
+import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.ts";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 /** After a deadlock or a change since the snapshot the transaction has to run again. */
@@ -73,6 +74,9 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       firstMarksCollide: true,
       otherSchema: { table: "locks.my_marks", quoted: "locks.my_marks", create: "CREATE DATABASE locks" },
     });
+
+    describe("a guarded transaction", () =>
+      testGuardedTransaction(mysqlDriver(callbackMysql, "promises"), () => server.url));
 
     test("refuses outside of a transaction", async () => {
       const connection = await connect();

@@ -15,6 +15,7 @@ import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startPostgres } from "../../tools/servers/start-sql.ts";
 import { planOf, runHolders } from "./holders.ts";
 import { DATA_TABLES, settled, testSqlGuard } from "./sql.ts";
+import { postgresDriver, testGuardedTransaction } from "./transaction.cases.ts";
 
 const LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 const LOW_LEVEL = "READ COMMITTED";
@@ -74,6 +75,8 @@ await describeWithServer("postgres", "guardPostgres", () => {
     aborted: IN_FAILED_TRANSACTION,
     otherSchema: { table: "Locks.my_marks", quoted: '"Locks".my_marks', create: 'CREATE SCHEMA "Locks"' },
   });
+
+  describe("a guarded transaction", () => testGuardedTransaction(postgresDriver(pg), () => server.url));
 
   test("guards with the oldest pg", async () => {
     const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
@@ -212,7 +215,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
   describe("the test with eight holders notices a guard that", () => {
     const broken: Readonly<Record<string, (client: pg.Client, lease: CheckedLease) => Promise<void>>> = {
       "checks nothing": async () => undefined,
-      "checks outside the transaction": async (_, lease) => postgresMarks(pool).advance(lease),
+      "checks outside the transaction": async (_, lease) => void (await postgresMarks(pool).advance(lease)),
       "reads first and writes the mark then": async (client, lease) => {
         const { key, token } = lease;
         const { rows } = await client.query("SELECT token FROM quorum_lock_marks WHERE key = $1", [

@@ -1,0 +1,45 @@
+/** The guarded transactions with their slow tests, with the oldest drivers, and behind PgBouncer. */
+import { createRequire } from "node:module";
+import mysql from "mysql2";
+import oldestMysql from "mysql2-3.0";
+import pg from "pg";
+import { afterAll, beforeAll, describe } from "vitest";
+import { describeWithAllServers, describeWithServers } from "../../../tools/servers/needs.ts";
+import type { RunningServer } from "../../../tools/servers/running-server.ts";
+import { startPgbouncer, type RunningPooler } from "../../../tools/servers/start-pgbouncer.ts";
+import { startMysql, startPostgres } from "../../../tools/servers/start-sql.ts";
+import { mysqlDriver, postgresDriver, testGuardedTransaction } from "../transaction.cases.ts";
+
+const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
+
+await describeWithAllServers(["postgres", "pgbouncer"], "guardPostgresTransaction", () => {
+  let server: RunningServer;
+  let pooler: RunningPooler;
+  beforeAll(async () => {
+    server = await startPostgres();
+    pooler = await startPgbouncer(server.port);
+  });
+  afterAll(async () => {
+    await pooler?.stop();
+    await server?.stop();
+  });
+
+  describe.each([
+    ["with the newest pg", pg, () => server.url],
+    ["with the oldest pg", oldestPg, () => server.url],
+    ["behind PgBouncer", pg, () => pooler.url],
+  ])("%s", (_, driver, urlOf) => testGuardedTransaction(postgresDriver(driver), urlOf, { isThorough: true }));
+});
+
+await describeWithServers(["mariadb", "mysql-8.4"], "guardMysqlTransaction", (name) => {
+  let server: RunningServer;
+  beforeAll(async () => void (server = await startMysql(name)));
+  afterAll(() => server?.stop());
+
+  describe.each([
+    ["the newest mysql2", mysql],
+    ["the oldest mysql2", oldestMysql as unknown as typeof mysql],
+  ])("with %s", (_, driver) =>
+    testGuardedTransaction(mysqlDriver(driver, "callbacks"), () => server.url, { isThorough: true }),
+  );
+});

@@ -1,0 +1,290 @@
+/** The guarded transactions on real servers. No pool here has an error listener, so an unhandled "error" event fails the run. */
+import { randomUUID } from "node:crypto";
+import type mysql from "mysql2";
+import type pg from "pg";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { guardMysqlTransaction, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import {
+  guardPostgresTransaction,
+  postgresMarksSchema,
+  type GuardedLease,
+  type GuardedTransactionOptions,
+} from "../../../src/guard/postgres.js";
+import { eventually } from "../../tools/kit.ts";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { settled } from "./sql.ts";
+
+type Tx = { query(sql: string): Promise<unknown> };
+type Callback = (tx: Tx) => unknown;
+
+/** A pool of one connection, so that the next call hangs if a transaction keeps it. */
+interface Pool {
+  transaction(lease: GuardedLease, callback: Callback, options?: GuardedTransactionOptions): Promise<unknown>;
+  rows(sql: string): Promise<unknown>;
+  ignoreIdleErrors(): void;
+  end(): Promise<void>;
+}
+
+interface Driver {
+  readonly kind: "postgres" | "mysql";
+  readonly schema: string;
+  /** Selects the session's id, and the settings that a transaction changes. */
+  readonly session: string;
+  open(url: string): Pool;
+}
+
+export function postgresDriver({ Pool }: typeof pg): Driver {
+  return {
+    kind: "postgres",
+    schema: postgresMarksSchema(),
+    session:
+      "SELECT pg_backend_pid(), current_setting('idle_in_transaction_session_timeout') AS idle, current_setting('lock_timeout')",
+    open(connectionString) {
+      const pool = new Pool({ connectionString, max: 1 });
+      return {
+        transaction: (lease, callback, options) => guardPostgresTransaction(pool, lease, callback, options),
+        rows: async (sql) => (await pool.query(sql)).rows,
+        ignoreIdleErrors: () => void pool.on("error", () => undefined),
+        end: () => pool.end(),
+      };
+    },
+  };
+}
+
+export function mysqlDriver({ createPool }: typeof mysql, api: "callbacks" | "promises"): Driver {
+  return {
+    kind: "mysql",
+    schema: mysqlMarksSchema(),
+    session: "SELECT CONNECTION_ID(), @@wait_timeout, @@innodb_lock_wait_timeout",
+    open(uri) {
+      const pool = createPool({ uri, connectionLimit: 1, multipleStatements: true });
+      return {
+        transaction: (lease, callback, options) =>
+          api === "callbacks"
+            ? guardMysqlTransaction(pool, lease, (tx) => callback(tx), options)
+            : guardMysqlTransaction(pool.promise(), lease, (tx) => callback(tx), options),
+        rows: async (sql) => (await pool.promise().query(sql))[0],
+        ignoreIdleErrors: () => undefined,
+        end: () => pool.promise().end(),
+      };
+    },
+  };
+}
+
+/** `isThorough` adds the tests that wait for a timeout. */
+export function testGuardedTransaction(
+  driver: Driver,
+  urlOf: () => string,
+  { isThorough = false } = {},
+): void {
+  beforeAll(async () => {
+    const pool = driver.open(urlOf());
+    await pool.rows(driver.schema);
+    await pool.rows(
+      "CREATE TABLE IF NOT EXISTS ledger (account varchar(40), amount int, PRIMARY KEY (account, amount))",
+    );
+    await pool.end();
+  });
+
+  async function setUp() {
+    const url = new URL(urlOf());
+    const proxy = await startTcpProxy({ targetPort: Number(url.port) });
+    url.port = String(proxy.port);
+    const [pool, other] = [driver.open(url.href), driver.open(urlOf())];
+    onTestFinished(async () => {
+      pool.ignoreIdleErrors();
+      await Promise.all([pool.end(), other.end()]);
+      await proxy.close();
+    });
+
+    const key = randomUUID();
+    const run = (callback: Callback, options?: GuardedTransactionOptions) =>
+      pool.transaction({ key, token: 33 }, callback, options);
+    const runNewer = (callback: Callback, options?: GuardedTransactionOptions) =>
+      other.transaction({ key, token: 34 }, callback, options);
+    const pay = (amount: number): string => `INSERT INTO ledger VALUES ('${key}', ${amount})`;
+    const paid = async (on = pool): Promise<number[]> => {
+      const rows = await on.rows(`SELECT amount FROM ledger WHERE account = '${key}' ORDER BY amount`);
+      return (rows as { amount: number }[]).map(({ amount }) => amount);
+    };
+    return { proxy, pool, other, run, runNewer, pay, paid };
+  }
+
+  test("commits, rolls back, rejects a stale holder, and leaves the session as it was", async () => {
+    const { pool, run, runNewer, pay, paid } = await setUp();
+    const session = await pool.rows(driver.session);
+    const declined = new Error("declined");
+
+    expect(await run((tx) => tx.query(pay(1)).then(() => "receipt"))).toBe("receipt");
+    await expect(run((tx) => tx.query(pay(2)).then(() => Promise.reject(declined)))).rejects.toBe(declined);
+    await runNewer(() => undefined);
+    await expect(run(() => expect.fail("the callback ran"))).rejects.toMatchObject({
+      code: "STALE_TOKEN",
+      highest: 34,
+    });
+
+    expect(await paid()).toEqual([1]);
+    expect(await pool.rows(driver.session)).toEqual(session);
+  });
+
+  test.for([
+    ["during the guard", "quorum_lock_marks", "to-client", "ROLLED_BACK", []],
+    ["during a statement", "INTO ledger", "to-client", "ROLLED_BACK", []],
+    ["before the commit arrives", "COMMIT", "to-server", "OUTCOME_UNKNOWN", []],
+    ["before the commit's reply arrives", "COMMIT", "to-client", "OUTCOME_UNKNOWN", [1]],
+  ] as const)("reports a connection that is cut %s", async ([, text, direction, code, amounts]) => {
+    const { proxy, other, run, pay, paid } = await setUp();
+    const cut = proxy.cutAt(text, direction);
+    const outcome = settled(run((tx) => tx.query(pay(1))));
+    await cut;
+    await eventually(
+      "the server has done its part",
+      async () => (await paid(other)).length === amounts.length,
+    );
+    proxy.drop();
+    proxy.heal();
+
+    expect(await outcome).toMatchObject({ code });
+    await run((tx) => tx.query(pay(2)));
+    expect(await paid()).toEqual([...amounts, 2]);
+  });
+
+  test("knows that it was rolled back if the connection is cut after the last statement", async () => {
+    const { proxy, run, pay, paid } = await setUp();
+    await expect(run((tx) => tx.query(pay(1)).then(proxy.drop))).rejects.toMatchObject({
+      code: "ROLLED_BACK",
+    });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("succeeds if the connection is cut after the commit", async () => {
+    const { proxy, pool, other, run, pay, paid } = await setUp();
+    pool.ignoreIdleErrors();
+    const isRestoring = proxy.cutAt("= @quorum_lock_idle", "to-server");
+    const outcome = run((tx) => tx.query(pay(1)));
+    await (driver.kind === "mysql" ? isRestoring : outcome);
+    proxy.drop();
+    await outcome;
+    expect(await paid(other)).toEqual([1]);
+  });
+
+  test("commits after a rollback to a savepoint", async () => {
+    const { run, pay, paid } = await setUp();
+    await run(async (tx) => {
+      for (const sql of [pay(1), "SAVEPOINT mine", pay(2)]) await tx.query(sql);
+      await tx.query(pay(1)).catch(() => tx.query("ROLLBACK TO SAVEPOINT mine"));
+      await tx.query(pay(3));
+    });
+    expect(await paid()).toEqual([1, 3]);
+  });
+
+  const implicitCommits =
+    driver.kind === "mysql" ? ["CREATE TABLE more (id int)", "ANALYZE TABLE ledger"] : [];
+  test.for(["COMMIT", "/* undo */ rollback", "START TRANSACTION", ...implicitCommits])(
+    "refuses %s and commits nothing, even if the error is swallowed",
+    async (statement) => {
+      const { run, pay, paid } = await setUp();
+      const outcome = run((tx) =>
+        Promise.allSettled([pay(1), statement, pay(2)].map((sql) => tx.query(sql))),
+      );
+      await expect(outcome).rejects.toMatchObject({ code: "NO_TRANSACTION" });
+      expect(await paid()).toEqual([]);
+    },
+  );
+
+  test.for(["COMMIT", "COMMIT AND CHAIN", "COMMIT; SELECT nonsense"])(
+    "commits nothing more after a hidden %s, and doesn't claim a rollback",
+    async (hidden) => {
+      const { run, pay, paid } = await setUp();
+      const outcome = run(async (tx) => {
+        await settled(tx.query(`${pay(1)}; ${hidden}`));
+        await tx.query(pay(2));
+      });
+      await expect(outcome).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+      expect(await paid()).toEqual([1]);
+    },
+  );
+
+  test("refuses a statement after the callback has returned", async () => {
+    const { run, pay, paid } = await setUp();
+    const leaked = (await run((tx) => tx)) as Tx;
+    await expect(leaked.query(pay(1))).rejects.toMatchObject({ code: "NO_TRANSACTION" });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("rolls back if a statement fails that the callback didn't wait for", async () => {
+    const { run, pay, paid } = await setUp();
+    const outcome = run((tx) => [1, 1].forEach((amount) => void settled(tx.query(pay(amount)))));
+    await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("refuses arguments with which it couldn't work", async () => {
+    const { run } = await setUp();
+    const transaction = driver.kind === "mysql" ? guardMysqlTransaction : guardPostgresTransaction;
+    for (const [option, call] of Object.entries({
+      pool: () => Reflect.apply(transaction, undefined, [{ connect() {} }, { key: "k", token: 1 }, () => 1]),
+      callback: () => Reflect.apply(transaction, undefined, [{}, { key: "k", token: 1 }]),
+      idleTimeoutMs: () => run(() => 1, { idleTimeoutMs: 0 }),
+      statement: () => run((tx) => Reflect.apply(tx.query, tx, ["SELECT 1", () => undefined])),
+    })) {
+      await expect(call()).rejects.toMatchObject({
+        code: "INVALID_OPTION",
+        option: expect.stringContaining(option),
+      });
+    }
+  });
+
+  if (driver.kind === "postgres") {
+    test("doesn't report success if the callback swallows an error", async () => {
+      const { run, pay, paid } = await setUp();
+      const outcome = run((tx) => Promise.allSettled([1, 1, 2].map((amount) => tx.query(pay(amount)))));
+      await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK", cause: { code: "23505" } });
+      expect(await paid()).toEqual([]);
+    });
+
+    test("passes on the error with which the server refuses the commit", async () => {
+      const { run } = await setUp();
+      const sql = "CREATE TABLE late (id int UNIQUE INITIALLY DEFERRED); INSERT INTO late VALUES (1), (1)";
+      await expect(run((tx) => tx.query(sql))).rejects.toMatchObject({ code: "23505" });
+    });
+  } else {
+    test("sends nothing after a deadlock, even if the callback swallows it", async () => {
+      const { other, run, pay, paid } = await setUp();
+      // InnoDB rolls back the smaller transaction.
+      await other.rows(["BEGIN", ...Array.from({ length: 20 }, (_, i) => pay(100 + i))].join(";"));
+      const outcome = run(async (tx) => {
+        await tx.query(pay(1));
+        // The rival ends at once, or its gap lock would hold up a statement that we had sent after the deadlock.
+        await Promise.allSettled([other.rows(`${pay(1)}; ROLLBACK`), tx.query(pay(100)), tx.query(pay(2))]);
+      });
+      await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK", cause: { errno: 1213 } });
+      expect(await paid()).toEqual([]);
+    });
+  }
+
+  if (!isThorough) return;
+
+  test("the next holder outlasts a frozen one, which learns that it was rolled back", async () => {
+    const { run, runNewer, pay, paid } = await setUp();
+    const freeze: Callback = (tx) => tx.query(pay(1)).then(() => runNewer((next) => next.query(pay(2))));
+    await expect(run(freeze, { idleTimeoutMs: 1_000 })).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    expect(await paid()).toEqual([2]);
+  });
+
+  test("waits no longer than waitMs for another holder", async () => {
+    const { run, runNewer } = await setUp();
+    expect(await run(() => settled(runNewer(() => 1, { waitMs: 100 })))).toMatchObject({
+      code: "GUARD_BLOCKED",
+    });
+  });
+
+  test("gives up on a commit that gets no reply", async () => {
+    const { proxy, run, pay, paid } = await setUp();
+    void proxy.cutAt("COMMIT", "to-client");
+    const outcome = run((tx) => tx.query(pay(1)), { waitMs: 100, idleTimeoutMs: 1_000 });
+    await expect(outcome).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    proxy.heal();
+    expect(await paid()).toEqual([1]);
+  });
+}
