@@ -90,7 +90,7 @@ export interface GuardedDocument<Found> {
  *
  * `filter` should identify the document, by `_id` or another unique field. Check its state afterwards, because a
  * document that doesn't match isn't fenced. Existing documents need no migration, but a Mongoose schema must declare
- * `fence: Number`. Give it no default, which any `save()` could write over a document's first mark. Equal tokens pass.
+ * `fence: Number`. A default is rejected, because any `save()` could write it over a document's first mark. Equal tokens pass.
  *
  * In a transaction, pass its `session`. The mark then commits or aborts together with your updates. The read sees the
  * transaction's snapshot, so only an `update` is certain to stop a stale holder there. Await each call before the next:
@@ -203,6 +203,7 @@ async function update(read: FencedRead, operators: object, options: MongodbUpdat
   checkOperators(operators, field);
   const given = checkOptions(options, UPDATE_OPTIONS, "update");
   checkSession(read, given.session);
+  rejectUndefined("update({ arrayFilters })", given.arrayFilters ?? []);
 
   const filter = { _id: id, [field]: lease.token };
   const { matchedCount } = await collection.updateOne({ ...read.discriminator, ...filter }, operators, {
@@ -289,7 +290,7 @@ interface DriverCollection extends WriteSettings {
 
 interface MongooseModel {
   readonly modelName: string;
-  readonly discriminators?: object;
+  readonly discriminators?: Readonly<Record<string, MongooseModel>>;
   readonly base: {
     readonly version: string;
     get(option: string): unknown;
@@ -298,7 +299,11 @@ interface MongooseModel {
   readonly db: { readonly client?: WriteSettings };
   readonly schema: {
     readonly options: WriteSettings & { readonly discriminatorKey: string };
-    path(name: string): { readonly instance: string } | undefined;
+    path(
+      name: string,
+    ):
+      | { readonly instance: string; readonly defaultValue?: unknown; readonly selected?: boolean }
+      | undefined;
   };
   findOne(filter: object, projection: undefined, options: object): MongooseQuery;
   findOneAndUpdate(filter: object, operators: object, options: object): MongooseQuery;
@@ -335,7 +340,9 @@ function inCollection(collection: MongodbGuardCollection<unknown>, field: string
       const wrapped = { ...options, ...AFTER, includeResultMetadata: true };
       // `$max` creates a missing field, and leaves a higher mark alone.
       const result = await collection.findOneAndUpdate(filter, { $max: { [field]: token } }, wrapped);
-      const { value } = result as { readonly value: object | null };
+      const { value } = Object(result) as { readonly value?: object | null };
+      if (value === undefined)
+        throw invalidCollection("a collection whose findOneAndUpdate returns the server's result", result);
       return value && { document: value };
     },
     findNewest: (id, session) => collection.findOne({ _id: id }, newestIn(session)),
@@ -352,9 +359,17 @@ function inModel(model: MongooseModel, field: string): Documents {
   if (schema.path(field)?.instance !== "Number") {
     throw invalidCollection(`a model whose schema declares "${field}: Number"`, modelName);
   }
+  // Suppose a page loads a document that has no mark yet, and saves it after the first guarded write. That would store the default over the mark.
+  const declarations = [model, ...Object.values(model.discriminators ?? {})].map((each) =>
+    each.schema.path(field),
+  );
+  if (declarations.some((path) => path?.defaultValue !== undefined)) {
+    throw invalidCollection(`a model whose schema gives "${field}" no default`, modelName);
+  }
 
-  // The "+" includes the mark even if the schema hides it. Mongoose 6 would drop an unknown field from the filter, and match any document.
-  const withMark = `+${field}`;
+  // The "+" includes a mark that the schema hides. If it isn't hidden, Mongoose may send the "+" to the server, where it conflicts with a hook's `select("-__v")`.
+  const withMark = schema.path(field)?.selected === false ? `+${field}` : "";
+  // Mongoose 6 would drop an unknown field from the filter, and match any document.
   const find = (filter: object, options: object): PromiseLike<MongooseResult | null> =>
     model.findOne(filter, undefined, { ...options, strictQuery: false }).select(withMark);
   // With this setting, any query may be in a transaction.
@@ -451,10 +466,19 @@ function checkFilter(filter: object): void {
   if (!isPlainObject(filter)) {
     throw new InvalidOptionError("guardMongodb(filter)", "a filter, such as { _id: id }", filter);
   }
-  // The driver would drop that condition or turn it into null, and so match an unrelated document.
-  for (const [name, value] of Object.entries(filter)) {
-    if (value === undefined)
-      throw new InvalidOptionError("guardMongodb(filter)", `a filter with a value for "${name}"`, value);
+  rejectUndefined("guardMongodb(filter)", filter);
+}
+
+/** The driver would drop such a condition or turn it into null, and so match an unrelated document. */
+function rejectUndefined(option: string, value: unknown, path: readonly string[] = []): void {
+  if (value === undefined)
+    throw new InvalidOptionError(option, `a filter with a value for "${path.join(".")}"`, value);
+
+  if (Array.isArray(value) || value instanceof Map) {
+    for (const [name, inner] of value.entries()) rejectUndefined(option, inner, [...path, String(name)]);
+  } else if (isPlainObject(value)) {
+    for (const [name, inner] of Object.entries(value as object))
+      rejectUndefined(option, inner, [...path, name]);
   }
 }
 

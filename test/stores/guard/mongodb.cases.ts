@@ -122,7 +122,7 @@ export async function describeMongodbGuard(
         () =>
           modelAt(
             server.url,
-            { fence: { type: Number, select: false, default: 0 } },
+            { fence: { type: Number, select: false } },
             { strict: "throw", strictQuery: true, toObject: { transform: () => ({}) } },
             (schema) =>
               schema.pre(["findOne", "findOneAndUpdate"], function () {
@@ -328,6 +328,17 @@ export async function describeMongodbGuard(
         [() => guardMongodb(client.db() as never, newer, filter), /db\.collection\(name\)/],
         [() => guardMongodb(raw, newer, undefined as never), /a filter/],
         [() => guardMongodb(raw, newer, { email: undefined }), /email/],
+        [() => guardMongodb(raw, newer, { $or: [{ email: { $eq: undefined } }] }), /\$or\.0\.email\.\$eq/],
+        [() => guardMongodb(raw, newer, { email: { $in: [undefined] } }), /email/],
+        [() => read({ findOneAndUpdate: async () => new Error("down") } as never, newer), /server's result/],
+        [
+          async () => read(await modelAt(server.url, { fence: { type: Number, default: 0 } }), newer),
+          /no default/,
+        ],
+        [
+          async () => read(await modelAt(server.url, { fence: { type: Number, default: null } }), newer),
+          /no default/,
+        ],
         [() => guardMongodb(raw, newer, new ObjectId() as never), /a filter/],
         [() => guardMongodb(raw, newer, filter, { field: "a.b" }), /field/],
         [() => guardMongodb(raw, newer, filter, { field: "_id" }), /field/],
@@ -385,6 +396,26 @@ export async function describeMongodbGuard(
           invalid(/return "_id"/),
         );
       });
+
+      test.for([
+        ["-__v", {}],
+        ["-__v", { select: false }],
+        [{ __v: 0 }, {}],
+        [{ __v: 0 }, { select: false }],
+      ] as const)(
+        "works with a hook that selects %j, and a mark with the options %j",
+        async ([fields, options]) => {
+          const Account = await modelAt(server.url, { fence: { type: Number, ...options } }, {}, (schema) =>
+            schema.pre(["findOne", "findOneAndUpdate"], function () {
+              this.select(fields);
+            }),
+          );
+          const account = await read(Account, newer);
+          await account.update({ $set: { balance: account.document.balance + 1 } });
+          await expect(read(Account, older)).rejects.toMatchObject(STALE);
+          expect(await stored()).toMatchObject({ balance: 101 });
+        },
+      );
 
       test("rejects a hook that hides the id from the marking update alone", async () => {
         const Account = await modelAt(server.url, {}, {}, (schema) =>
