@@ -42,6 +42,11 @@ export function checkInteger(
   return value;
 }
 
+/** Doesn't show a string. After a slip such as `withLock(key, options, await refresh())`, it is the function's result, which may be secret. */
+export function notAFunctionError(option: string, value: unknown): InvalidOptionError {
+  return new InvalidOptionError(option, "a function", typeof value === "string" ? "a string" : value);
+}
+
 const PART = /^[A-Za-z_][\w$]{0,62}$/;
 
 /** Splits "table" or "schema.table". Rejects a name that would need quoting. */

@@ -6,7 +6,7 @@ import {
   RolledBackError,
   StaleTokenError,
 } from "../errors/errors.js";
-import { checkInteger, optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import { notAFunctionError, checkInteger, optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import { checkLease, MAX_WAIT_MS, readSqlOptions, type CheckedLease, type GuardedLease } from "./lease.js";
 
 /** Options for a guarded transaction. */
@@ -88,8 +88,7 @@ export function planTransaction(
   options: GuardedTransactionOptions,
 ): TransactionPlan {
   const checked = checkLease(lease);
-  if (typeof callback !== "function")
-    throw new InvalidOptionError(`${call}(callback)`, "a function", callback);
+  if (typeof callback !== "function") throw notAFunctionError(`${call}(callback)`, callback);
 
   rejectUnknownOptions(options, OPTIONS, `the options of ${call}()`);
   const { table, idleTimeoutMs = IDLE_TIMEOUT_MS } = options;

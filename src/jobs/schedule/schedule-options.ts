@@ -1,6 +1,6 @@
 /** The public types of `schedule`, and the validation of its options. */
 import { InvalidOptionError } from "../../errors/errors.js";
-import { optionNames, rejectUnknownOptions, checkInteger } from "../../errors/validate.js";
+import { notAFunctionError, optionNames, rejectUnknownOptions, checkInteger } from "../../errors/validate.js";
 import type { LockerCore } from "../../locker/core.js";
 import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../../options/calls.js";
 import { MAX_LOOKBACK_MS } from "../rules/job-retention.js";
@@ -86,7 +86,7 @@ export async function resolveSchedule(
 ): Promise<ResolvedSchedule> {
   rejectUnknownOptions(options, OPTIONS, "the options of schedule");
   const { cron, timeZone = "UTC", catchUpMs = CATCH_UP_MS_DEFAULT, ttlMs, label } = options;
-  if (typeof job !== "function") throw new InvalidOptionError("job", "a function", job);
+  if (typeof job !== "function") throw notAFunctionError("job", job);
 
   checkInteger("catchUpMs", catchUpMs, { min: MIN_CATCH_UP_MS, max: MAX_LOOKBACK_MS });
 

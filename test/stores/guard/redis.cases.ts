@@ -1,4 +1,5 @@
 /** The tests of `redis.test.ts` that `nightly/redis.test.ts` repeats on other servers. */
+import { inspect } from "node:util";
 import { Redis } from "ioredis";
 import { Redis as Ioredis5 } from "ioredis-5";
 import { Redis as Ioredis54 } from "ioredis-5.4";
@@ -240,6 +241,15 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       // Script flags came with Redis 7.
       if (name !== "redis-6")
         expect(await guardRedisScript("#!lua flags=allow-oom\nreturn 7").run(client, lease)).toBe(7);
+    });
+
+    test("a server's error doesn't show the script's arguments", async () => {
+      const failing = guardRedisScript("return {err = 'MINE no'}");
+      const shown = await failing
+        .run(client, { key: "secret", token: 1 }, { args: ["s3cret"] })
+        .catch(inspect);
+      expect(shown).toContain("MINE no");
+      expect(shown).not.toContain("s3cret");
     });
 
     test("a stale script does not run at all", async () => {
