@@ -111,6 +111,11 @@ describe("PostgreSQL", () => {
     },
   );
 
+  test("turns channel binding on, which pg doesn't read from a URL", async () => {
+    const { client } = await opened("postgres://a/d?channel_binding=require");
+    expect(client).toMatchObject({ options: { enableChannelBinding: true } });
+  });
+
   test.each([
     "sslrootcert=system",
     "channel_binding=require",
@@ -128,7 +133,7 @@ describe("PostgreSQL", () => {
   test.each([
     [`sslmode=require&tls.ca=${CA}`, `sslmode=verify-full&sslrootcert=${CA}`],
     [`sslrootcert=${CA}&tls.cert=${CERT}&tls.key=${KEY}`, `sslrootcert=${CA}&sslcert=${CERT}&sslkey=${KEY}`],
-    ["uselibpqcompat=true&sslmode=verify-full&tls.rejectUnauthorized=false", "sslmode=no-verify"],
+    ["uselibpqcompat=true&sslmode=require&tls.rejectUnauthorized=false", "sslmode=no-verify"],
     ["ssl=false&table=t&name=n", "sslmode=disable"],
   ])("takes %s for %s", async (ours, theirs) => {
     const pool = new pg.Pool({ connectionString: `postgres://a/d?${theirs}` });
