@@ -7,16 +7,14 @@
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
-import { guardPostgres } from "quorum-lock/guard/postgres";
+import { guardPostgresTransaction } from "quorum-lock/guard/postgres";
 
 const pool = new pg.Pool({
   connectionString: process.env.DATABASE_URL,
   connectionTimeoutMillis: 10_000,
   query_timeout: 30_000,
 });
-// Without these two lines, a broken connection crashes the process.
-pool.on("error", console.error);
-pool.on("connect", (client) => client.on("error", console.error));
+pool.on("error", console.error); // or an idle connection that breaks would crash the process
 
 const schedule = {
   cron: "0 3 1 * *", // on the first of each month, at 03:00; to bill more often, change periodOf too
@@ -132,17 +130,6 @@ async function charge(id, cents, period) {
 
 /** Throws STALE_TOKEN, and changes nothing, if a later attempt has written. */
 async function guarded(lease, sql, values) {
-  const tx = await pool.connect();
-  try {
-    // Without the timeout, a host that freezes inside the transaction would block the host that takes over.
-    await tx.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10s'");
-    await guardPostgres(tx, lease);
-    const { rows } = await tx.query(sql, values);
-    await tx.query("COMMIT");
-    tx.release();
-    return rows;
-  } catch (error) {
-    tx.release(true); // closes the connection, so PostgreSQL rolls back
-    throw error;
-  }
+  const { rows } = await guardPostgresTransaction(pool, lease, (tx) => tx.query(sql, values));
+  return rows;
 }

@@ -9,12 +9,10 @@
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
-import { guardPostgres, postgresMarksSchema } from "quorum-lock/guard/postgres";
+import { guardPostgresTransaction, postgresMarksSchema } from "quorum-lock/guard/postgres";
 
 const database = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-// Without these listeners, a broken connection would crash the process.
-database.on("error", console.error);
-database.on("connect", (client) => client.on("error", console.error));
+database.on("error", console.error); // or an idle connection that breaks would crash the process
 const locker = await openLocker();
 
 // In a real service, run these once in a migration.
@@ -25,23 +23,13 @@ await locker.withLock("migrate", () =>
 );
 
 async function pay(invoice, cents) {
-  return await locker.withLock(`invoice:${invoice}`, async (lease) => {
-    const connection = await database.connect();
-    try {
-      // Without the timeout, a host that freezes inside the transaction would block the next holder.
-      await connection.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10s'");
-      await guardPostgres(connection, lease); // before any read or write
-      const { rowCount } = await connection.query("SELECT FROM payments WHERE invoice = $1", [invoice]);
-      if (rowCount === 0) await connection.query("INSERT INTO payments VALUES ($1, $2)", [invoice, cents]);
-      await connection.query("COMMIT");
+  return await locker.withLock(`invoice:${invoice}`, (lease) =>
+    guardPostgresTransaction(database, lease, async (tx) => {
+      const { rowCount } = await tx.query("SELECT FROM payments WHERE invoice = $1", [invoice]);
+      if (rowCount === 0) await tx.query("INSERT INTO payments VALUES ($1, $2)", [invoice, cents]);
       return rowCount === 0 ? "paid" : "already paid";
-    } catch (error) {
-      await connection.query("ROLLBACK");
-      throw error;
-    } finally {
-      connection.release();
-    }
-  });
+    }),
+  );
 }
 
 // Simulate a double click.

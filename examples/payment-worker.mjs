@@ -8,13 +8,13 @@
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
-import { guardPostgres } from "quorum-lock/guard/postgres";
+import { guardPostgresTransaction } from "quorum-lock/guard/postgres";
 
 const account = process.argv[2];
 const amount = Number(process.argv[3]);
 
-const database = new pg.Client({ connectionString: process.env.DATABASE_URL });
-await database.connect();
+const database = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+database.on("error", console.error); // or an idle connection that breaks would crash the process
 const locker = await openLocker();
 
 try {
@@ -41,18 +41,8 @@ async function pay(lease) {
 }
 
 /** Throws STALE_TOKEN, and changes nothing, if a newer holder has used the database. */
-async function guardedQuery(lease, sql, values) {
-  // Without the timeout, a worker that freezes inside the transaction would block the next holder.
-  await database.query("BEGIN; SET LOCAL idle_in_transaction_session_timeout = '10s'");
-  try {
-    await guardPostgres(database, lease);
-    const result = await database.query(sql, values);
-    await database.query("COMMIT");
-    return result;
-  } catch (error) {
-    await database.query("ROLLBACK");
-    throw error;
-  }
+function guardedQuery(lease, sql, values) {
+  return guardPostgresTransaction(database, lease, (tx) => tx.query(sql, values));
 }
 
 function log(event, details) {

@@ -21,7 +21,7 @@ const read = (file: string): string => readFileSync(join(root, file), "utf8");
 /** Records the timeout under which each transaction passes the guard. */
 const TABLES = `
   DROP SCHEMA public CASCADE; CREATE SCHEMA public; ${postgresMarksSchema()}
-  CREATE TABLE accounts AS SELECT '7' AS id, '7' AS key, 100 AS balance;
+  CREATE TABLE accounts AS SELECT '7' AS id, 100 AS balance;
   CREATE TABLE orders AS SELECT 42 AS id, 'new' AS state;
   CREATE TABLE timeouts (timeout text);
   CREATE FUNCTION record_timeout() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -49,10 +49,10 @@ const GUARDED = {
     calling("await setBalance(ownPool, lease, 1)"),
   "the detached lock in docs/working-with-locks.md":
     blockWith("function ship(", read("docs/working-with-locks.md")) +
-    calling("await submit(ownLocker, async (message) => ship(ownLocker, await ownPool.connect(), message))"),
-  "the docstring of guardPostgres":
+    calling("await submit(ownLocker, async (message) => ship(ownLocker, ownPool, message))"),
+  "the docstring of guardPostgresTransaction":
     blockWith("function setBalance(", read("src/guard/postgres.ts").replaceAll(/^ \* ?/gm, "")) +
-    calling("await setBalance(await ownPool.connect(), lease, 1)"),
+    calling("await setBalance(ownPool, lease, 1)"),
 };
 
 const UNGUARDED = {

@@ -45,8 +45,7 @@ const commands = {
   async ship(message) {
     const { ship } = await import("./order.mjs");
     const { default: pg } = await import("pg");
-    const db = new pg.Client(process.env.QUORUM_LOCK_BACKENDS);
-    await db.connect();
+    const db = new pg.Pool({ connectionString: process.env.QUORUM_LOCK_BACKENDS });
     return outcomeOf(ship(locker, db, message).finally(() => db.end()));
   },
 
