@@ -31,6 +31,7 @@ beforeAll(async () => {
     ),
     "queue.mts": recipe("Queue workers", "docs/shutting-down.md"),
     "order.mts": recipe("Release a lock in another process", "docs/working-with-locks.md"),
+    "retry.mts": recipe("Retrying", "docs/errors.md").replace("30_000", "0"),
     "next.mts": recipe("Next.js"),
     "day.mts": recipe("The day or month of a run", "docs/scheduled-jobs.md"),
     "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
@@ -217,6 +218,36 @@ test("an incremental job exports a row that is timestamped before a run, but com
     await locker.close();
   `);
   expect(printed).toBe("late\n");
+});
+
+await describeWithServer("redis-7", "the advice on retrying", () => {
+  test("defers work that hasn't started, but not work whose inner lock or extension has failed", async () => {
+    const server = await startRedis();
+    onTestFinished(() => server.stop());
+    await initServers([server]);
+    const printed = await runModule(`
+      import { Redis } from "ioredis";
+      import { createLocker } from "quorum-lock";
+      import { redis } from "quorum-lock/redis";
+      import { runOrDefer } from "./retry.mjs";
+
+      const client = new Redis("${server.url}");
+      const locker = createLocker({ backends: [redis(client)] });
+      const run = (key, work) => runOrDefer(locker, key, work).catch(({ code }) => code).then(console.log);
+      await locker.acquire("held");
+
+      await run("free", async () => undefined);
+      await run("held", async () => console.log("started"));
+      await run("outer", () => locker.withLock("held", { waitMs: 0 }, () => undefined));
+      await run("extended", async (lease) => {
+        await client.acl("SETUSER", "default", "-@scripting");
+        await lease.extend().finally(() => client.acl("SETUSER", "default", "+@all"));
+      });
+      await locker.close();
+      client.disconnect();
+    `);
+    expect(printed.trim().split("\n")).toEqual(["done", "try-later", "LOCK_HELD", "NO_QUORUM"]);
+  });
 });
 
 /** The first block of code under the heading that starts with these words. */
