@@ -8,6 +8,7 @@ import {
 } from "../errors/errors.js";
 import { notAFunctionError, checkInteger, optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import { checkLease, MAX_WAIT_MS, readSqlOptions, type CheckedLease, type GuardedLease } from "./lease.js";
+import { NoReplyError } from "./server-error.js";
 
 /** Options for a guarded transaction. */
 export interface GuardedTransactionOptions {
@@ -298,7 +299,7 @@ class Transaction {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         this.#isConnectionUsable = false;
-        reject(new Error(`the database didn't reply within ${limitMs} ms`));
+        reject(new NoReplyError(`the database didn't reply within ${limitMs} ms`));
       }, limitMs);
       step.finally(() => clearTimeout(timer)).then(resolve, reject);
     });

@@ -1,4 +1,4 @@
-/** Finds the error of a database inside the error of an ORM. */
+/** How a guard's server has failed: with an error, which an ORM may have wrapped, or by not replying. */
 
 /** Where ORMs put the error of the driver. */
 const INNER = ["cause", "original", "parent", "driverError", "meta", "driverAdapterError"] as const;
@@ -8,6 +8,11 @@ export interface ServerError {
   readonly code: string;
   /** May contain the text of the statement. */
   readonly message: string;
+}
+
+/** A guard has stopped waiting for its server. Callers only see this as the `cause` of an error that has a code. */
+export class NoReplyError extends Error {
+  override readonly name: string = "NoReplyError";
 }
 
 export function layersOf(error: unknown): readonly ServerError[] {

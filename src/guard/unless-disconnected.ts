@@ -1,4 +1,5 @@
 /** Ends a call to ioredis when its connection closes. node-redis does that by itself. */
+import { NoReplyError } from "./server-error.js";
 
 /** A `Redis` or a `Cluster`. */
 interface Ioredis {
@@ -33,7 +34,7 @@ function watch(client: Ioredis): PendingCalls {
   const pending: PendingCalls = new Set();
   pendingByClient.set(client, pending);
   const rejectAll = (): void => {
-    for (const reject of pending) reject(new Error("the connection closed"));
+    for (const reject of pending) reject(new NoReplyError("the connection closed"));
     pending.clear();
   };
   onDisconnect(client, rejectAll);

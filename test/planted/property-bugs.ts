@@ -33,7 +33,7 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
   "the HTTP guard ignores the mark if keyOf names no key": {
     file: "src/guard/http",
     find: "if (expected !== undefined && expected !== read.key) {",
-    put: "if (expected === undefined) return pass(request, read); if (expected !== read.key) {",
+    put: "if (expected === undefined) return passIfConfirmed(request, read, read.token); if (expected !== read.key) {",
     violates: "no stale write is accepted",
     foundBy: ["locks"],
   },
