@@ -1020,15 +1020,10 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "request, url",
       needs: ["guard/http", "refuses a key that does not protect the resource"],
     },
-    "an asynchronous mark store isn't awaited": {
-      find: 'typeof (done as Promise<void> | undefined)?.then === "function"',
-      put: "false",
-      needs: ["guard/http", "a store that fails later, by a promise of another kind lets nothing"],
-    },
-    "only a native promise is awaited": {
-      find: 'typeof (done as Promise<void> | undefined)?.then === "function"',
-      put: "done instanceof Promise",
-      needs: ["guard/http", "a store that fails later, by a promise of another kind lets nothing"],
+    "a mark store needn't confirm the token": {
+      find: 'checkConfirmed("guardHttp({ marks })", lease, mark);',
+      put: "",
+      needs: ["guard/http", "a store that fails to return the mark lets nothing pass"],
     },
     "a request passes if the mark store fails": {
       find: "if (problem === undefined) throw error;",
@@ -1063,9 +1058,14 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "if false then",
       needs: ["guard/redis", "a malformed mark is refused with its own error"],
     },
+    "a resent write runs again": {
+      find: "redis.call('DEL',",
+      put: "redis.call('EXISTS',",
+      needs: ["guard/redis", "a write whose reply is lost is applied once"],
+    },
     "the mark doesn't advance": {
-      find: "'PX', ARGV[2])",
-      put: "'PX', ARGV[2], 'NX')",
+      find: "mark, mine) else",
+      put: "mark, mine, 'NX') else",
       needs: ["guard/redis", "no stale holder writes and no current holder is refused, with eight"],
     },
   }),
@@ -1086,14 +1086,19 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "THEN marks.token",
       needs: ["guard/postgres", "a stale transaction with a snapshot from before the hand-over is"],
     },
+    "the server needn't confirm the token": {
+      find: "mark !== token",
+      put: "false",
+      needs: ["guard/postgres", "a wrapper that only builds its statement is rejected"],
+    },
     "an equal token doesn't rewrite the row": {
       find: "`RETURNING pg_catalog",
       put: "`WHERE marks.token <> EXCLUDED.token RETURNING pg_catalog",
       needs: ["guard/postgres", "a newer holder waits for the transaction of the older one, and then"],
     },
     "it runs outside a transaction": {
-      find: 'if (on === "transaction") await tx.query(`LOCK',
-      put: "if (false) await tx.query(`LOCK",
+      find: 'if (on === "transaction") await resultOf(',
+      put: "if (false) await resultOf(",
       needs: ["guard/postgres", "refuses outside of a transaction, and changes nothing"],
     },
   }),
@@ -1128,6 +1133,29 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       find: "k VARBINARY(512)",
       put: "k VARCHAR(512)",
       needs: ["guard/mysql", "all keys are stored exactly, whatever the character set of the"],
+    },
+  }),
+
+  ...bugsIn("a guarded transaction", "src/guard/run-transaction", {
+    "an aborted transaction counts as committed": {
+      find: 'state === "failed"',
+      put: "false",
+      needs: ["guard/postgres", "doesn't report success if the callback swallows an error"],
+    },
+    "statements wait in the driver's queue": {
+      find: "this.#queue.then(() => this.#send(method, args))",
+      put: "this.#send(method, args)",
+      needs: ["guard/mysql", "sends nothing after a deadlock"],
+    },
+    "statements go on after a hidden commit": {
+      find: "this.#connection.mayHaveEnded(result)",
+      put: "false",
+      needs: ["guard/postgres", "commits nothing more after a hidden COMMIT"],
+    },
+    "a lost commit counts as rolled back": {
+      find: "this.#connection.isRefusedCommit(error)",
+      put: "true",
+      needs: ["guard/postgres", "reports a connection that is cut before the commit"],
     },
   }),
 

@@ -1,17 +1,21 @@
 import mysql from "mysql2/promise";
 import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
 import { DATA_TABLES, settled, testSqlGuard } from "./sql.ts";
+import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.ts";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 /** After a deadlock or a change since the snapshot the transaction has to run again. */
 const RETRYABLE = new Set([1213, 1020]);
+
+/** What is left of a result in an ORM that hides the server's status. */
+const onlyRows = ([rows]: readonly unknown[]): unknown => (Array.isArray(rows) ? rows : []);
 
 export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
   await describeWithServer(name, "guardMysql", () => {
@@ -71,6 +75,9 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       otherSchema: { table: "locks.my_marks", quoted: "locks.my_marks", create: "CREATE DATABASE locks" },
     });
 
+    describe("a guarded transaction", () =>
+      testGuardedTransaction(mysqlDriver(callbackMysql, "promises"), () => server.url));
+
     test("refuses outside of a transaction", async () => {
       const connection = await connect();
       for (const resource of [connection, pool]) {
@@ -84,7 +91,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
 
     test("refuses outside of a transaction if an ORM hides the server's status", async () => {
       const connection = await connect();
-      const orm = { query: (sql: string) => connection.query(sql).then(() => []) };
+      const orm = { query: (sql: string) => connection.query(sql).then(onlyRows) };
       await expect(guardMysql(orm, { key: "hidden", token: 1 })).rejects.toThrow(NoTransactionError);
 
       await connection.query("START TRANSACTION");
@@ -98,8 +105,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       const orm = {
         async query(sql: string): Promise<unknown> {
           if (sql.startsWith("RELEASE")) await connection.end();
-          await connection.query(sql);
-          return [];
+          return onlyRows(await connection.query(sql));
         },
       };
       await expect(guardMysql(orm, { key: "lost", token: 1 })).rejects.toThrow(/closed state/);
