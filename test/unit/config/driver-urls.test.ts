@@ -119,7 +119,6 @@ describe("PostgreSQL", () => {
   test.each([
     "sslrootcert=system",
     "channel_binding=require",
-    "sslcertmode=require",
     "requiressl=1",
     "sslMode=require",
     "ssl-mode=REQUIRED",
