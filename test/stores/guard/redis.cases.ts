@@ -199,6 +199,43 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       expect(await client.keys("*tidy*")).toEqual([redisMarkKey("tidy")]);
     });
 
+    /** Runs `between` after a write has stored its nonce. */
+    function interrupted(between: () => Promise<unknown>): RedisGuardClient {
+      return {
+        eval: (...args) => client.eval(...args),
+        async evalsha(...args) {
+          if (args.includes("data")) await between();
+          return client.evalsha(...args);
+        },
+      };
+    }
+
+    test("a write survives the eviction of all volatile keys", async () => {
+      const evicting = interrupted(async () => {
+        await client.config("SET", "maxmemory-policy", "volatile-lru");
+        await client.config("SET", "maxmemory", 1);
+        await expect(client.set("more", "")).rejects.toThrow("OOM");
+        await client.config("SET", "maxmemory", 0);
+      });
+      await guardRedis(evicting, { key: "evicted", token: 1 }, { key: "data", value: "survived" });
+      expect(await client.get("data")).toBe("survived");
+    });
+
+    test("a server that can't write says nothing about an earlier delivery", async ({ after }) => {
+      after(() => client.config("SET", "min-replicas-to-write", 0));
+      const refusing = interrupted(() => client.config("SET", "min-replicas-to-write", 1));
+      const write = () => guardRedis(refusing, { key: "refused", token: 1 }, { key: "data", value: "v" });
+      await expect(write()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+      // This time the nonce is refused, so the write is never sent.
+      await expect(write()).rejects.toMatchObject({ name: "ReplyError" });
+    });
+
+    test("a later write removes the nonce of one that never arrived", async () => {
+      await client.zadd(`${redisMarkKey("littered")}:nonces`, Date.now() - 2 * 86_400_000, "old");
+      await guardRedis(client, { key: "littered", token: 1 }, { key: "data", value: "v" });
+      expect(await client.keys("*littered*")).toEqual([redisMarkKey("littered")]);
+    });
+
     test("nothing passes through a client that only queues the script, or returns its error", async ({
       after,
     }) => {
