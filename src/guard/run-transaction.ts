@@ -50,6 +50,8 @@ export type TransactionState = "open" | "failed" | "rolled-back" | "ended";
 export interface TransactionConnection {
   /** Matches the start of a statement that would end the transaction. */
   readonly endingStatement: RegExp;
+  /** Matches a statement that may commit and begin anew. A later rollback would look like that of the guarded transaction. */
+  readonly hiddenCommit: RegExp;
   /** Begins the transaction, and runs the guard. */
   begin(): Promise<void>;
   /** True if a statement's result suggests that the statement has ended the transaction. */
@@ -127,7 +129,9 @@ class Transaction {
   readonly #plan: TransactionPlan;
   /** Resolves when the caller's statements so far have finished. */
   #queue: Promise<unknown> = Promise.resolve();
+  #pendingStatements = 0;
   #isCallbackDone = false;
+  #mayHaveHiddenCommit = false;
   #isConnectionUsable = true;
   #needsRollback = true;
   /** The error of the statement that has left the transaction in the state "failed". */
@@ -166,8 +170,11 @@ class Transaction {
       throw this.#fatalError instanceof OutcomeUnknownError ? this.#endedError(error) : error;
     }
 
+    // With `forEach(async …)`, a commit would keep the debit and lose the credit that was to follow it.
+    const hasReturnedEarly = this.#pendingStatements > 0;
     await this.#finishStatements();
     if (this.#fatalError !== undefined) throw this.#fatalError;
+    if (hasReturnedEarly) throw this.#lateStatementError();
     return result;
   }
 
@@ -198,23 +205,24 @@ class Transaction {
   async #enqueue(method: DriverMethod, args: unknown[]): Promise<unknown> {
     // By now, the connection may be in another caller's transaction.
     if (this.#isCallbackDone) {
-      throw new NoTransactionError(
-        this.#plan.call,
-        "a statement after its callback had finished; await every statement inside the callback",
-      );
+      this.#fatalError ??= this.#lateStatementError();
+      throw this.#fatalError;
     }
 
-    const result = this.#queue.then(() => this.#send(method, args));
-    this.#queue = result.catch((error: unknown) => {
-      // A callback that has already returned can't have handled this error.
-      if (this.#isCallbackDone) this.#fatalError ??= this.#rolledBackError(STATEMENT_FAILED, error);
-    });
+    const copies = args.map((arg) => copyOf(arg));
+    this.#pendingStatements++;
+    const result = this.#queue
+      .then(() => this.#send(method, copies))
+      .finally(() => this.#pendingStatements--);
+    this.#queue = result.catch(() => undefined);
     return result;
   }
 
   async #send(method: DriverMethod, args: unknown[]): Promise<unknown> {
     this.#fatalError ??= this.#refusalOf(args);
     if (this.#fatalError !== undefined) throw this.#fatalError;
+
+    this.#mayHaveHiddenCommit ||= this.#connection.hiddenCommit.test(sqlOf(args[0]));
 
     let result: unknown;
     try {
@@ -237,7 +245,7 @@ class Transaction {
   #refusalOf(args: readonly unknown[]): Error | undefined {
     const { call } = this.#plan;
     const [statement] = args;
-    const { text, sql, submit, callback } = Object(statement) as Record<string, unknown>;
+    const { submit, callback } = Object(statement) as Record<string, unknown>;
     // We wouldn't learn when such a statement has finished, or whether it has failed.
     if ([...args, submit, callback].some((each) => typeof each === "function")) {
       return new InvalidOptionError(
@@ -247,8 +255,7 @@ class Transaction {
       );
     }
 
-    const source = [statement, text, sql].find((each) => typeof each === "string") ?? "";
-    const [keyword] = this.#connection.endingStatement.exec(source.replace(LEADING_COMMENTS, "")) ?? [];
+    const [keyword] = this.#connection.endingStatement.exec(sqlOf(statement)) ?? [];
     if (keyword === undefined) return undefined;
     return new NoTransactionError(
       call,
@@ -262,7 +269,11 @@ class Transaction {
    */
   async #finishStatements(): Promise<void> {
     this.#isCallbackDone = true;
-    await this.#queue;
+    try {
+      await this.#inTime(this.#queue);
+    } catch (error) {
+      this.#fatalError ??= this.#rolledBackError(CONNECTION_LOST, error);
+    }
     if (this.#fatalError !== undefined) return;
 
     const state = await this.#checkState(this.#connection.finalState());
@@ -305,15 +316,38 @@ class Transaction {
     });
   }
 
+  #lateStatementError(): Error {
+    return new NoTransactionError(
+      this.#plan.call,
+      "a statement that outlasted its callback; await every statement inside the callback",
+    );
+  }
+
   #rolledBackError(why: string, cause: unknown): Error {
+    if (this.#mayHaveHiddenCommit) return this.#endedError(cause);
     return new RolledBackError(this.#plan.lease.key, why, cause);
   }
 
   #endedError(cause?: unknown): Error {
     return new OutcomeUnknownError(
       this.#plan.lease.key,
-      "one of the callback's statements ended the transaction",
+      "one of the callback's statements may have committed the transaction",
       cause,
     );
   }
+}
+
+/** A statement's text from its first keyword on. Both drivers take it as a string or in an object. */
+function sqlOf(statement: unknown): string {
+  const { text, sql } = Object(statement) as Record<string, unknown>;
+  const source = [statement, text, sql].find((each) => typeof each === "string") ?? "";
+  return source.replace(LEADING_COMMENTS, "");
+}
+
+/** Copies arrays and plain objects down to the rows of a bulk insert. The caller may reuse them while its statement waits in our queue. */
+function copyOf(value: unknown, depth = 4): unknown {
+  if (depth === 0 || typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map((each) => copyOf(each, depth - 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, copyOf(each, depth - 1)]));
 }

@@ -1059,8 +1059,8 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["guard/redis", "a malformed mark is refused with its own error"],
     },
     "a resent write runs again": {
-      find: "redis.call('DEL',",
-      put: "redis.call('EXISTS',",
+      find: "redis.call('ZREM',",
+      put: "redis.call('ZSCORE',",
       needs: ["guard/redis", "a write whose reply is lost is applied once"],
     },
     "the mark doesn't advance": {
@@ -1143,8 +1143,8 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["guard/postgres", "doesn't report success if the callback swallows an error"],
     },
     "statements wait in the driver's queue": {
-      find: "this.#queue.then(() => this.#send(method, args))",
-      put: "this.#send(method, args)",
+      find: "this.#queue.then(() => this.#send(method, copies))",
+      put: "this.#send(method, copies)",
       needs: ["guard/mysql", "sends nothing after a deadlock"],
     },
     "statements go on after a hidden commit": {

@@ -1,5 +1,7 @@
 /** The guarded transactions on real servers. No pool here has an error listener, so an unhandled "error" event fails the run. */
+import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import type mysql from "mysql2";
 import type pg from "pg";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
@@ -14,7 +16,7 @@ import { eventually } from "../../tools/kit.ts";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
 import { settled } from "./sql.ts";
 
-type Tx = { query(sql: string): Promise<unknown> };
+type Tx = { query(sql: string, values?: unknown[]): Promise<unknown> };
 type Callback = (tx: Tx) => unknown;
 
 /** A pool of one connection, so that the next call hangs if a transaction keeps it. */
@@ -55,7 +57,8 @@ export function mysqlDriver({ createPool }: typeof mysql, api: "callbacks" | "pr
   return {
     kind: "mysql",
     schema: mysqlMarksSchema(),
-    session: "SELECT CONNECTION_ID(), @@wait_timeout, @@innodb_lock_wait_timeout",
+    session:
+      "SELECT CONNECTION_ID(), @@wait_timeout, @@net_write_timeout, @@innodb_lock_wait_timeout /*M! , @@idle_write_transaction_timeout */",
     open(uri) {
       const pool = createPool({ uri, connectionLimit: 1, multipleStatements: true });
       return {
@@ -102,12 +105,12 @@ export function testGuardedTransaction(
       pool.transaction({ key, token: 33 }, callback, options);
     const runNewer = (callback: Callback, options?: GuardedTransactionOptions) =>
       other.transaction({ key, token: 34 }, callback, options);
-    const pay = (amount: number): string => `INSERT INTO ledger VALUES ('${key}', ${amount})`;
+    const pay = (amount: number | string): string => `INSERT INTO ledger VALUES ('${key}', ${amount})`;
     const paid = async (on = pool): Promise<number[]> => {
       const rows = await on.rows(`SELECT amount FROM ledger WHERE account = '${key}' ORDER BY amount`);
       return (rows as { amount: number }[]).map(({ amount }) => amount);
     };
-    return { proxy, pool, other, run, runNewer, pay, paid };
+    return { key, proxy, pool, other, run, runNewer, pay, paid };
   }
 
   test("commits, rolls back, rejects a stale holder, and leaves the session as it was", async () => {
@@ -160,7 +163,7 @@ export function testGuardedTransaction(
   test("succeeds if the connection is cut after the commit", async () => {
     const { proxy, pool, other, run, pay, paid } = await setUp();
     pool.ignoreIdleErrors();
-    const isRestoring = proxy.cutAt("= @quorum_lock_idle", "to-server");
+    const isRestoring = proxy.cutAt("= @quorum_lock_", "to-server");
     const outcome = run((tx) => tx.query(pay(1)));
     await (driver.kind === "mysql" ? isRestoring : outcome);
     proxy.drop();
@@ -192,7 +195,7 @@ export function testGuardedTransaction(
     },
   );
 
-  test.for(["COMMIT", "COMMIT AND CHAIN", "COMMIT; SELECT nonsense"])(
+  test.for(["COMMIT", "COMMIT AND CHAIN", "COMMIT; SELECT nonsense", "COMMIT; BEGIN; SELECT nonsense"])(
     "commits nothing more after a hidden %s, and doesn't claim a rollback",
     async (hidden) => {
       const { run, pay, paid } = await setUp();
@@ -212,11 +215,18 @@ export function testGuardedTransaction(
     expect(await paid()).toEqual([]);
   });
 
-  test("rolls back if a statement fails that the callback didn't wait for", async () => {
+  test("rolls back if the callback doesn't wait for its statements", async () => {
     const { run, pay, paid } = await setUp();
-    const outcome = run((tx) => [1, 1].forEach((amount) => void settled(tx.query(pay(amount)))));
-    await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    const outcome = run((tx) => void settled(tx.query(pay(-5)).then(() => tx.query(pay(5)))));
+    await expect(outcome).rejects.toMatchObject({ code: "NO_TRANSACTION" });
     expect(await paid()).toEqual([]);
+  });
+
+  test("sends the values that a statement had when it was called", async () => {
+    const { run, pay, paid } = await setUp();
+    const [sql, values] = [pay(driver.kind === "mysql" ? "?" : "$1"), [0]];
+    await run((tx) => Promise.all([1, 2].map((amount) => tx.query(sql, values.fill(amount)))));
+    expect(await paid()).toEqual([1, 2]);
   });
 
   test("refuses arguments with which it couldn't work", async () => {
@@ -249,6 +259,17 @@ export function testGuardedTransaction(
       await expect(run((tx) => tx.query(sql))).rejects.toMatchObject({ code: "23505" });
     });
   } else {
+    test("doesn't claim a rollback after a procedure that has a transaction of its own", async () => {
+      const { other, run, pay, paid } = await setUp();
+      await other.rows(
+        "DROP PROCEDURE IF EXISTS times_out; CREATE PROCEDURE times_out() " +
+          "BEGIN START TRANSACTION; ROLLBACK; SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205; END",
+      );
+      const outcome = run((tx) => tx.query(pay(1)).then(() => tx.query("CALL times_out()")));
+      await expect(outcome).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+      expect(await paid()).toEqual([1]);
+    });
+
     test("sends nothing after a deadlock, even if the callback swallows it", async () => {
       const { other, run, pay, paid } = await setUp();
       // InnoDB rolls back the smaller transaction.
@@ -266,10 +287,45 @@ export function testGuardedTransaction(
   if (!isThorough) return;
 
   test("the next holder outlasts a frozen one, which learns that it was rolled back", async () => {
-    const { run, runNewer, pay, paid } = await setUp();
+    const { pool, run, runNewer, pay, paid } = await setUp();
+    if (driver.kind === "mysql") await pool.rows("/*M! SET idle_transaction_timeout = 600 */");
     const freeze: Callback = (tx) => tx.query(pay(1)).then(() => runNewer((next) => next.query(pay(2))));
     await expect(run(freeze, { idleTimeoutMs: 1_000 })).rejects.toMatchObject({ code: "ROLLED_BACK" });
     expect(await paid()).toEqual([2]);
+  });
+
+  test("the next holder outlasts one that freezes during a large read", async () => {
+    const holder = `
+      import { guardMysqlTransaction } from "quorum-lock/guard/mysql";
+      import { guardPostgresTransaction } from "quorum-lock/guard/postgres";
+      import mysql from "mysql2";
+      import pg from "pg";
+      const [, url, key] = process.argv;
+      const [transaction, pool] = url.startsWith("postgres")
+        ? [guardPostgresTransaction, new pg.Pool({ connectionString: url })]
+        : [guardMysqlTransaction, mysql.createPool(url)];
+      await transaction(pool, { key, token: 33 }, (tx) => {
+        setImmediate(() => process.stdout.write("frozen", () => process.kill(process.pid, "SIGSTOP")));
+        return tx.query("SELECT REPEAT('x', 15000000)");
+      }, { idleTimeoutMs: 1000 });`;
+    const { key, runNewer } = await setUp();
+    const child = spawn(process.execPath, ["--input-type=module", "--eval", holder, urlOf(), key]);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    await once(child.stdout, "data");
+    expect(await runNewer(() => "passed")).toBe("passed");
+  });
+
+  test("gives up on a statement that gets no reply, once the callback has thrown", async () => {
+    const { proxy, run, pay, paid } = await setUp();
+    const impatience = new Error("too slow");
+    const timeout = proxy.cutAt("INTO ledger", "to-client").then(() => Promise.reject(impatience));
+    const outcome = run((tx) => Promise.race([tx.query(pay(1)), timeout]), {
+      waitMs: 100,
+      idleTimeoutMs: 1_000,
+    });
+    await expect(outcome).rejects.toBe(impatience);
+    proxy.heal();
+    expect(await paid()).toEqual([]);
   });
 
   test("waits no longer than waitMs for another holder", async () => {
