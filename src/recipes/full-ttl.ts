@@ -6,7 +6,6 @@
  * executes the acquire, and the key is locked for an hour that nobody ever held. The same goes for a process that is
  * killed while it holds the first of several keys, and waits for the second.
  */
-import { requestDeadlineMs } from "../protocol/deadlines.js";
 import { NoQuorumError, type VoteReport } from "../errors/errors.js";
 import type { LockerCore } from "../locker/core.js";
 import { leasesIn, type HeldLease } from "../locker/hold/held-lease.js";
@@ -20,18 +19,12 @@ import {
 } from "../locker/time/interruption.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { retryDelayMs } from "../protocol/backoff.js";
-import type { Wait } from "../locker/time/wait-budget.js";
+import type { Wait } from "../locker/time/wait.js";
 
 interface FailedExtension {
   readonly key: string;
   readonly votes: readonly VoteReport[];
 }
-
-/**
- * However short the call's wait is, the extension gets the time of this many attempts, which is five seconds by default.
- * An unanswered extension may still be executed, so giving up early risks the very lock that this file prevents.
- */
-const MIN_PATIENCE_IN_ATTEMPTS = 2.5;
 
 const NOT_EXTENDED =
   "it was granted, but could not be extended to its full TTL, so it is being released. If this locker closes before " +
@@ -60,10 +53,8 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
     const held = await acquire();
     const leases = leasesIn(held);
 
-    const withinMs = Math.max(
-      wait.leftMs(),
-      MIN_PATIENCE_IN_ATTEMPTS * requestDeadlineMs(core.clockBounds.maxValidityMs),
-    );
+    // An unanswered extension may still be executed, so giving up early risks the very lock that this file prevents.
+    const withinMs = Math.max(wait.leftMs(), core.overtimeMs);
     const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(refusal, signal) });
     if (failure === undefined) {
       for (const lease of leases) lease.adoptTtl(ttlMs);
@@ -72,7 +63,7 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
 
     for (const lease of leases) lease.discard();
     throwIfInterrupted(refusal, failure.key, signal);
-    if (wait.leftMs() <= 1) {
+    if (wait.leftMs() === 0) {
       const waitedMs = wait.waitedMs();
       throw new NoQuorumError({ ...failure, attempts, waitedMs, retryAfterMs: undefined }, NOT_EXTENDED);
     }

@@ -9,6 +9,13 @@ export interface PropertyBug extends Edit {
 }
 
 export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
+  "a call gives up shortly before the end of its wait": {
+    file: "src/locker/wait/acquire",
+    find: "const isWaiting = this.#waitLeftMs() > 0;",
+    put: "const isWaiting = this.#waitLeftMs() > 1_000;",
+    violates: "a call waits as long as it was asked to",
+    foundBy: ["locks"],
+  },
   "a stopping leader releases the lock before its function returns": {
     file: "src/recipes/leader",
     find: "const [outcome] = await",

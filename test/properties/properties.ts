@@ -1,8 +1,12 @@
 /** What must be true of every history. Each property returns a description of each violation. */
+import { DEFAULTS } from "../../src/options/limits.ts";
 import { holdText, isCalm, type Attempt, type CallRecord, type History, type Hold } from "./history.ts";
 import { HOST_FAULTS, majority, PERIOD_MS, PERMITS, type Fault, type Step } from "./scenario.ts";
 import { SCHEDULED_JOB } from "./world/calls.ts";
 import { timeText } from "./world/world.ts";
+
+const DEFAULT_WAIT_MS = 40_000;
+const FASTEST_CLOCK = 1 + DEFAULTS.driftPpm / 1e6;
 
 export const PROPERTIES = {
   /** Two leases on a key are never valid at once, and no majority of the servers would allow it. Only readers share a key. */
@@ -76,7 +80,7 @@ export const PROPERTIES = {
     const failed = calls.filter((call) => {
       if (call.isProbe || call.outcome === "hangs") return call.outcome !== "ok";
       const isUnavailable = call.outcome === "NO_QUORUM" || call.outcome === "QUARANTINED";
-      return isUnavailable && isUnhurried(call) && !hasBriefWait(call.step);
+      return isUnavailable && isUnhurried(call);
     });
     const lost = holds.filter(({ wasLost, call }) => wasLost === true && isUnhurried(call));
     const skipped = dueRuns.filter(
@@ -97,6 +101,16 @@ export const PROPERTIES = {
       ...lost.map((hold) => `${holdText(hold)} was lost`),
       ...skipped.map(({ job, scheduledMs }) => `${job} for ${timeText(scheduledMs)} never started`),
     ];
+  },
+
+  /** No call reports its key as held before its wait is over. */
+  "a call waits as long as it was asked to"({ calls }) {
+    return calls.flatMap(({ step, host, outcome, atMs, endedAtMs = Infinity }) => {
+      const { waitMs = DEFAULT_WAIT_MS } = "waitMs" in step ? step : {};
+      const tookMs = endedAtMs - atMs;
+      if (outcome !== "LOCK_HELD" || !isWork(step) || tookMs >= waitMs / FASTEST_CLOCK) return [];
+      return `${host.name}'s ${step.call} was refused after ${tookMs} ms of its ${waitMs}`;
+    });
   },
 
   /** A few seconds after its host can reach the servers again, a released lock is on none of them. Nor is that of a failed attempt. */
@@ -185,12 +199,6 @@ function foundNoHolder({ holds }: History, { endedAtMs = 0, atMs }: CallRecord):
     fromMs <= endedAtMs + 1_000 &&
     (releasedAtMs === undefined || wasLost === true || untilMs > endedAtMs - 1_000);
   return endedAtMs - atMs > 1_000 && !holds.some(isBlocking);
-}
-
-/** Such a wait can end in the middle of a race with a rival. The error then names the minority, whose votes would have decided it. */
-function hasBriefWait(step: Step): boolean {
-  const { waitMs = 0 } = "waitMs" in step ? step : {};
-  return waitMs > 0 && waitMs < 1_000;
 }
 
 /** False for the operator's commands, some of which need every server. */

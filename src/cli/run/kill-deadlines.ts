@@ -1,6 +1,6 @@
 /** When to send SIGTERM and SIGKILL, so that the command is gone before its lease expires. */
 import { renewalDelayMs } from "../../protocol/renewal-delay.js";
-import { requestDeadlineMs } from "../../protocol/deadlines.js";
+import { renewalAllowanceMs } from "../../protocol/deadlines.js";
 import { trustedTtlMs, validityMs, type ClockBounds } from "../../protocol/validity.js";
 import { formatMs } from "../../config/duration.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
@@ -67,6 +67,6 @@ function marginMsOf(wholeMs: number): number {
 function maxGraceMs(ttlMs: number, bounds: ClockBounds): number {
   const wholeMs = validityMs(ttlMs, bounds);
   const renewAfterMs = renewalDelayMs({ remainingMs: wholeMs, validityMs: wholeMs, failures: 0 }, 0);
-  const renewalMs = requestDeadlineMs(trustedTtlMs(ttlMs, bounds));
+  const renewalMs = renewalAllowanceMs(trustedTtlMs(ttlMs, bounds));
   return Math.floor(wholeMs - renewAfterMs - renewalMs - marginMsOf(wholeMs));
 }

@@ -56,7 +56,7 @@ export class JobRestorer {
   /** A silent member holds up the copy for longer than a short command lives, so the others go ahead without it. */
   async #copyAroundSilent(members: readonly Endpoint[], copied: Promise<true>): Promise<void> {
     const { system } = this.#core;
-    const overdueInMs = (endpoint: Endpoint): number => endpoint.suspectInMs(system.now(), false);
+    const overdueInMs = (endpoint: Endpoint): number => endpoint.overdueInMs(system.now());
     if (await orTimeout(system, Math.max(0, ...members.map(overdueInMs)) + 1, copied)) return;
 
     const responsive = members.filter((endpoint) => overdueInMs(endpoint) > 0);

@@ -3,7 +3,7 @@
  * can't do that while the other backends form a quorum, since every attempt is then answered at once.
  */
 import { elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
-import { READ_MS } from "../time/interruption.js";
+import { READ_MS } from "../time/deadline.js";
 
 /** The limit on pending requests for a backend that the quorum can do without, once it is silent for {@link SILENCE_MS}. */
 const MAX_IF_SILENT = 512;

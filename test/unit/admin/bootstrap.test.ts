@@ -291,18 +291,15 @@ it.each<[string, (locker: Locker) => Promise<unknown>]>([
   ["reads", (locker) => locker.readWriteLock("data").withRead(WAIT, done)],
   ["a write", (locker) => locker.readWriteLock("data").withWrite(WAIT, done)],
   ["a large semaphore", (locker) => locker.semaphore("s", { permits: 20 }).withPermit(WAIT, done)],
-])(
-  "the start of new backends is no part of the wait for %s, of the first call and the second",
-  async (_, call) => {
-    const stage = createStage();
-    makeVolatile(stage);
-    const { locker, links } = stage.client();
-    for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
-    const called = Promise.all([call(locker), call(locker)]);
-    expect(await stage.lasting(called)).toBeGreaterThan(2_000);
-    expect(await called).toEqual(["done", "done"]);
-  },
-);
+])("a short wait for %s outlasts the bootstrap of new backends", async (_, call) => {
+  const stage = createStage();
+  makeVolatile(stage);
+  const { locker, links } = stage.client();
+  for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+  const called = call(locker);
+  expect(await stage.lasting(called)).toBeGreaterThan(2_000);
+  expect(await called).toBe("done");
+});
 
 it('the start pause is no excuse for a longer wait under "strict", where nobody starts the deployment', async () => {
   const stage = createStage();

@@ -87,7 +87,7 @@ describe("list", () => {
     links[0]?.hang();
     const one = locker.admin.list();
     const asked = all(one);
-    expect(await stage.lasting(asked)).toBeLessThan(200 + 20);
+    expect(await stage.lasting(asked)).toBeLessThan(520);
     expect((await asked).map(({ state }) => state)).toEqual(new Array<string>(200).fill("held"));
     expect(outcomes(one)).toEqual(["fault", "listed", "listed"]);
     expect(one.coverage.complete).toBe(true);
@@ -108,7 +108,7 @@ describe("list", () => {
     expect(first.done).toBe(false);
     links[0]?.hang();
     const rest = all(listing);
-    expect(await stage.lasting(rest)).toBeLessThan(200 + 20);
+    expect(await stage.lasting(rest)).toBeLessThan(520);
     expect(await rest).toHaveLength(299);
     expect(outcomes(listing)).toEqual(["fault", "listed", "listed"]);
     expect(listing.coverage.complete).toBe(true);

@@ -55,11 +55,10 @@ describe("a LOCK_HELD error", () => {
     const waits = waitsMs.map((waitMs) =>
       client.locker.acquire("key", { waitMs }).catch((error: unknown) => error),
     );
-    await stage.time.advance(Math.max(...waitsMs));
-    return Promise.all(waits);
+    return stage.wait(Promise.all(waits));
   }
 
-  it("names the holder and since when it has held the lock, within the wait", async () => {
+  it("names the holder and since when it has held the lock", async () => {
     const { stage, since, other } = await heldKey();
     const [asked, behind] = await refusals(other, [500, 400], stage);
     for (const error of [asked, behind]) {
@@ -83,20 +82,18 @@ describe("a LOCK_HELD error", () => {
     expect(inspections()).toEqual([1, 1, 1]);
   });
 
-  it("names the holder on distant backends, unless the wait is too short for a reply", async () => {
+  it("names the holder on distant backends, however short the wait is", async () => {
     const { stage, other } = await heldKey();
-    for (const link of other.links) link.setDelay({ toMs: [60, 60], backMs: [60, 60] });
-    const [error, short] = await refusals(other, [500, 150], stage);
-    expect(error).toMatchObject({ holder: { label: "web-1" } });
-    expect((short as Error).message).toContain("is held by another owner");
+    for (const link of other.links) link.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+    for (const error of await refusals(other, [500, 150], stage))
+      expect(error).toMatchObject({ holder: { label: "web-1" } });
   });
 
   it("names the holder although it is this process", async () => {
     const { stage, locker } = await startedStage({ label: "web-1" });
     await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     const refused = locker.acquire("key", { waitMs: 500 }).catch((error: unknown) => error);
-    await stage.time.advance(500);
-    expect(await refused).toMatchObject({ holder: { label: "web-1" } });
+    expect(await stage.wait(refused)).toMatchObject({ holder: { label: "web-1" } });
   });
 
   it("names the writer to each reader of a process", async () => {
@@ -113,8 +110,7 @@ describe("a LOCK_HELD error", () => {
         .withRead({ waitMs: 500 }, () => undefined)
         .catch((error: unknown) => error),
     );
-    await stage.time.advance(500);
-    for (const refused of await Promise.all(reads)) {
+    for (const refused of await stage.wait(Promise.all(reads))) {
       expect(refused).toMatchObject({ code: "LOCK_HELD", holder: { label: "web-1" } });
     }
     end();

@@ -115,13 +115,14 @@ it("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
 });
 
 it.for([
-  ["any attempt may take", 10_000, 2_100],
-  ["the lease would have lasted", 500, 600],
+  ["any attempt may take", 4_000, 2_100],
+  ["the lease would have lasted", 200, 300],
 ] as const)(
   "an attempt that took longer than %s says why its grants don't count",
   async ([, ttlMs, stallMs]) => {
-    const { stage, locker, process } = await startedStage();
-    const acquiring = locker.acquire("invoice:42", { ttlMs, waitMs: 1 });
+    // With short leases, the stall also uses up the time for another attempt.
+    const { stage, locker, process } = await startedStage({ maxValidityMs: ttlMs, ttlMs });
+    const acquiring = locker.acquire("invoice:42", { waitMs: 1 });
     process.stall(stallMs);
 
     const error = await stage.error(acquiring);

@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
-import { createInterruption, Deadline, sleep } from "../../../../src/locker/time/interruption.js";
+import { Deadline } from "../../../../src/locker/time/deadline.js";
+import { createInterruption, sleep } from "../../../../src/locker/time/interruption.js";
 import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../../src/testing/index.js";
 import { drain } from "../stage.js";
 

@@ -14,7 +14,7 @@ import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
 import { createVirtualTime, faulty } from "../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
 
-const LINK = { wakes: true, suspectInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
+const LINK = { wakes: true, overdueInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
 const NOBODY = { interrupted: () => false, listen: () => () => undefined };
 const TICKETS = 12;
 

@@ -1,7 +1,4 @@
-/**
- * Explains why a locker's first lock is taking long. That is often a developer's first try, and silence looks like
- * a hang.
- */
+/** Explains why a call is taking long. The first lock is often a developer's first try, and silence looks like a hang. */
 import { adviceText, causesText, startupTextWithRemedy } from "../../errors/messages.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
@@ -9,16 +6,16 @@ import { STOP_EVICTIONS } from "../../errors/remedies.js";
 import type { Timer } from "../../protocol/time.js";
 import { availabilityAtFailure, causeKinds, conditionOf } from "../query/condition.js";
 import { LIMITS } from "../../options/limits.js";
-import type { Wait } from "../time/wait-budget.js";
-import type { LostAttempt } from "../vote/outcome.js";
-import { isRefusal, neededDials } from "./overtime.js";
+import type { Wait } from "../time/wait.js";
+import { isRefusal, type LostAttempt } from "../vote/outcome.js";
+import { neededDials } from "./overtime.js";
 
 /** A request waits for its connection for a second, so by this time the reason is known. */
 const WARN_AFTER_MS = 1_300;
 /** A silent wait that is longer than this looks like a hang. Short waits need no warning, as their error comes soon. */
 const LONG_WAIT_MS = 1_500;
 
-export class FirstLock {
+export class WaitWarnings {
   readonly #core: LockerCore;
   /** The kinds of causes that the warning named. Set from the warning until the first lock. */
   #explained: readonly string[] | undefined;
@@ -74,7 +71,7 @@ export class FirstLock {
     if (!isNews || core.reporter.hasWarned("LONG_WAIT") || neededDials(core, lost).length > 0) return;
 
     const howLong =
-      wait.limitMs === LIMITS.maxWaitMs ? "until it is free" : `for another ${Math.round(wait.leftMs())} ms`;
+      wait.limitMs === LIMITS.maxWaitMs ? "until it is free" : `for another ${wait.leftMs()} ms`;
     core.reporter.warnOnce({ code: "LONG_WAIT", message: `${errorNow().message}; trying ${howLong}`, key });
   }
 

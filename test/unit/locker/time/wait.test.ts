@@ -1,4 +1,4 @@
-/** A default wait outlasts a quarantine (`src/locker/time/wait-budget.ts`). */
+/** A default wait outlasts a quarantine (`src/locker/time/wait.ts`). */
 import { expect, it } from "vitest";
 import type { Locker } from "../../../../src/index.js";
 import { startedStage } from "../stage.js";

@@ -1,0 +1,60 @@
+/** A time limit that allows for a stall of this process, and that its owner may postpone. */
+import { after, elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
+
+/** Node runs timers before it reads sockets. One more timer of this length lets it read what has arrived. */
+export const READ_MS = 1;
+/** A timer that fires later than this shows that the process was stalled, so there may be unread replies. */
+const MIN_STALL_MS = 5;
+
+export interface DeadlineOptions {
+  readonly since: Instant;
+  readonly deadlineMs: number;
+  /** Asked whenever the deadline is reached. A result of 1 or more postpones it by that many milliseconds. */
+  readonly moreMs?: (() => number) | undefined;
+}
+
+/**
+ * Calls `onOver` when the deadline has passed. After a stall it first lets the process read its sockets, so that
+ * healthy backends aren't blamed for our own delay.
+ */
+export class Deadline {
+  readonly #system: System;
+  readonly #moreMs: DeadlineOptions["moreMs"];
+  readonly #onOver: () => void;
+  #dueAt: Instant;
+  #timer: Timer;
+  #isCancelled = false;
+
+  constructor(system: System, { since, deadlineMs, moreMs }: DeadlineOptions, onOver: () => void) {
+    this.#system = system;
+    this.#moreMs = moreMs;
+    this.#onOver = onOver;
+    this.#dueAt = after(since, deadlineMs);
+    this.#timer = system.startTimer("work", deadlineMs, () => this.#onTimer());
+  }
+
+  /** Negative until the deadline has passed. */
+  get overrunMs(): number {
+    return elapsedMs(this.#dueAt, this.#system.now());
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#system.cancelTimer(this.#timer);
+  }
+
+  #onTimer(): void {
+    const wasStalled = this.overrunMs > MIN_STALL_MS;
+    if (wasStalled) this.#timer = this.#system.startTimer("work", READ_MS, () => this.#endOrPostpone());
+    else this.#endOrPostpone();
+  }
+
+  #endOrPostpone(): void {
+    const moreMs = this.#moreMs?.() ?? 0;
+    if (this.#isCancelled) return;
+    if (moreMs < 1) return this.#onOver();
+
+    this.#dueAt = after(this.#system.now(), moreMs);
+    this.#timer = this.#system.startTimer("work", moreMs, () => this.#onTimer());
+  }
+}
