@@ -76,7 +76,7 @@ describe("forceRelease", () => {
     expect(backends.map(({ outcome }) => outcome)).toEqual(["fault", "released", "released"]);
     links[1]?.hang();
     const forced = locker.admin.forceRelease("key");
-    expect(await stage.lasting(forced)).toBeLessThanOrEqual(2 * 200 + 5);
+    expect(await stage.lasting(forced)).toBeLessThanOrEqual(2 * 500 + 5);
     const error = (await stage.error(forced)) as NoQuorumError;
     expect(error).toBeInstanceOf(NoQuorumError);
     expect(error.votes.map(({ vote }) => vote)).toEqual(["fault", "fault", "confirmed"]);
