@@ -36,8 +36,8 @@ async function letOneServerDecide(stage: Stage): Promise<void> {
     const set = parseMembership(identity.membership);
     if (set === undefined) throw new Error("the servers have no set");
     const membership = formatMembership({ ...set, version: set.version + 1, changeId: "wrong" }).replace(
-      `/${set.ids.join(".")}/2`,
-      `/${set.ids.join(".")}/1`,
+      /2$/,
+      "1",
     );
     const seen = { ...identity, membership: identity.membership, pending: undefined };
     await session.updateMembership({ ballot: 1n, expected: seen, next: { membership, pending: undefined } });
