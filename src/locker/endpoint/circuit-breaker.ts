@@ -1,5 +1,5 @@
 /**
- * Stops requests to a backend that has stopped replying, so that they don't pile up without bound. The attempt limit
+ * Stops requests to a backend that has stopped replying, so that they don't pile up without bound. The concurrency limit
  * can't do that while the other backends form a quorum, since every attempt is then answered at once.
  */
 import { elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";

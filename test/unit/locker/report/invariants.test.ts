@@ -44,14 +44,12 @@ async function letOneServerDecide(stage: Stage): Promise<void> {
   }
 }
 
-it("a lease is lost at its next extension, and none is granted, if the quorum is one of three", async () => {
-  const { stage, locker, events } = await startedStage();
+it("no lease is extended or granted if the stored quorum is one of three", async () => {
+  const { stage, locker } = await startedStage();
   const lease = await stage.wait(locker.acquire("key"));
   await stage.time.advance(100);
   await letOneServerDecide(stage);
-  await stage.error(lease.extend());
-  expect(lease.signal.aborted).toBe(true);
-  expect(events("warning").at(-1)?.message).toContain("any two quorums share a server");
+  expect(await stage.error(lease.extend())).toMatchObject({ message: expect.stringContaining("newer") });
   await stage.error(locker.acquire("other", { waitMs: 100 }));
 });
 

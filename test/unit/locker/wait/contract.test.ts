@@ -58,21 +58,48 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
     expect(await stage.wait(call(locker, { waitMs }))).toBe("ran");
   });
 
-  it("ends at its signal while the servers hang, and leaves no lock behind", async () => {
-    const stage = createStage();
-    const { locker, links } = await nearbyClient(stage);
-    const timeout = new AbortController();
-    for (const link of links) link.hang();
-    void stage.time.sleep(300).then(() => timeout.abort());
-    const calling = codeOf(call(locker, { waitMs: 100, signal: timeout.signal }));
-    expect([await stage.lasting(calling), await calling]).toEqual([300, "ABORTED"]);
+  it.each([490, 1_500])(
+    "gets a free lock without a wait if a round trip takes %i ms",
+    async (roundTripMs) => {
+      const stage = createStage();
+      const { locker, links } = await nearbyClient(stage);
+      for (const link of links) link.setDelay({ toMs: [0, 0], backMs: [roundTripMs, roundTripMs] });
+      expect(await stage.wait(call(locker, { waitMs: 0 }))).toBe("ran");
+    },
+  );
 
-    for (const link of links) link.resume();
-    await stage.time.advance(100);
-    for await (const { key } of stage.client(DEFAULTS).locker.admin.list()) expect.fail(`${key} is locked`);
-  });
+  it.each([1_000, 4_900, 6_000])(
+    "doesn't report a free key as held after a pause of %i ms in its second step",
+    async (pauseMs) => {
+      const stage = createStage();
+      const { locker, links } = await nearbyClient(stage);
+      void stage.time.sleep(2.5).then(() => links.slice(1).map((link) => link.hang()));
+      void stage.time.sleep(pauseMs).then(() => links.map((link) => link.resume()));
+      expect(await stage.wait(codeOf(call(locker, { waitMs: 0 })))).toMatch(
+        pauseMs < 5_000 ? /ran/ : /ran|NO_QUORUM/,
+      );
+    },
+  );
 
-  // A reader moves on to another slot, and a writer's first lock expires within a second.
+  // Only a writer and a job have a second step.
+  it.each(/writer|runOnce/.test(name) ? [0, 2.5] : [0])(
+    "ends at its signal if the servers hang after %s ms, and leaves no lock behind",
+    async (hangsAfterMs) => {
+      const stage = createStage();
+      const { locker, links } = await nearbyClient(stage);
+      const timeout = new AbortController();
+      void stage.time.sleep(hangsAfterMs).then(() => links.map((link) => link.hang()));
+      void stage.time.sleep(300).then(() => timeout.abort());
+      const calling = codeOf(call(locker, { waitMs: 100, signal: timeout.signal }));
+      expect([await stage.lasting(calling), await calling]).toEqual([300, "ABORTED"]);
+
+      for (const link of links) link.resume();
+      await stage.time.advance(100);
+      for await (const { key } of stage.client(DEFAULTS).locker.admin.list()) expect.fail(`${key} is locked`);
+    },
+  );
+
+  // A reader moves on to another slot, and a writer's first lock expires within five seconds.
   it.skipIf(/reader|writer/.test(name)).each([
     [0, 3_000, "ran"],
     [2_500, 3_000, "ran"],
@@ -95,6 +122,17 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
       expect(await stage.wait(calling)).toBe(outcome);
     },
   );
+});
+
+it("names the holder although a hung server's circuit breaker is open", async () => {
+  const stage = createStage();
+  const holder = await startedClient(stage, { ...DEFAULTS, label: "web-1" });
+  const { locker, links } = await nearbyClient(stage);
+  void codeOf(holder.locker.readWriteLock("k").withWrite(() => stage.time.sleep(60_000)));
+  await stage.time.advance(100);
+  links[0]?.hang();
+  const error = await stage.error(locker.readWriteLock("k").withWrite({ waitMs: 20_000 }, job));
+  expect(error).toMatchObject({ code: "LOCK_HELD", holder: { label: "web-1" } });
 });
 
 it("a wait that ends behind a semaphore's other waiters still gets a free permit", async () => {
