@@ -47,7 +47,7 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   if (!hasLongTtl(core, options)) return acquire();
 
   const { ttlMs, signal } = options;
-  const refusal = core.drain.refusalOf(options);
+  const closing = core.drain.closingFor(options);
 
   for (let attempts = 1; ; attempts++) {
     const held = await acquire();
@@ -55,14 +55,14 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
 
     // An unanswered extension may still be executed, so giving up early risks the very lock that this file prevents.
     const withinMs = Math.max(wait.leftMs(), core.overtimeMs);
-    const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(refusal, signal) });
+    const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(closing, signal) });
     if (failure === undefined) {
       for (const lease of leases) lease.adoptTtl(ttlMs);
       return held;
     }
 
     for (const lease of leases) lease.discard();
-    throwIfInterrupted(refusal, failure.key, signal);
+    throwIfInterrupted(closing, failure.key, signal);
     if (wait.leftMs() === 0) {
       const waitedMs = wait.waitedMs();
       throw new NoQuorumError({ ...failure, attempts, waitedMs, retryAfterMs: undefined }, NOT_EXTENDED);

@@ -202,7 +202,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
     /** Runs `between` after a write has stored its nonce. */
     function interrupted(between: () => Promise<unknown>): RedisGuardClient {
       return {
-        eval: (...args) => client.eval(...args),
+        eval: client.eval.bind(client),
         async evalsha(...args) {
           if (args.includes("data")) await between();
           return client.evalsha(...args);

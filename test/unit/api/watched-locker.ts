@@ -32,7 +32,7 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
   locker.on("warning", () => undefined);
 
   const { closing, draining, drain } = QuorumLocker.coreOf(locker);
-  const listeners = watchListeners([closing, draining, drain.refusalOf({})]);
+  const listeners = watchListeners([closing, draining, drain.closingFor({})]);
   return { locker, links, writes, timers, listeners, collections: watchCollections() };
 }
 

@@ -62,7 +62,7 @@ const DISTANCE_DRIFT = 1 / 50;
 /** The estimate always leaves some time to spare, so that a late reply never counts as quick. */
 const MAX_DISTANCE_PART = 0.95;
 
-export class AttemptLimit {
+export class ConcurrencyLimit {
   value: number = USUAL_LIMIT;
   /** How long an attempt takes without a backlog. */
   #distanceMs = Infinity;

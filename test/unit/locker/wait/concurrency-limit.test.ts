@@ -1,11 +1,11 @@
 /** Two rules of the concurrency limit that the worlds of the simulation can't show, as their servers only slow down once. */
 import { expect, test } from "vitest";
-import { AttemptLimit } from "../../../../src/locker/wait/attempt-limit.js";
+import { ConcurrencyLimit } from "../../../../src/locker/wait/concurrency-limit.js";
 import { instant } from "../../../../src/protocol/time.js";
 
 /** A limit on one durable server, whose first attempt was quick. */
 function startLimit() {
-  const limit = new AttemptLimit();
+  const limit = new ConcurrencyLimit();
   let nowMs = 0;
   function answer({
     tookMs,
