@@ -67,7 +67,6 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
       await eventually("the flush is noticed", async () => (await result()).includes("may have lost"));
       expect(metrics.text()).toMatch(/^dlock_backend_evicting.* 0$/m);
 
-      await locker.admin.bootstrap();
       for (let i = 0; i < 60; i++) await add(port, `page:${i}`);
       await eventually("the evictions are noticed", async () => NAMED.test(await result()));
       expect(await result()).not.toMatch(/in a restart|resumes in/);

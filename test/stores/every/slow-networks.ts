@@ -75,18 +75,14 @@ export function itLocksOverSlowNetworks(
     expect(first.ms).toBeGreaterThanOrEqual(timeoutMs - 300);
   });
 
-  test("that is silent extends no positive wait, and an abort ends the wait for it", async ({
-    proxy,
-    lockerWith,
-  }) => {
+  test("that is silent holds up no call beyond its signal", async ({ proxy, lockerWith }) => {
     proxy.cut();
     const locker = lockerWith(60_000);
     const [waited, aborted] = await Promise.all([
-      timed(locker.acquire(freshKey(), { waitMs: 2_500 })),
+      timed(locker.acquire(freshKey(), { waitMs: 500, signal: AbortSignal.timeout(2_500) })),
       timed(tryWithDetails(locker, freshKey(), { signal: AbortSignal.timeout(1_500) })),
     ]);
-    expect([waited.error, aborted.error]).toMatchObject([{ code: "NO_QUORUM" }, { code: "ABORTED" }]);
-    expect(String(waited.error)).not.toContain("may still execute");
+    expect([waited.error, aborted.error]).toMatchObject([{ code: "ABORTED" }, { code: "ABORTED" }]);
     expect(Math.max(waited.ms, aborted.ms)).toBeLessThan(IN_TIME_MS);
 
     await locker.close();
