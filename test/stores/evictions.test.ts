@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
 import { openLocker } from "../../src/config/index.js";
+import type { Locker } from "../../src/index.js";
 import { redis } from "../../src/backends/redis.js";
 import { createMetricsExporter } from "../../src/prometheus.js";
 import { test } from "../cli/with-servers.ts";
@@ -46,30 +47,49 @@ const CHOICES =
   /\(1\) move .*SQL database.*\(2\) .*restartGuard: "off".*two holders.*\(3\) .*noeviction.*-M.*rejects writes/;
 const NAMED = new RegExp(`evicted keys.*${CHOICES.source}`);
 
+const resultOf = (locker: Locker): Promise<string> =>
+  locker.withLock("k", { waitMs: 0 }, () => "granted").catch((error: Error) => error.message);
+
 for (const { server, args, add, flush, deleteMetadata } of CACHES) {
   await describeWithServer(server, "a full cache", () => {
-    test.concurrent("is named in errors, job warnings, metrics and check, and a flush isn't blamed on it", async ({
-      started,
-      cli,
-    }) => {
+    test.concurrent("isn't blamed for a flush", async ({ started }) => {
+      const { port, url } = await started(server, { args });
+      await using locker = await openLocker({
+        env: { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" },
+      });
+      const metrics = createMetricsExporter(locker);
+      await locker.admin.bootstrap();
+
+      await flush(port);
+      await eventually("the flush is noticed", async () =>
+        (await resultOf(locker)).includes("may have lost"),
+      );
+      expect(metrics.text()).toMatch(/^dlock_backend_evicting.* 0$/m);
+      expect(await locker.admin.bootstrap()).toMatchObject({ outcome: "in-use" });
+    });
+
+    test.concurrent("is named instead of a startup wait that would never end", async ({ started }) => {
+      const { port, url } = await started(server, { args });
+      for (let i = 0; i < 60; i++) await add(port, `page:${i}`);
+      await using locker = await openLocker({
+        env: { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" },
+      });
+      expect(await resultOf(locker)).toMatch(NAMED);
+    });
+
+    test.concurrent("is named in errors, job warnings, metrics and check", async ({ started, cli }) => {
       const { port, url } = await started(server, { args });
       const env = { QUORUM_LOCK_BACKENDS: url, QUORUM_LOCK_RESTART_GUARD: "strict" };
       await using locker = await openLocker({ env });
       const warnings: string[] = [];
       locker.on("warning", ({ message }) => warnings.push(message));
       const metrics = createMetricsExporter(locker);
-      const result = (): Promise<string> =>
-        locker.withLock("k", { waitMs: 0 }, () => "granted").catch((error: Error) => error.message);
       await locker.admin.bootstrap();
       await locker.withLock("k", () => undefined);
 
-      await flush(port);
-      await eventually("the flush is noticed", async () => (await result()).includes("may have lost"));
-      expect(metrics.text()).toMatch(/^dlock_backend_evicting.* 0$/m);
-
       for (let i = 0; i < 60; i++) await add(port, `page:${i}`);
-      await eventually("the evictions are noticed", async () => NAMED.test(await result()));
-      expect(await result()).not.toMatch(/in a restart|resumes in/);
+      await eventually("the evictions are noticed", async () => NAMED.test(await resultOf(locker)));
+      expect(await resultOf(locker)).not.toMatch(/in a restart|resumes in/);
       expect(metrics.text()).toMatch(/^dlock_backend_evicting.* 1$/m);
 
       await locker.schedule("tick", { cron: "* * * * * *" }, () => undefined);
