@@ -222,8 +222,8 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
     });
 
     test("a server that can't write says nothing about an earlier delivery", async ({ after }) => {
-      after(() => client.config("SET", "min-replicas-to-write", 0));
-      const refusing = interrupted(() => client.config("SET", "min-replicas-to-write", 1));
+      after(() => client.replicaof("NO", "ONE"));
+      const refusing = interrupted(() => client.replicaof("127.0.0.1", 1));
       const write = () => guardRedis(refusing, { key: "refused", token: 1 }, { key: "data", value: "v" });
       await expect(write()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
       // This time the nonce is refused, so the write is never sent.
