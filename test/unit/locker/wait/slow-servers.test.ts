@@ -81,11 +81,11 @@ it("a call without a wait doesn't blame the server for the time that its process
 
 it("a query doesn't time out while its server answers other requests", async () => {
   const { stage, locker, delayReplies, events } = await slowStage();
-  delayReplies(4_000);
+  delayReplies(8_000);
   const inspected = locker.admin.inspect("key");
   await stage.time.advance(1);
   delayReplies(0);
-  for (let i = 0; i < 10; i++) {
+  for (let i = 0; i < 20; i++) {
     await stage.wait(locker.withLock("other", () => undefined));
     await stage.time.advance(500);
   }
