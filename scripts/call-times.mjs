@@ -13,7 +13,7 @@ const SITUATIONS = {
   "One server hangs, and the key is free": { fault: "hang", servers: 1 },
   "One server hangs, and the key is held": { fault: "hang", servers: 1, isHeld: true },
   "A majority hangs for three seconds": { fault: "hang", servers: 2, forMs: 3_000 },
-  "A majority hangs for good": { fault: "hang", servers: 2 },
+  "A majority hangs indefinitely": { fault: "hang", servers: 2 },
   "A majority refuses connections": { fault: "kill", servers: 2 },
 };
 

@@ -50,7 +50,7 @@ export type TransactionState = "open" | "failed" | "rolled-back" | "ended";
 export interface TransactionConnection {
   /** Matches the start of a statement that would end the transaction. */
   readonly endingStatement: RegExp;
-  /** Matches a statement that may commit and begin anew. A later rollback would look like that of the guarded transaction. */
+  /** Matches a statement that may commit and start another transaction. A later rollback would look like that of the guarded transaction. */
   readonly hiddenCommit: RegExp;
   /** Begins the transaction, and runs the guard. */
   begin(): Promise<void>;

@@ -176,7 +176,7 @@ export function isSameMembership(one: Membership, other: Membership): boolean {
  * the same deployment id from the servers' incarnations, but different member ids. Without a tie-break, A could
  * keep one spelling and B the other indefinitely. So the ids that sort first count as newer.
  *
- * They can also differ in their `quorum`, and then the smaller one wins. Otherwise the servers would disagree for good on
+ * They can also differ in their `quorum`, and then the smaller one wins. Otherwise the servers would never agree on
  * how many of them may fail.
  */
 export function isNewer(one: Membership, other: Membership): boolean {

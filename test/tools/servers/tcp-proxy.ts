@@ -178,7 +178,7 @@ interface Network {
   cuts: Set<Direction>;
   /** Called before a client gets a piece of an answer. */
   answered: () => void;
-  /** Called before a piece of a request is passed on. */
+  /** Called before a piece of a request is forwarded. */
   sent: (bytes: Buffer) => void;
   requests: number;
   replyBytes: number;
