@@ -4,7 +4,7 @@ import { InvalidKeyError, InvalidOptionError } from "./errors/errors.js";
 /** The maximum length of a key, in UTF-8 bytes. */
 export const MAX_KEY_BYTES = 512;
 /** The maximum number of keys in one call. Each is a separate lock, with its own requests and renewals. */
-export const MAX_KEYS = 100;
+export const MAX_KEYS = 1_000;
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const encoder = new TextEncoder();
@@ -30,8 +30,8 @@ export function checkKeyOrKeys(keys: string | readonly string[]): string | reado
   if (typeof keys === "string" || !Array.isArray(keys)) return checkKey(keys as string);
 
   const unique = [...new Set<string>(keys)];
-  if (unique.length === 0 || unique.length > MAX_KEYS) {
-    throw new InvalidOptionError("keys", `1 to ${MAX_KEYS} different keys`, unique.length);
+  if (unique.length > MAX_KEYS) {
+    throw new InvalidOptionError("keys", `at most ${MAX_KEYS} different keys`, unique.length);
   }
   unique.forEach(checkKey);
   return unique;

@@ -1,35 +1,28 @@
 /**
- * Spreads the concurrent callers of one locker over the permits of a semaphore. Without it, 50 callers would all try
+ * What the concurrent callers of one locker know about the permits of a semaphore. Without it, 50 callers would all try
  * the same permit first, and the last of them would be rejected while most permits are free.
  */
-import { createInterruption, type Interruption } from "../locker/time/interruption.js";
 
-/** By semaphore. An entry exists only while a caller is searching, so dynamic names do not pile up. */
+/** By semaphore. An entry exists only while it has callers, so dynamic names do not pile up. */
 export type PermitSearches = Map<string, PermitSearch>;
 
 export class PermitSearch {
+  /** The number of callers that have found no free permit, and are queuing. */
+  waiters = 0;
   #callers = 0;
-  #triesEnded = 0;
+  #sightings = 0;
   /** The permits that a caller is trying right now. */
   readonly #inFlight = new Map<number, Promise<unknown>>();
-  /** For each permit, the value of `#triesEnded` after its latest try. */
-  readonly #lastTry = new Map<number, number>();
+  /** For each permit, the value of `#sightings` when it was last seen taken. */
+  readonly #lastSeenTaken = new Map<number, number>();
 
-  /** Runs one caller's search. `isTaken` is true for a permit that has been tried since that search began. */
-  static async join<T>(
-    searches: PermitSearches,
-    name: string,
-    run: (search: PermitSearch, isTaken: (permit: number) => boolean) => Promise<T>,
-  ): Promise<T> {
+  /** Runs one call. */
+  static async join<T>(searches: PermitSearches, name: string, run: (search: PermitSearch) => Promise<T>): Promise<T> {
     const search = searches.get(name) ?? new PermitSearch();
     searches.set(name, search);
     search.#callers++;
-    const since = search.#triesEnded;
     try {
-      return await run(
-        search,
-        (permit) => search.#inFlight.has(permit) || (search.#lastTry.get(permit) ?? 0) > since,
-      );
+      return await run(search);
     } finally {
       if (--search.#callers === 0) searches.delete(name);
     }
@@ -39,22 +32,32 @@ export class PermitSearch {
     return this.#callers > 1;
   }
 
+  sawTaken(permit: number): void {
+    this.#lastSeenTaken.set(permit, ++this.#sightings);
+  }
+
+  /** Returns a function that says whether any caller has seen a permit taken since now. */
+  watch(): (permit: number) => boolean {
+    const since = this.#sightings;
+    return (permit) => (this.#lastSeenTaken.get(permit) ?? 0) > since;
+  }
+
+  isBeingTried(permit: number): boolean {
+    return this.#inFlight.has(permit);
+  }
+
   /** Keeps other callers away from the permit until `attempt` has settled. */
   async track<T>(permit: number, attempt: Promise<T>): Promise<T> {
     this.#inFlight.set(permit, attempt);
     try {
       return await attempt;
     } finally {
-      this.#inFlight.delete(permit);
-      this.#lastTry.set(permit, ++this.#triesEnded);
+      if (this.#inFlight.get(permit) === attempt) this.#inFlight.delete(permit);
     }
   }
 
-  /** Fires when the tries that are in flight now have settled. Undefined if there are none. */
-  currentTriesEnded(): Interruption | undefined {
-    if (this.#inFlight.size === 0) return undefined;
-    const ended = createInterruption();
-    void Promise.allSettled(this.#inFlight.values()).then(() => ended.interrupt());
-    return ended;
+  /** Resolves when the tries that are in flight now have settled. */
+  currentTriesEnded(): Promise<unknown> {
+    return Promise.allSettled(this.#inFlight.values());
   }
 }

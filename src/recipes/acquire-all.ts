@@ -1,0 +1,56 @@
+/**
+ * Acquires all of a group of locks, as a writer does.
+ *
+ * Only the holder of the gate may hold some locks while it waits for the rest. Otherwise two writers could get half of the
+ * slots each, and deadlock.
+ */
+import { AbortedError } from "../errors/errors.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import { linkSignals } from "../locker/time/interruption.js";
+import type { Wait } from "../locker/time/wait.js";
+import type { ResolvedAcquire } from "../options/calls.js";
+import type { Permits } from "./permits.js";
+import { awaitReleases, partsExpiredError } from "./recipe.js";
+
+/** Rejects as `Locker.acquire` does, and then holds none. */
+export function acquireAll(permits: Permits, options: ResolvedAcquire, wait: Wait): Promise<readonly HeldLease[]> {
+  return permits.runCall(options, wait, async (named) => {
+    for (let attempts = 1; ; attempts++) {
+      const leases = await permits.behindGate(named, wait, (gate) => allOrNone(permits, named, wait, gate));
+      if (leases !== undefined) return leases;
+      if (attempts > 1 && wait.leftMs() === 0) throw partsExpiredError(permits.name, attempts, wait);
+    }
+  });
+}
+
+/** Resolves to undefined when the gate or one of the locks was lost during the wait. */
+async function allOrNone(
+  permits: Permits,
+  options: ResolvedAcquire,
+  wait: Wait,
+  gate: HeldLease,
+): Promise<readonly HeldLease[] | undefined> {
+  const { core, acquireQuietly } = permits.context;
+  const all = linkSignals(options.signal, gate.signal);
+  const wanted = { ...options, signal: all.signal };
+  const leases: HeldLease[] = [];
+  let failure: unknown;
+
+  const acquired = permits.all.map((permit) =>
+    acquireQuietly(permits.keyOf(permit), wanted, wait).then(
+      (lease) => leases.push(lease),
+      (error: unknown) => {
+        failure ??= error;
+        all.abort();
+      },
+    ),
+  );
+  await Promise.all(acquired);
+  all.stop();
+  if (failure === undefined && leases.every(({ remainingMs }) => remainingMs > 0)) return leases;
+
+  await awaitReleases(core, options, [...leases, gate].map((lease) => lease.release()));
+  const isLost = failure === undefined || (failure instanceof AbortedError && options.signal?.aborted !== true);
+  if (!isLost) throw failure;
+  return undefined;
+}

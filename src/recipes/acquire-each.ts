@@ -1,0 +1,189 @@
+/**
+ * Acquires several keys, all or none.
+ *
+ * A call asks for all keys at once. If one is held, it releases the others, waits for that one, and asks again (Hinnant,
+ * "Dining Philosophers Rebooted", 2014). So a waiting call keeps nobody from a key that isn't in use.
+ *
+ * That alone would never end if two rivals kept swapping their keys, or if two busy keys were never free at once. So
+ * a call may also keep some keys for a limited time, while it waits for another. It only keeps keys that sort before
+ * that one, which rules out a deadlock.
+ */
+import { LockHeldError } from "../errors/errors.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import { refusalOf } from "../locker/report/acquire-failure.js";
+import { either, sleep } from "../locker/time/interruption.js";
+import type { Wait } from "../locker/time/wait.js";
+import type { ResolvedAcquire } from "../options/calls.js";
+import { trustedTtlMs } from "../protocol/validity.js";
+import { awaitReleases, partsExpiredError, type RecipeContext } from "./recipe.js";
+
+/** A key that the call didn't get. */
+interface Missing {
+  readonly key: string;
+  readonly error: unknown;
+}
+
+/** How long a call gives its rivals to release their keys. A call whose wait is over has no second chance. */
+const YIELD_ROUND_TRIPS = { waiting: 4, last: 10 };
+const YIELD_MS = { min: 10, max: 1_000 };
+/** If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
+const ROUNDS_BEFORE_INSISTING = 5;
+/** A call insists on a key for this multiple of its wait so far. The key may be held for hours. */
+const PATIENCE = 2;
+
+/** Resolves to the leases in the order of `keys`. Rejects as `Locker.acquire` does, and then holds none. */
+export async function acquireEach(
+  context: RecipeContext,
+  keys: readonly string[],
+  options: ResolvedAcquire,
+  wait: Wait,
+): Promise<readonly HeldLease[]> {
+  const acquisition = new Acquisition(context, keys, options, wait);
+  try {
+    return await acquisition.run();
+  } catch (error) {
+    await acquisition.releaseAll();
+    throw error;
+  }
+}
+
+class Acquisition {
+  readonly #context: RecipeContext;
+  readonly #keys: readonly string[];
+  readonly #inOrder: readonly string[];
+  readonly #options: ResolvedAcquire;
+  readonly #wait: Wait;
+  readonly #held = new Map<string, HeldLease>();
+  /** By key: the latest release. */
+  readonly #releases = new Map<string, Promise<unknown>>();
+  /** How long the latest grant took. A refusal is no measure, since it may have waited for a hung server. */
+  #roundTripMs = 0;
+  #hasMissed = false;
+
+  constructor(context: RecipeContext, keys: readonly string[], options: ResolvedAcquire, wait: Wait) {
+    this.#context = context;
+    this.#keys = keys;
+    // Sorted by code units, so that processes with different locales agree on the order.
+    this.#inOrder = [...keys].sort();
+    this.#options = options;
+    this.#wait = wait;
+  }
+
+  async run(): Promise<readonly HeldLease[]> {
+    const { core } = this.#context;
+    // The first try doesn't wait, so it would take back a key that this locker is leaving to other hosts.
+    const leftMs = this.#wait.leftMs();
+    const pauseMs = Math.max(...this.#keys.map((key) => core.courtesy.pauseLeftMs(key, leftMs)));
+    if (pauseMs > 0) await sleep(core.system, pauseMs, either(core.closing, this.#options.signal));
+
+    for (let attempts = 1; ; attempts++) {
+      await this.#takeAll();
+      const leases = this.#keys.map((key) => this.#held.get(key) as HeldLease);
+
+      // Suppose the process stalls between two keys. Another host may have the first one by now.
+      const lost = leases.find(({ remainingMs }) => remainingMs === 0);
+      if (lost === undefined) return this.#handOver(leases);
+      if (attempts > 1 && this.#wait.leftMs() === 0) throw partsExpiredError(lost.key, attempts, this.#wait);
+      this.#release(this.#keys);
+    }
+  }
+
+  releaseAll(): Promise<unknown> {
+    this.#release(this.#keys);
+    return awaitReleases(this.#context.core, this.#options, [...this.#releases.values()]);
+  }
+
+  async #takeAll(): Promise<void> {
+    let missing = await this.#tryPolitely(this.#inOrder[0] as string);
+    for (let rounds = 1; missing !== undefined; rounds++) {
+      if (this.#wait.leftMs() === 0 || refusalOf(missing.error) === undefined) throw missing.error;
+
+      this.#release(this.#keys);
+      const refused = await this.#take(missing.key, this.#wait);
+      if (refused !== undefined) throw refused.error;
+
+      missing = await (rounds < ROUNDS_BEFORE_INSISTING ? this.#tryPolitely(missing.key) : this.#insist());
+    }
+  }
+
+  /**
+   * Suppose two calls want a and b, and each gets one. If both gave way, they would swap their keys forever. So a call
+   * waits briefly if the missing key sorts after the one that it has started from.
+   */
+  async #tryPolitely(startedFrom: string): Promise<Missing | undefined> {
+    const missing = await this.#tryRest();
+    if (missing === undefined || missing.key <= startedFrom) return missing;
+
+    const leftMs = this.#wait.leftMs();
+    const yieldMs = this.#roundTripMs * YIELD_ROUND_TRIPS[leftMs > 0 ? "waiting" : "last"];
+    const brief = this.#wait.forStep(Math.min(Math.max(yieldMs, YIELD_MS.min), YIELD_MS.max));
+    return this.#takeInOrder(missing, () => brief);
+  }
+
+  /** For a call whose keys keep changing hands, and may never be free at once. */
+  async #insist(): Promise<Missing | undefined> {
+    const wait = this.#wait;
+    const patienceMs = PATIENCE * wait.waitedMs();
+    return this.#takeInOrder(await this.#tryRest(), () => wait.forStep(Math.min(patienceMs, wait.leftMs())));
+  }
+
+  /** Waits for one missing key after the other, and meanwhile holds the keys before it. */
+  async #takeInOrder(first: Missing | undefined, waitForKey: () => Wait): Promise<Missing | undefined> {
+    let missing = first;
+    while (missing?.error instanceof LockHeldError) {
+      this.#release(this.#inOrder.slice(this.#inOrder.indexOf(missing.key)));
+      const refused = await this.#take(missing.key, waitForKey());
+      if (refused !== undefined) return refused;
+      missing = await this.#tryRest();
+    }
+    return missing;
+  }
+
+  /** Asks for all keys that the call lacks, without waiting. Resolves to the first that is still missing. */
+  async #tryRest(): Promise<Missing | undefined> {
+    const noWait = this.#wait.forStep(0);
+    const tries = this.#inOrder
+      .filter((key) => !this.#held.has(key))
+      .map(async (key) => {
+        const missing = await this.#take(key, noWait);
+        if (missing === undefined) this.#roundTripMs = noWait.waitedMs();
+        return missing;
+      });
+    return (await Promise.all(tries)).find((missing) => missing !== undefined);
+  }
+
+  /** Never rejects, so no request is left running when the call fails. */
+  async #take(key: string, wait: Wait): Promise<Missing | undefined> {
+    const { core, acquireQuietly } = this.#context;
+    const released = this.#releases.get(key);
+    if (released !== undefined) await awaitReleases(core, this.#options, [released]);
+
+    const renewed = { ...this.#options, keepAlive: true, willLapse: !this.#options.keepAlive };
+    try {
+      this.#held.set(key, await acquireQuietly(key, renewed, wait));
+      return undefined;
+    } catch (error) {
+      this.#hasMissed = true;
+      return { key, error };
+    }
+  }
+
+  #release(keys: readonly string[]): void {
+    for (const key of keys) {
+      const released = this.#held.get(key)?.release();
+      if (released !== undefined) this.#releases.set(key, released);
+      this.#held.delete(key);
+    }
+  }
+
+  /** Stops the renewal, unless the caller has asked for it. */
+  #handOver(leases: readonly HeldLease[]): readonly HeldLease[] {
+    const { keepAlive, ttlMs } = this.#options;
+    for (const lease of keepAlive ? [] : leases) {
+      // Leases won early have aged while the call waited for the last key.
+      if (this.#hasMissed) void lease.extendOnce(trustedTtlMs(ttlMs, lease.core.clockBounds));
+      lease.startRenewal(0);
+    }
+    return leases;
+  }
+}
