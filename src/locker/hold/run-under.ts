@@ -17,8 +17,10 @@ export async function runUnder<T, Held extends JobLease>(
   options: RunUnderOptions,
   job: (lease: Held) => T | Promise<T>,
 ): Promise<T> {
-  const { release = () => lease.release() } = options;
+  const { release = () => lease.releaseInBatch() } = options;
   try {
+    // An event listener may have stalled the process since the lock was won.
+    lease.assertHeld();
     // If the job throws, its own error is more useful to the caller than a lost lease.
     return resultIfHeld(lease, await new JobScope(lease, options).run(job));
   } finally {
