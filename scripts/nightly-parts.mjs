@@ -46,6 +46,7 @@ const PATTERNS = {
   "each-request": /^test\/properties\//,
   "property-rules": /\/nightly\/(property|run)-rules\./,
   "other-rules": /\/nightly\/\w+-rules\./,
+  traffic: /^test\/simulation\/\w+\/traffic\./,
   simulation: /^test\/(simulation|unit|conformance)\//,
   "first-use": /^test\/docs\/nightly\/(install|readme|demo)\./,
   docs: /^test\/docs\//,

@@ -31,6 +31,7 @@ jobs:
           - each-request
           - property-rules
           - other-rules
+          - traffic
           - simulation
           - first-use
           - docs

@@ -118,7 +118,8 @@ it.each([
   await wait(client(SETTINGS).locker.acquire(last));
   void KINDS[kind]?.(locker, { ...LONG, waitMs: 120_000 });
   await time.advance(45_000);
-  expect((await remainingMs()).length).toBeGreaterThan(1);
+  // A call for several keys holds none of them while it waits for long.
+  expect((await remainingMs()).length > 1).toBe(kind === "a write");
   expect(Math.max(...(await remainingMs()))).toBeLessThanOrEqual(MAX_VALIDITY_MS);
 });
 

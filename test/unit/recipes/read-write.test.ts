@@ -130,24 +130,28 @@ describe("a read/write lock", () => {
     expect(tokens).toHaveLength(5);
   });
 
-  it("lets a writer in after a second, however many readers come", async () => {
-    const stage = createStage();
-    const clients = await membership(stage, 3);
-    let isOver = false;
-    const readers = clients.flatMap(({ lock }) =>
-      [0, 1, 2].map(async (i) => {
-        await stage.time.sleep(30 * i);
-        while (!isOver) await lock.withRead({ waitMs: 60_000 }, () => stage.time.sleep(90));
-      }),
-    );
-    await stage.time.advance(5_000);
-    const writing = clients[0]?.lock.withWrite({ waitMs: 60_000 }, () =>
-      stage.time.sleep(10),
-    ) as Promise<void>;
-    expect(await stage.lasting(writing)).toBeLessThan(1_000 + 90 + 50);
-    isOver = true;
-    await stage.wait(Promise.all(readers));
-  });
+  it.each([0, 1])(
+    "with %i servers hung, lets a writer in about as soon as the current reads end, however long readers have kept coming",
+    async (hung) => {
+      const stage = createStage();
+      const clients = await membership(stage, 3);
+      let isOver = false;
+      const readers = clients.flatMap(({ lock }) =>
+        [0, 1, 2].map(async (i) => {
+          await stage.time.sleep(30 * i);
+          while (!isOver) await lock.withRead({ waitMs: 60_000 }, () => stage.time.sleep(90));
+        }),
+      );
+      for (const { links } of clients) for (const link of links.slice(0, hung)) link.hang();
+      await stage.time.advance(5_500);
+      const writing = clients[0]?.lock.withWrite({ waitMs: 60_000 }, () =>
+        stage.time.sleep(10),
+      ) as Promise<void>;
+      expect(await stage.lasting(writing)).toBeLessThan(90 + 50);
+      isOver = true;
+      await stage.wait(Promise.all(readers));
+    },
+  );
 
   it("keeps one slot for each process while readers come and nobody writes", async () => {
     const stage = createStage();
@@ -295,4 +299,21 @@ it("options that follow the job are rejected, and not ignored", async () => {
   const [{ lock }] = await two(createStage());
   const reading = lock.withRead((() => undefined) as never, { waitMs: 0 } as never);
   await expect(reading).rejects.toThrow("(job) or (options, job)");
+});
+
+it("a writer that has failed holds neither a slot nor the gate", async () => {
+  const stage = createStage();
+  const [reader, writer] = await two(stage);
+  void reader.lock.withRead(() => stage.time.sleep(60_000));
+  await stage.time.advance(10);
+  await stage.error(writer.lock.withWrite({ waitMs: 50 }, () => undefined));
+  expect(await stage.owners("catalogue#slot-gate")).toEqual([undefined, undefined, undefined]);
+});
+
+it("a writer gets in wherever a plain lock does, also if one durable server takes three seconds to vote", async () => {
+  const stage = createStage({ n: 1 });
+  for (const { capabilities } of stage.memoryBackends) Object.assign(capabilities, { durable: true });
+  const { locker, links } = await startedClient(stage, { ttlMs: 30_000 });
+  links[0]?.setDelay({ toMs: [0, 0], backMs: [3_000, 3_000] });
+  expect(await stage.wait(locker.readWriteLock("k").withWrite(() => "written"))).toBe("written");
 });

@@ -1,5 +1,6 @@
 /** Operations of one turn share requests, over a few connections. */
 import { describe, expect, test } from "vitest";
+import { processTurn } from "../../../src/store/turn.js";
 import { createBatcher, type Queued } from "../../../src/store/batcher.js";
 
 interface Op {
@@ -175,4 +176,21 @@ test("operations whose callers have all given up are never sent, and later ones 
   connected?.();
   await next;
   expect(sent).toEqual(["c"]);
+});
+
+test("a lone operation leaves after its callback, and those behind it share the rest of the turn", async () => {
+  const batches: number[][] = [];
+  const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  const batcher = createBatcher<number, void>({
+    max: 10,
+    turn: processTurn,
+    use: (work) => work(),
+    async run(_, queued) {
+      batches.push(queued.map(({ op }) => op));
+      await nextTurn();
+      for (const { resolve } of queued) resolve(undefined);
+    },
+  });
+  await Promise.all([1, 2, 3, 4].map((op) => nextTurn().then(() => batcher.add(op))));
+  expect(batches).toEqual([[1], [2, 3, 4]]);
 });

@@ -1,0 +1,14 @@
+/** A sample of `nightly/traffic.test.ts`. */
+import { it } from "vitest";
+import { expectToKeepUp } from "../traffic/keeps-up.ts";
+import { WORKLOADS } from "../traffic/workloads.ts";
+
+it.each([
+  ["one key", 3],
+  ["8 permits with brief holds", 12],
+  ["50 permits", 3],
+  ["3 of 100 keys", 3],
+  ["1% writes with brief holds", 3],
+] as const)("keeps up with an ideal queue: %s, on %i hosts", (name, hosts) =>
+  expectToKeepUp(WORKLOADS[name], 0.85, { hosts, servers: 1, roundTripMs: 5, isPolled: false }),
+);
