@@ -7,6 +7,7 @@ const realPerformance = unfaked(globalThis, "performance");
 const RealDate = unfaked(globalThis, "Date");
 const startTimeout = unfaked(globalThis, "setTimeout");
 const stopTimeout = unfaked(globalThis, "clearTimeout");
+const startInterval = unfaked(globalThis, "setInterval");
 // Jest's jsdom environment has no `setImmediate`.
 const startImmediate: (run: () => void) => unknown = unfaked(globalThis, "setImmediate") ?? startTimeout;
 const startTick = unfaked(process, "nextTick");
@@ -15,8 +16,11 @@ export const realTime = {
   monotonicMs: (): number => realPerformance.now(),
   wallMs: (): number => RealDate.now(),
   setTimeout: (run: () => void, delayMs: number): NodeJS.Timeout => startTimeout(run, delayMs),
+  setInterval: (run: () => void, everyMs: number): NodeJS.Timeout => startInterval(run, everyMs),
+  /** Also stops an interval. */
   clearTimeout: (timer: NodeJS.Timeout | undefined): void => stopTimeout(timer),
   setImmediate: (run: () => void): void => void startImmediate(run),
+  sleep: (ms: number): Promise<void> => new Promise((resolve) => void startTimeout(resolve, ms)),
   nextTick: (run: () => void): void => startTick(run),
 };
 

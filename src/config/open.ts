@@ -11,6 +11,7 @@ import { currentTls } from "./current-tls.js";
 import { NOT_SHOWN } from "./entry.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, Kind, OpenedBackend } from "./kind.js";
+import { realTime } from "../real-time.js";
 
 export interface OpenBackends {
   readonly backends: readonly Backend[];
@@ -98,8 +99,8 @@ function explained(settings: BackendSettings, error: unknown): unknown {
 async function closeInTime({ close }: OpenedBackend): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const bound = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, MAX_CLOSE_MS);
+    timer = realTime.setTimeout(resolve, MAX_CLOSE_MS);
   });
   await Promise.race([close().catch(() => undefined), bound]);
-  clearTimeout(timer);
+  realTime.clearTimeout(timer);
 }

@@ -9,6 +9,7 @@ import {
 import { notAFunctionError, checkInteger, optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import { checkLease, MAX_WAIT_MS, readSqlOptions, type CheckedLease, type GuardedLease } from "./lease.js";
 import { NoReplyError } from "./server-error.js";
+import { realTime } from "../real-time.js";
 
 /** Options for a guarded transaction. */
 export interface GuardedTransactionOptions {
@@ -308,11 +309,11 @@ class Transaction {
     const { guardOptions, idleTimeoutMs } = this.#plan;
     const limitMs = Math.min(guardOptions.waitMs + idleTimeoutMs + MARGIN_MS, MAX_WAIT_MS);
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
+      const timer = realTime.setTimeout(() => {
         this.#isConnectionUsable = false;
         reject(new NoReplyError(`the database didn't reply within ${limitMs} ms`));
       }, limitMs);
-      step.finally(() => clearTimeout(timer)).then(resolve, reject);
+      step.finally(() => realTime.clearTimeout(timer)).then(resolve, reject);
     });
   }
 

@@ -13,7 +13,11 @@ import type { Permits } from "./permits.js";
 import { awaitReleases, partsExpiredError } from "./recipe.js";
 
 /** Rejects as `Locker.acquire` does, and then holds none. */
-export function acquireAll(permits: Permits, options: ResolvedAcquire, wait: Wait): Promise<readonly HeldLease[]> {
+export function acquireAll(
+  permits: Permits,
+  options: ResolvedAcquire,
+  wait: Wait,
+): Promise<readonly HeldLease[]> {
   return permits.runCall(options, wait, async (named) => {
     for (let attempts = 1; ; attempts++) {
       const leases = await permits.behindGate(named, wait, (gate) => allOrNone(permits, named, wait, gate));
@@ -49,8 +53,13 @@ async function allOrNone(
   all.stop();
   if (failure === undefined && leases.every(({ remainingMs }) => remainingMs > 0)) return leases;
 
-  await awaitReleases(core, options, [...leases, gate].map((lease) => lease.release()));
-  const isLost = failure === undefined || (failure instanceof AbortedError && options.signal?.aborted !== true);
+  await awaitReleases(
+    core,
+    options,
+    [...leases, gate].map((lease) => lease.release()),
+  );
+  const isLost =
+    failure === undefined || (failure instanceof AbortedError && options.signal?.aborted !== true);
   if (!isLost) throw failure;
   return undefined;
 }

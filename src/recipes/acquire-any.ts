@@ -125,7 +125,10 @@ class Acquisition {
     const own = this.#draw(permits.all, WAITER[permits.unit].queues);
     const rest = permits.all.filter((permit) => !own.includes(permit));
 
-    const queueFor = (permit: number): Way => (wanted) => this.#take(permit, wanted, wait);
+    const queueFor =
+      (permit: number): Way =>
+      (wanted) =>
+        this.#take(permit, wanted, wait);
     const throughGate: Way = (wanted) =>
       permits.behindGate(wanted, wait, async () => {
         // Queuing costs at least two requests for each permit, so it is worth trying a few first.
@@ -150,14 +153,21 @@ class Acquisition {
    * The gate's holder may be dead or slow, so a permit can be free although callers are queuing. Callers share their findings.
    * Otherwise each refusal would cost a request per permit, just when the load is highest.
    */
-  async #tryRest(options: ResolvedAcquire, wasSeenTaken: (permit: number) => boolean): Promise<HeldPermit | undefined> {
+  async #tryRest(
+    options: ResolvedAcquire,
+    wasSeenTaken: (permit: number) => boolean,
+  ): Promise<HeldPermit | undefined> {
     const { all, lastHeld } = this.#permits;
     const rest = all.filter((permit) => !wasSeenTaken(permit));
     // An error never rests on other calls' replies alone.
     if (rest.length === 0 && this.#failures.length === 0) rest.push(lastHeld);
     if (rest.length === 0) return undefined;
 
-    const ways = rest.map((permit): Way => (wanted) => this.#try(permit, wanted));
+    const ways = rest.map(
+      (permit): Way =>
+        (wanted) =>
+          this.#try(permit, wanted),
+    );
     const outcome = await orAcquireFailure(firstOf(ways, options));
     if (!("error" in outcome)) return outcome;
     this.#failures.push(outcome);
@@ -173,7 +183,9 @@ class Acquisition {
   async #take(permit: number, options: ResolvedAcquire, wait: Wait): Promise<HeldPermit> {
     const permits = this.#permits;
     try {
-      return Object.assign(await permits.context.acquireQuietly(permits.keyOf(permit), options, wait), { permit });
+      return Object.assign(await permits.context.acquireQuietly(permits.keyOf(permit), options, wait), {
+        permit,
+      });
     } catch (error) {
       if (error instanceof LockHeldError) this.#search.sawTaken(permit);
       throw error;

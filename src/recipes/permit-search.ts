@@ -17,7 +17,11 @@ export class PermitSearch {
   readonly #lastSeenTaken = new Map<number, number>();
 
   /** Runs one call. */
-  static async join<T>(searches: PermitSearches, name: string, run: (search: PermitSearch) => Promise<T>): Promise<T> {
+  static async join<T>(
+    searches: PermitSearches,
+    name: string,
+    run: (search: PermitSearch) => Promise<T>,
+  ): Promise<T> {
     const search = searches.get(name) ?? new PermitSearch();
     searches.set(name, search);
     search.#callers++;

@@ -553,7 +553,7 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["mysql/failover", "the next connection of the user test leads to the new primary, where"],
     },
     "a write doesn't wait until its quarantine is on disk": {
-      find: "if (leftMs > 0) await sleep(leftMs);",
+      find: "if (leftMs > 0) await realTime.sleep(leftMs);",
       put: "",
       needs: ["mysql/unflushed", "right after flushing was turned off and a lock was extended starts a"],
     },

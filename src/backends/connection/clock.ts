@@ -1,16 +1,17 @@
 /** The connection layer reads no clock of its own, so that simulations can run it in virtual time. */
 import { instant, type System } from "../../protocol/time.js";
+import { realTime } from "../../real-time.js";
 
 export type Clock = Pick<System, "now" | "startTimer" | "cancelTimer">;
 
 /** Lockers share their connections, so these run on the process's clock, and not on the `system` of any one locker. */
 export const processClock: Clock = {
-  now: () => instant(performance.now()),
+  now: () => instant(realTime.monotonicMs()),
   startTimer(purpose, delayMs, run) {
-    const timer = setTimeout(run, delayMs);
+    const timer = realTime.setTimeout(run, delayMs);
     return purpose === "watch" ? timer.unref() : timer;
   },
-  cancelTimer: (timer) => clearTimeout(timer as NodeJS.Timeout),
+  cancelTimer: (timer) => realTime.clearTimeout(timer as NodeJS.Timeout),
 };
 
 /** A timer that can be restarted, and stopped whether it is running or not. */

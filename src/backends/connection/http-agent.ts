@@ -7,6 +7,7 @@ import { reasonOf, unanswered } from "../shared/http.js";
 import { STALL_MS } from "./latency.js";
 import type { Link } from "./link.js";
 import { closedByServer, KEEP_ALIVE_MS } from "./sockets.js";
+import { realTime } from "../../real-time.js";
 
 type CreateConnection = (target: TcpNetConnectOpts, ...rest: readonly unknown[]) => Socket;
 
@@ -30,11 +31,11 @@ export function agentOn(
   let timer: NodeJS.Timeout | undefined;
   const closeIfUnused = (): void => {
     if (sockets.size > 0 || !link.isOpen) return;
-    timer = setTimeout(() => link.close(closedByServer()), STALL_MS).unref();
+    timer = realTime.setTimeout(() => link.close(closedByServer()), STALL_MS).unref();
   };
 
   const createConnection: CreateConnection = (target, ...rest) => {
-    clearTimeout(timer);
+    realTime.clearTimeout(timer);
     const socket = sockets.add(create(target, ...rest), target).once("close", closeIfUnused);
     return socket.once("close", () => {
       // A load balancer without a server accepts each socket and drops it. Only dials pause between their tries.

@@ -5,6 +5,7 @@
 import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 import type { LookupFunction } from "node:net";
 import { callbackify } from "node:util";
+import { realTime } from "../../real-time.js";
 
 export type Resolve = (host: string, options: LookupOptions) => Promise<readonly LookupAddress[]>;
 
@@ -63,10 +64,10 @@ function waitingFor(id: string): Set<() => boolean> {
 function lookUpIfWanted(id: string, host: string, options: LookupOptions): ReturnType<Resolve> {
   if (![...waitingFor(id)].some((isWanted) => isWanted())) return Promise.resolve([]);
 
-  const startedAt = performance.now();
+  const startedAt = realTime.monotonicMs();
   return new Promise((resolve, reject) => {
     dns.lookup(host, { ...options, all: true }, (error, addresses) => {
-      if (error !== null && performance.now() - startedAt >= TIMED_OUT_MS) silentNames.add(host);
+      if (error !== null && realTime.monotonicMs() - startedAt >= TIMED_OUT_MS) silentNames.add(host);
       else silentNames.delete(host);
 
       if (error === null) resolve(addresses);

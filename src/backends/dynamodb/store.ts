@@ -31,6 +31,7 @@ import { notALockRecord, orDenied } from "../../store/backend-errors.js";
 import { shareConnection, type SharedConnection } from "../connection/kept-connection.js";
 import { faultOf, isConflict, otherRegion, unconfirmed, type DynamoLike } from "./client.js";
 import { dialOptions, type Operation, type Send } from "./connection.js";
+import { realTime } from "../../real-time.js";
 
 export interface DynamoStoreOptions {
   readonly name: string;
@@ -293,7 +294,7 @@ export class DynamoStore implements Store<string> {
     } catch (error) {
       if (fieldOf(error, "code") !== "BACKEND_DISCONNECTED") throw error;
       // Connections usually break together. After one turn of the event loop, Node has discarded them all.
-      await new Promise((resolve) => setImmediate(resolve));
+      await new Promise<void>((resolve) => realTime.setImmediate(resolve));
       return this.#ask(operation, input);
     }
   }

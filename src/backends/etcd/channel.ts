@@ -12,6 +12,7 @@ import type { Link } from "../connection/link.js";
 import { closedByServer, NEW_SOCKETS } from "../connection/sockets.js";
 import type { ServerNode } from "../../store/address.js";
 import type { EtcdLike } from "./client.js";
+import { realTime } from "../../real-time.js";
 
 /** etcd3's handle for one member. */
 interface Host {
@@ -86,7 +87,8 @@ function connect(channel: Channel, onSocket: (socket: Socket) => void): void {
   const connecting = new AsyncLocalStorage<true>();
   const listener = (message: unknown): void => {
     // A socket is announced just before it starts to connect.
-    if (connecting.getStore()) process.nextTick(onSocket, (message as { readonly socket: Socket }).socket);
+    if (connecting.getStore())
+      realTime.nextTick(() => onSocket((message as { readonly socket: Socket }).socket));
   };
 
   const listenWhileConnecting = (): void => {

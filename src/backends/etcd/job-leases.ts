@@ -4,6 +4,7 @@
  */
 import type { Leases } from "./leases.js";
 import { ABSENT } from "./operations.js";
+import { realTime } from "../../real-time.js";
 
 /** etcd deletes all keys of an expired lease in one step, so a lease must not have too many. */
 const MAX_WRITES = 1_000;
@@ -52,13 +53,13 @@ export class JobLeases {
   }
 
   async #grant(ms: number): Promise<JobLease> {
-    const until = { monotonicMs: performance.now() + ms, wallMs: Date.now() + ms };
+    const until = { monotonicMs: realTime.monotonicMs() + ms, wallMs: realTime.wallMs() + ms };
     return { id: await this.#leases.grant(ms), until };
   }
 }
 
 function leftMs({ until }: JobLease): number {
-  return Math.min(until.monotonicMs - performance.now(), until.wallMs - Date.now());
+  return Math.min(until.monotonicMs - realTime.monotonicMs(), until.wallMs - realTime.wallMs());
 }
 
 function fits(left: number, neededMs: number): boolean {

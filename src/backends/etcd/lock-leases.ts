@@ -8,6 +8,7 @@
  */
 import type { Caller } from "../../store/caller.js";
 import { secondsOf, type Leases } from "./leases.js";
+import { realTime } from "../../real-time.js";
 
 interface Grant {
   readonly id: Promise<string>;
@@ -52,7 +53,7 @@ export class LockLeases {
   async lasting(ttlMs: number, caller?: Caller): Promise<string> {
     const seconds = secondsOf(ttlMs);
     const recent = this.#recent.get(seconds);
-    if (recent === undefined || performance.now() > recent.reuseUntilMs) {
+    if (recent === undefined || realTime.monotonicMs() > recent.reuseUntilMs) {
       // An occasional lock gets no spare second, which would only delay the takeover after a crash.
       this.#remember(seconds, undefined);
       return this.unshared(ttlMs);
@@ -112,7 +113,7 @@ export class LockLeases {
   }
 
   #remember(seconds: number, shared: Grant | undefined): void {
-    const nowMs = performance.now();
+    const nowMs = realTime.monotonicMs();
     for (const [each, { reuseUntilMs }] of this.#recent) if (nowMs > reuseUntilMs) this.#recent.delete(each);
     this.#recent.set(seconds, { reuseUntilMs: nowMs + REUSE_MS, shared });
   }

@@ -1,5 +1,6 @@
 /** The etcd lease that all tickets of a session share. It is kept alive while they wait, which costs no disk write. */
 import type { Leases } from "./leases.js";
+import { realTime } from "../../real-time.js";
 
 /** How long the tickets of a dead process stay. Other waiters skip them sooner; see `wait-queue.ts`. */
 export const TICKET_LEASE_MS = 10_000;
@@ -19,7 +20,7 @@ export class TicketLease {
   /** The lease for a new ticket. */
   id(): Promise<string> {
     if (this.#current === undefined || ageMs(this.#current) > REPLACE_AFTER_MS) {
-      const lease = { id: this.#leases.grant(TICKET_LEASE_MS), renewedAtMs: performance.now() };
+      const lease = { id: this.#leases.grant(TICKET_LEASE_MS), renewedAtMs: realTime.monotonicMs() };
       this.#current = lease;
       // The caller gets the error.
       lease.id.catch(() => this.#current === lease && this.discard());
@@ -33,7 +34,7 @@ export class TicketLease {
     if (lease === undefined || ageMs(lease) < RENEW_AFTER_MS) return;
     if (ageMs(lease) > REPLACE_AFTER_MS) return this.discard();
 
-    lease.renewedAtMs = performance.now();
+    lease.renewedAtMs = realTime.monotonicMs();
     // If the lease expires, each waiter finds its ticket missing and writes it again, in the same place.
     lease.id.then((id) => this.#leases.keepAlive(id)).catch(() => undefined);
   }
@@ -45,5 +46,5 @@ export class TicketLease {
 }
 
 function ageMs({ renewedAtMs }: { readonly renewedAtMs: number }): number {
-  return performance.now() - renewedAtMs;
+  return realTime.monotonicMs() - renewedAtMs;
 }

@@ -19,6 +19,7 @@ import type { Leases } from "./leases.js";
 import { after, endOf, put, remove, textOf } from "./operations.js";
 import { TicketLease, TICKET_LEASE_MS } from "./ticket-lease.js";
 import { Watches, type Watch } from "./watches.js";
+import { realTime } from "../../real-time.js";
 
 export interface WaitQueuesOptions {
   readonly prefix: string;
@@ -277,13 +278,13 @@ export class WaitQueues implements WakeUps {
   }
 
   #expireIn(waiter: Waiter, ms: number): void {
-    clearTimeout(waiter.expiry);
-    waiter.expiry = setTimeout(() => void this.left(waiter.id), ms).unref();
+    realTime.clearTimeout(waiter.expiry);
+    waiter.expiry = realTime.setTimeout(() => void this.left(waiter.id), ms).unref();
   }
 
   #forget(waiter: Waiter): void {
     this.#waiters.delete(waiter.id);
-    clearTimeout(waiter.expiry);
+    realTime.clearTimeout(waiter.expiry);
     stopWatching(waiter);
   }
 
@@ -392,12 +393,14 @@ export class WaitQueues implements WakeUps {
   /** Undefined unless this session has seen the key free since it was last written. */
   #freeForMs(key: string, { changedAt }: Pick<Sighting, "changedAt">): number | undefined {
     const since = this.#freeSince.get(key);
-    return since !== undefined && since.revision >= changedAt ? performance.now() - since.atMs : undefined;
+    return since !== undefined && since.revision >= changedAt
+      ? realTime.monotonicMs() - since.atMs
+      : undefined;
   }
 
   #noteFree(key: string, revision: number): void {
     this.#freeSince.delete(key);
-    this.#freeSince.set(key, { revision, atMs: performance.now() });
+    this.#freeSince.set(key, { revision, atMs: realTime.monotonicMs() });
     for (const oldest of this.#freeSince.keys()) {
       if (this.#freeSince.size <= MAX_FREE_KEYS) break;
       this.#freeSince.delete(oldest);

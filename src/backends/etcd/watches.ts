@@ -7,6 +7,7 @@
  */
 import type { EtcdStream, EtcdWatchReply } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
+import { realTime } from "../../real-time.js";
 
 export interface Watch {
   readonly key: Buffer;
@@ -62,8 +63,8 @@ class WatchStream {
   add(key: Buffer, onDelete: Entry["onDelete"]): Watch {
     let onReady = (): void => undefined;
     const ready = new Promise<void>((resolve) => (onReady = resolve));
-    const timer = setTimeout(() => this.#close(), CREATE_WITHIN_MS).unref();
-    void ready.then(() => clearTimeout(timer));
+    const timer = realTime.setTimeout(() => this.#close(), CREATE_WITHIN_MS).unref();
+    void ready.then(() => realTime.clearTimeout(timer));
 
     const entry: Entry = { onDelete, onReady, id: undefined };
     this.#active.add(entry);

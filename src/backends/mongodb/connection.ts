@@ -11,6 +11,7 @@ import { STEP, type Sockets } from "../connection/sockets.js";
 import { connectTimeoutOf, settingsOf, type Database, type MongoLike } from "./client.js";
 import { notConnected } from "./faults.js";
 import { AdvisedError, CHECK_DNS } from "../../errors/remedies.js";
+import { realTime } from "../../real-time.js";
 
 interface OwnClient extends MongoLike, EventEmitter {
   readonly options: Record<string, unknown>;
@@ -180,7 +181,7 @@ function closeWith(link: Link, client: OwnClient): void {
   const close = (): void => client.topology?.close();
   link.onClose(close);
   // The driver may still be reading a certificate or an SRV record when the dial is cancelled.
-  client.on("topologyOpening", () => link.isOpen || setImmediate(close));
+  client.on("topologyOpening", () => link.isOpen || realTime.setImmediate(close));
 }
 
 /** During a dial, a replica set may still elect a primary, as long as one of its members responds. */

@@ -5,6 +5,7 @@
 import { BackendError } from "../../errors/errors.js";
 import { isIncarnationOf, parseMetadata } from "../../protocol/metadata.js";
 import type { Read } from "../../store/store.js";
+import { realTime } from "../../real-time.js";
 
 /** How long requests are rejected before we check again, in case the address has been fixed. */
 const REFUSED_FOR_MS = 10_000;
@@ -63,19 +64,19 @@ export class OneServerRule {
     const previous = this.#lastTakeover;
     if (previous?.incarnation === incarnation) return;
 
-    const nowMs = performance.now();
+    const nowMs = realTime.monotonicMs();
     this.#lastTakeover = { incarnation, foundOn: origin, foundAtMs: nowMs };
     if (previous?.foundOn === origin && nowMs - previous.foundAtMs < this.#quarantineMs)
       this.#startRejecting();
   }
 
   #startRejecting(): void {
-    this.#refusedUntilMs = performance.now() + REFUSED_FOR_MS;
+    this.#refusedUntilMs = realTime.monotonicMs() + REFUSED_FOR_MS;
     this.#check();
   }
 
   #check(): void {
-    if (performance.now() >= this.#refusedUntilMs) return;
+    if (realTime.monotonicMs() >= this.#refusedUntilMs) return;
     const detail =
       "several writable servers respond at this address (a Galera or InnoDB Cluster behind a router?), and " +
       "each connection may reach a different one; use the address of a single server, the same for all clients";

@@ -6,6 +6,7 @@
  * the run that another host has just finished on B, so the job would run twice.
  */
 import type { Identity } from "./identity.js";
+import { realTime } from "../../real-time.js";
 
 export class Succession {
   readonly #quarantineMs: number;
@@ -21,12 +22,12 @@ export class Succession {
    * because an operator may have gone back to it on purpose.
    */
   admits({ origin, promotedFrom }: Pick<Identity, "origin" | "promotedFrom">): boolean {
-    if (origin === this.#replaced && performance.now() - this.#successorUsedAtMs < this.#quarantineMs)
+    if (origin === this.#replaced && realTime.monotonicMs() - this.#successorUsedAtMs < this.#quarantineMs)
       return false;
 
     if (promotedFrom !== undefined) {
       this.#replaced = promotedFrom;
-      this.#successorUsedAtMs = performance.now();
+      this.#successorUsedAtMs = realTime.monotonicMs();
     }
     return true;
   }

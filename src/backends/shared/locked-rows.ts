@@ -6,10 +6,10 @@
  * So after one write has waited in vain, the writes of the next few seconds check their rows first, without waiting.
  * It is the lane that repeats them (`store/lane.ts`).
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { BackendError } from "../../errors/errors.js";
 import type { LockedRecords } from "../../store/store.js";
 import { refusalOf } from "./sql-faults.js";
+import { realTime } from "../../real-time.js";
 
 const CHECK_FOR_MS = 10_000;
 /** However quick the server is, a lone write waits this long for a locked row. A batch is split instead. */
@@ -46,12 +46,12 @@ export class LockedRows<Connection> implements LockedRecords {
   /** A slow commit locks its rows for long. If that split every batch, each write would need a slow commit of its own. */
   nextTry({ waitedMs, isAlone }: Parameters<LockedRecords["nextTry"]>[0]): Promise<void> | undefined {
     const limitMs = Math.max(this.#options.lockWaitMs(), isAlone ? MIN_WAIT_MS : 0);
-    return waitedMs < limitMs ? sleep(RETRY_DELAY_MS) : undefined;
+    return waitedMs < limitMs ? realTime.sleep(RETRY_DELAY_MS) : undefined;
   }
 
   /** Runs `write`, which writes the rows of `keys` on `connection`. */
   async change<T>(connection: Connection, keys: readonly Buffer[], write: () => Promise<T>): Promise<T> {
-    const mustCheck = performance.now() < this.#checksUntilMs;
+    const mustCheck = realTime.monotonicMs() < this.#checksUntilMs;
     if (mustCheck) await this.#check(connection, keys);
 
     try {
@@ -59,7 +59,7 @@ export class LockedRows<Connection> implements LockedRecords {
     } catch (error) {
       if (!(error instanceof BackendError) || !hasWaitedInVain(error)) throw error;
       if (!mustCheck) {
-        this.#checksUntilMs = performance.now() + CHECK_FOR_MS;
+        this.#checksUntilMs = realTime.monotonicMs() + CHECK_FOR_MS;
         this.#undetected.clear();
       } else if (keys.length === 1 && refusalOf(error) === MYSQL_TIMEOUT) {
         for (const key of keys) this.#undetected.set(key.toString("hex"), error);

@@ -1,6 +1,7 @@
 /** A timeout for custom adapters whose client library has none. The built-in adapters use `link.ts` instead. */
 import { BackendError } from "../../errors/errors.js";
 import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { realTime } from "../../real-time.js";
 
 export interface Bound {
   readonly backend: string;
@@ -13,13 +14,13 @@ export interface Bound {
 export function withTimeout<T>(bound: Bound, call: () => Promise<T>): Promise<T> {
   const { backend, timeoutMs, onTimeout } = bound;
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
+    const timer = realTime.setTimeout(() => {
       const detail = `no response within ${timeoutMs} ms ${MAY_STILL_EXECUTE}`;
       reject(new BackendError("BACKEND_TIMEOUT", { backend, detail }));
       onTimeout?.();
     }, timeoutMs);
     call()
       .then(resolve, reject)
-      .finally(() => clearTimeout(timer));
+      .finally(() => realTime.clearTimeout(timer));
   });
 }

@@ -5,6 +5,7 @@
 import { readFileSync, realpathSync, statfsSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { uptime } from "node:os";
+import { realTime, unfaked } from "../../real-time.js";
 
 export interface Host {
   /** Changes when the host reboots, which also resets the monotonic clock. */
@@ -24,8 +25,7 @@ export interface Host {
   sync(path: string): Promise<void>;
 }
 
-// Captured at import, as in the locker: if a test fakes the date, tokens must not follow it.
-const { Date: WallClock } = globalThis;
+const hrtime = unfaked(process, "hrtime");
 
 const BOOT_ID = "/proc/sys/kernel/random/boot_id";
 const CLOCK_OFFSETS = "/proc/self/timens_offsets";
@@ -35,15 +35,15 @@ export function thisHost(): Host {
   const bootId = ifAvailable(() => readFileSync(BOOT_ID, "utf8").trim());
   const aheadMs = clockAheadMs();
   // On Linux this is CLOCK_MONOTONIC. `performance.now()` wouldn't do, because it starts at 0 in each process.
-  const sinceBootMs = (): number => Number(process.hrtime.bigint()) / 1e6 - aheadMs;
+  const sinceBootMs = (): number => Number(hrtime.bigint()) / 1e6 - aheadMs;
   return {
     bootId: bootId ?? "wall",
     expiryClock: bootId === undefined ? "wall" : "monotonic",
-    monotonicMs: bootId === undefined ? () => WallClock.now() : sinceBootMs,
-    wallMs: () => WallClock.now(),
+    monotonicMs: bootId === undefined ? () => realTime.wallMs() : sinceBootMs,
+    wallMs: () => realTime.wallMs(),
     // `uptime()` includes time spent in suspend, but under LXC it is only the container's uptime.
     bootedAtWallMs: () =>
-      bootId === undefined ? 0 : WallClock.now() - Math.max(uptime() * 1000, sinceBootMs()),
+      bootId === undefined ? 0 : realTime.wallMs() - Math.max(uptime() * 1000, sinceBootMs()),
     fileSystem: (folder) => ifAvailable(() => statfsSync(folder).type),
     isMounted: (file) =>
       ifAvailable(() => mountPoints(readFileSync(MOUNTS, "utf8")).has(realpathSync(file))) ?? false,

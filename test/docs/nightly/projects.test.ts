@@ -77,6 +77,28 @@ test("Jest runs tests in TypeScript and JavaScript with its usual configuration"
   await project.run("node_modules/.bin/jest", ["--ci"]);
 });
 
+const WITH_FAKE_TIMERS = `
+test.each(["before", "after"])("installed %s the import", async (when) => {
+  jest.resetModules().useRealTimers();
+  if (when === "before") jest.useFakeTimers();
+  const locker = require("quorum-lock").createLocker({ backends: [require("quorum-lock/memory").memory()] });
+  if (when === "after") jest.useFakeTimers();
+
+  const lease = await locker.acquire("import");
+  jest.advanceTimersByTime(60_000);
+  await expect(locker.acquire("import", { waitMs: 30 })).rejects.toMatchObject({ code: "LOCK_HELD" });
+  lease.assertHeld();
+  await lease.release();
+  await locker.close();
+}, 60_000);
+`;
+
+test("under Jest's fake timers, a lock keeps one holder, and a wait ends", async () => {
+  await project.write("package.json", "{}");
+  await project.write("timers.test.js", WITH_FAKE_TIMERS);
+  await project.run("node_modules/.bin/jest", ["--ci", "timers.test.js"]);
+});
+
 const ROLLUP = `
 import commonjs from "@rollup/plugin-commonjs";
 import json from "@rollup/plugin-json";

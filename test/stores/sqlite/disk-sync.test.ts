@@ -2,6 +2,7 @@
 import { dirname } from "node:path";
 import Database from "libsql";
 import { expect, vi } from "vitest";
+import { fakeRealTime } from "../../tools/vitest/fake-real-time.ts";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
 import type { BackendSession } from "../../../src/store/backend.js";
@@ -117,9 +118,8 @@ test("a write whose sync fails has an unknown effect, and the next write tries a
   expect(await writeJob(session, "invoices")).not.toBe("conflict");
 });
 
-test("a write whose sync hangs times out after a minute", async ({ path, onHost, after }) => {
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  after(() => vi.useRealTimers());
+test("a write whose sync hangs times out after a minute", async ({ path, onHost }) => {
+  fakeRealTime({ toFake: ["setTimeout", "clearTimeout"] });
   const session = onHost(path, { sync: () => new Promise(() => void vi.advanceTimersByTime(60_000)) });
 
   await expectFault(writeJob(session, "invoices"), "BACKEND_TIMEOUT", /within 60000 ms/);

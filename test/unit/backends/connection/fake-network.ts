@@ -1,5 +1,6 @@
 /** A server behind a network, in virtual time, for the tests of dials and links. */
-import { afterEach, beforeEach, vi } from "vitest";
+import { beforeEach, vi } from "vitest";
+import { fakeRealTime } from "../../../tools/vitest/fake-real-time.ts";
 import type { DialOptions } from "../../../../src/backends/connection/dialer.js";
 import type { Link } from "../../../../src/backends/connection/link.js";
 import { notConnectedFault } from "../../../../src/store/backend-errors.js";
@@ -84,8 +85,7 @@ export class FakeNetwork {
 }
 
 export function useVirtualTime(): void {
-  beforeEach(() => void vi.useFakeTimers());
-  afterEach(() => void vi.useRealTimers());
+  beforeEach(() => fakeRealTime());
 }
 
 export const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);

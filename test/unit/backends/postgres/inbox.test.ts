@@ -1,12 +1,12 @@
 /** The connection for wake-ups of PostgreSQL, with a fake client. */
 import { EventEmitter } from "node:events";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
+import { fakeRealTime } from "../../../tools/vitest/fake-real-time.ts";
 import type { OwnClient, Server } from "../../../../src/backends/postgres/client.js";
 import { createInbox } from "../../../../src/backends/postgres/inbox.js";
 import { notificationsFor } from "../../../../src/backends/postgres/tickets.js";
 
-beforeEach(() => vi.useFakeTimers());
-afterEach(() => vi.useRealTimers());
+beforeEach(() => fakeRealTime());
 
 const SERVER: Omit<Server, "make"> = {
   name: "h:1/d",
