@@ -1,5 +1,5 @@
 /**
- * `npm run bench` measures every case, and `npm run bench -- peers stores` only the named ones. Results are saved
+ * `npm run bench` measures every case, and `npm run bench -- latency stores` only the named ones. Results are saved
  * in results.json, from which `npm run docs` generates the tables. `--quick` checks that a case runs, without
  * saving it.
  */
@@ -21,23 +21,23 @@ import {
 } from "./cases/fleet.mjs";
 import { guards } from "./cases/guards.mjs";
 import { jobs } from "./cases/jobs.mjs";
+import { latency, startup } from "./cases/latency.mjs";
 import { leases } from "./cases/leases.mjs";
 import { manyJobs } from "./cases/many-jobs.mjs";
 import { mixedOperations, mixedQuorum } from "./cases/mixed.mjs";
 import { operations } from "./cases/operations.mjs";
 import { overload } from "./cases/overload.mjs";
-import { peers, peersOverNetwork } from "./cases/peers.mjs";
 import { protocol } from "./cases/protocol.mjs";
 import { stores, storesOverNetwork } from "./cases/stores.mjs";
-import { waiting } from "./cases/waiting.mjs";
+import { traffic } from "./cases/traffic.mjs";
 import { weather } from "./cases/weather.mjs";
 import { createTools } from "./tools.mjs";
 
 const CASES = {
-  peers,
-  peersOverNetwork,
+  latency,
+  startup,
+  traffic,
   faults,
-  waiting,
   stores,
   storesOverNetwork,
   mixedOperations,

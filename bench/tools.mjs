@@ -94,8 +94,6 @@ export async function createTools({ quick }) {
           return ask("open", options);
         },
         measure: (plan) => ask("measure", plan),
-        contend: (plan) => ask("contend", plan),
-        requests: () => ask("requests"),
         kill,
       };
     },
@@ -126,7 +124,7 @@ async function closeAll(closes) {
 }
 
 /**
- * Totals across these Redis servers: lock requests, bytes in both
+ * Totals across these Redis servers: lock requests, reads from sockets, bytes in both
  * directions, CPU time in microseconds, and bytes of memory in use.
  * @param {readonly { cli: (...words: string[]) => Promise<unknown> }[]} servers
  */
@@ -138,6 +136,8 @@ export async function counted(servers) {
   };
   return {
     requests: sum("cmdstat_evalsha:calls="),
+    // Without the reads that our INFO commands cause: one for the command, and one when its connection closes.
+    reads: sum("total_reads_processed:") - sum("cmdstat_info:calls=") - sum("total_connections_received:"),
     bytes: sum("total_net_input_bytes:") + sum("total_net_output_bytes:"),
     cpu: (sum("used_cpu_user:") + sum("used_cpu_sys:")) * 1e6,
     memory: sum("used_memory:"),

@@ -22,6 +22,18 @@ const DARK = {
 export const WIDTH = 760;
 export const TEXT = { color: LIGHT.text, fontSize: 14 };
 
+/** A chart's main title. */
+export function heading(text, subtext) {
+  return {
+    text,
+    subtext,
+    left: 8,
+    top: 8,
+    textStyle: { ...TEXT, fontSize: 16 },
+    subtextStyle: { ...TEXT, color: LIGHT.muted },
+  };
+}
+
 /** `option` may only use the colours of {@link LIGHT}. */
 export function renderSvg(height, option) {
   const chart = init(null, null, { renderer: "svg", ssr: true, width: WIDTH, height });

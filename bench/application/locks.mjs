@@ -1,0 +1,173 @@
+/** The locks that an application can wrap around its work. Each is imported on demand, so a process pays only for its own. */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { DELETE_OWN, openLibrary, OURS, RETRY_MS } from "../libraries.mjs";
+
+/** @typedef {{ kind: keyof typeof DRIVERS, url: string }} Server */
+
+/** @typedef {{ library: string, servers: readonly Server[], waitMs: number, pipelining: boolean }} Settings */
+
+/**
+ * `using` takes a mutex. A lock has `usingAll`, `usingPermit`, `reading` and `writing` if a case needs them.
+ * @typedef {Record<string, (...args: any[]) => Promise<unknown>>} Lock
+ */
+
+export const ADVISORY = "advisory lock";
+export const LEASE_ROW = "lease row";
+export const BARE_MAJORITY = "bare majority lock";
+
+/** quorum-lock's default. */
+const TTL_SECONDS = 30;
+/** An advisory lock occupies a connection, so every caller needs one. */
+const POOL_SIZE = 128;
+
+export const DRIVERS = {
+  redis: {
+    load: () => import("ioredis"),
+    connect: ({ Redis }, url, { pipelining }) => new Redis(url.href, { enableAutoPipelining: pipelining }),
+  },
+  postgres: {
+    load: () => import("pg"),
+    connect: ({ default: pg }, url, { library, waitMs }) =>
+      new pg.Pool({
+        connectionString: url.href,
+        idleTimeoutMillis: 0,
+        ...(library === ADVISORY && { max: POOL_SIZE, lock_timeout: waitMs }),
+      }),
+  },
+  etcd: {
+    load: () => import("etcd3"),
+    connect: ({ Etcd3 }, url) => new Etcd3({ hosts: `http://${url.host}` }),
+  },
+  memcached: {
+    load: () => import("memjs"),
+    connect: ({ Client }, url) => Client.create(url.host, { retries: 0, timeout: 20, conntimeout: 20 }),
+  },
+};
+
+/** @param {Settings} settings @returns {Promise<Lock>} */
+export async function openLock(settings) {
+  const { library, servers, waitMs } = settings;
+  const connect = async ({ kind, url }) =>
+    DRIVERS[kind].connect(await DRIVERS[kind].load(), new URL(url), settings);
+  const clients = await Promise.all(servers.map(connect));
+
+  switch (library) {
+    case OURS:
+      return quorumLock(clients, settings);
+    case ADVISORY:
+      return advisoryLock(clients[0]);
+    case LEASE_ROW:
+      return leaseRow(clients[0]);
+    case BARE_MAJORITY:
+      return bareMajorityLock(clients, settings);
+    default:
+      return openLibrary(library, clients, { ttlMs: TTL_SECONDS * 1_000, waitMs, redlockRetryMs: RETRY_MS });
+  }
+}
+
+async function quorumLock(clients, { servers, waitMs }) {
+  const { createLocker } = await import("../../dist/lib/index.js");
+  const backendOf = async ({ kind }, i) =>
+    (await import(`../../dist/lib/backends/${kind}.js`))[kind](clients[i]);
+  const locker = createLocker({ backends: await Promise.all(servers.map(backendOf)), waitMs });
+
+  // An application keeps these objects, and they remember things between calls.
+  const semaphores = {};
+  const readWriteLocks = {};
+  const readWriteLock = (key) => (readWriteLocks[key] ??= locker.readWriteLock(key));
+  return {
+    using: (key, job) => locker.withLock(key, job),
+    usingAll: (keys, job) => locker.withLock(keys, job),
+    usingPermit: (key, permits, job) =>
+      (semaphores[key] ??= locker.semaphore(key, { permits })).withPermit(job),
+    reading: (key, job) => readWriteLock(key).withRead(job),
+    writing: (key, job) => readWriteLock(key).withWrite(job),
+  };
+}
+
+function advisoryLock(pool) {
+  const call = (client, name, key) =>
+    client.query({ name, text: `SELECT ${name}(hashtextextended($1, 0)) AS ok`, values: [key] });
+  const holding = (lock, unlock) => async (key, job) => {
+    const client = await pool.connect();
+    try {
+      await call(client, lock, key);
+      await job();
+      assert.ok((await call(client, unlock, key)).rows[0].ok);
+    } finally {
+      client.release();
+    }
+  };
+  const using = holding("pg_advisory_lock", "pg_advisory_unlock");
+  return { using, writing: using, reading: holding("pg_advisory_lock_shared", "pg_advisory_unlock_shared") };
+}
+
+async function leaseRow(pool) {
+  await pool.query(
+    "CREATE TABLE IF NOT EXISTS leases (key text PRIMARY KEY, owner text, expires timestamptz)",
+  );
+  const acquire = `INSERT INTO leases VALUES ($1, $2, now() + interval '${TTL_SECONDS} seconds')
+    ON CONFLICT (key) DO UPDATE SET owner = $2, expires = excluded.expires WHERE leases.expires < now()`;
+  const release = "DELETE FROM leases WHERE key = $1 AND owner = $2";
+  return {
+    async using(key, job) {
+      const values = [key, randomUUID()];
+      assert.equal((await pool.query({ name: "acquire", text: acquire, values })).rowCount, 1);
+      await job();
+      assert.equal((await pool.query({ name: "release", text: release, values })).rowCount, 1);
+    },
+  };
+}
+
+/** The least that each store needs for a lock. Both operations resolve to a truthy value if they succeed. */
+const BARE_STORES = {
+  redis: (client) => ({
+    acquire: (key, owner) => client.set(key, owner, "EX", TTL_SECONDS, "NX"),
+    release: (key, owner) => client.eval(DELETE_OWN, 1, key, owner),
+  }),
+  etcd(client) {
+    // All locks share one lease, which outlasts the measurement.
+    const lease = client.leaseClient.leaseGrant({ TTL: 600 }).then(({ ID }) => ID);
+    const commit = async (condition, write) => (await condition.then(write).commit()).succeeded;
+    return {
+      acquire: (key, owner) =>
+        commit(client.if(key, "Create", "==", 0), client.put(key).value(owner).lease(lease)),
+      release: (key, owner) => commit(client.if(key, "Value", "==", owner), client.delete().key(key)),
+    };
+  },
+  memcached: (client) => ({
+    acquire: (key, owner) => client.add(key, owner, { expires: TTL_SECONDS }),
+    release: async (key, owner) => String((await client.get(key)).value) === owner && client.delete(key),
+  }),
+};
+
+/** Asks every server and waits for a majority. It has no token, renewal or retry. */
+function bareMajorityLock(clients, { servers }) {
+  const stores = servers.map(({ kind }, i) => BARE_STORES[kind](clients[i]));
+  let lastReleases = [];
+  return {
+    async using(key, job) {
+      const owner = randomUUID();
+      const acquires = stores.map(({ acquire }) => acquire(key, owner));
+      await majorityOf(acquires);
+      await job();
+      lastReleases = stores.map(({ release }, i) => acquires[i].then(() => release(key, owner)));
+      await majorityOf(lastReleases);
+    },
+    /** Waits for the slowest server to catch up. */
+    drain: () => Promise.all(lastReleases),
+  };
+}
+
+/** The keys are free and the servers healthy, so a single refusal is an error. */
+function majorityOf(votes) {
+  let missing = Math.floor(votes.length / 2) + 1;
+  return new Promise((resolve, reject) => {
+    const count = (isGranted) => {
+      assert.ok(isGranted);
+      if (--missing === 0) resolve();
+    };
+    for (const vote of votes) vote.then(count).catch(reject);
+  });
+}

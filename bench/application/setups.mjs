@@ -1,0 +1,47 @@
+/** The servers that an application locks on, and the locks that it might use there instead of ours. */
+import { openLocker } from "../../dist/lib/config/index.js";
+import { initIfNew } from "../init-if-new.mjs";
+import { LIBRARIES, MUTEX, OURS } from "../libraries.mjs";
+import { ADVISORY, BARE_MAJORITY, LEASE_ROW } from "./locks.mjs";
+
+export const SETUPS = {
+  "three Redis": { kinds: ["redis", "redis", "redis"], locks: LIBRARIES },
+  "one Redis": { kinds: ["redis"], locks: [OURS, "redlock", MUTEX] },
+  PostgreSQL: { kinds: ["postgres"], locks: [OURS, ADVISORY, LEASE_ROW] },
+  "mixed quorum": { kinds: ["redis", "etcd", "memcached"], locks: [OURS, BARE_MAJORITY] },
+};
+
+const START = {
+  redis: async (tools) => (await tools.startRedises(1))[0],
+  postgres: (tools) => tools.startServer("postgres", { args: ["--max_connections=400"] }),
+  etcd: (tools) => tools.startServer("etcd-3.5"),
+  memcached: (tools) => tools.startServer("memcached-1.6.38"),
+};
+
+/** Starts and bootstraps the servers. @param {keyof typeof SETUPS} setup @param {import("../tools.mjs").Tools} tools */
+export async function startSetup(setup, tools) {
+  const { kinds } = SETUPS[setup];
+  const running = await Promise.all(kinds.map((kind) => START[kind](tools)));
+  const servers = running.map(({ url }, i) => ({ kind: kinds[i], url }));
+
+  const locker = await openLocker({ file: false, env: {}, backends: running.map(({ url }) => url) });
+  await initIfNew(locker);
+  await locker.withLock("first", () => undefined);
+  await locker.close();
+
+  return {
+    running,
+
+    /** The settings to try. Whether auto-pipelining helps a peer depends on the load. quorum-lock keeps its defaults. */
+    variantsOf(library) {
+      const choices = library !== OURS && kinds.includes("redis") ? [false, true] : [false];
+      return choices.map((pipelining) => ({ library, pipelining }));
+    },
+
+    /** A process that has taken its first lock. `startup` is what that has cost. */
+    async startApplication({ library, pipelining = false, waitMs = 5_000 }) {
+      const worker = tools.startWorker(new URL("worker.mjs", import.meta.url));
+      return { ...worker, startup: await worker.open({ library, servers, pipelining, waitMs }) };
+    },
+  };
+}

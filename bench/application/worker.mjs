@@ -1,0 +1,113 @@
+/** An application's process, with one lock. Its work under the lock is a timer, which stands for a query or an API call. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { median, quantile } from "../measure.mjs";
+import { serve } from "../serve.mjs";
+import { DRIVERS, openLock } from "./locks.mjs";
+
+/** The process is idle once it uses no more than `cpuMs` within `forMs`. */
+const IDLE = { cpuMs: 2, forMs: 30, maxChecks: 100 };
+
+/** @type {import("./locks.mjs").Lock} */
+let lock;
+let keys = 0;
+
+serve({ open, hold, runCallers, replay });
+
+/** Takes the first lock. The clock starts after the drivers have loaded, because an application has those anyway. */
+async function open(settings) {
+  for (const { kind } of settings.servers) await DRIVERS[kind].load();
+  await untilIdle();
+
+  const [startedAt, cpuBefore] = [performance.now(), cpuMs()];
+  lock = await openLock(settings);
+  let firstLockMs;
+  await lock.using(newKey(), async () => (firstLockMs = performance.now() - startedAt));
+  await untilIdle();
+  return { firstLockMs, cpuMs: cpuMs() - cpuBefore, residentMb: residentMb() };
+}
+
+/** Resolves to the resident memory after a long job. */
+async function hold(workMs) {
+  await lockFreeKey(workMs);
+  return residentMb();
+}
+
+/** Each caller locks one free key after another. The percentiles are those of the added latency. */
+async function runCallers({ callers, workMs, ms }) {
+  const [until, cpuBefore] = [performance.now() + ms, cpuMs()];
+  const addedMs = [];
+  const caller = async (_, i) => {
+    await sleep((i * workMs) / callers);
+    do {
+      // Like a request, each call starts in its own callback. Otherwise the callers whose releases have shared a batch
+      // would acquire in the same tick, which flatters a library that batches.
+      await sleep(1);
+      addedMs.push(await lockFreeKey(Math.round(workMs * (0.75 + Math.random() / 2))));
+    } while (performance.now() < until);
+  };
+  await Promise.all(Array.from({ length: callers }, caller));
+  await untilIdle();
+
+  const locks = addedMs.length;
+  return { p50: median(addedMs), p95: quantile(addedMs, 0.95), cpuMs: (cpuMs() - cpuBefore) / locks, locks };
+}
+
+/** Makes each call at its time, whether or not earlier ones have finished. Resolves to how long each has waited. */
+async function replay({ calls, waitMs }) {
+  const startedAt = performance.now();
+  const make = async ({ atMs, method, args, workMs }) => {
+    await sleep(atMs);
+    // From when the call was due, so that a lock that keeps the event loop busy can't hide the delay.
+    const sinceDueMs = () => Math.max(0, performance.now() - startedAt - atMs);
+    let waitedMs = Infinity;
+    try {
+      await lock[method](...args, () => {
+        waitedMs = sinceDueMs();
+        return sleep(workMs);
+      });
+    } catch (error) {
+      // Not every library has a distinct error for a timeout. One that comes early, or after the work, is something else.
+      if (waitedMs < Infinity || sinceDueMs() < waitMs / 2) throw error;
+    }
+    // redlock counts attempts instead of time, so it can overrun the limit.
+    return { method, waitedMs: Math.min(waitedMs, waitMs), isRefused: waitedMs > waitMs };
+  };
+  const outcomes = await Promise.all(calls.map(make));
+  await untilIdle();
+  return outcomes;
+}
+
+/** Resolves to the added latency: the duration of the call, minus that of the work. */
+async function lockFreeKey(workMs) {
+  const calledAt = performance.now();
+  let workedMs;
+  await lock.using(newKey(), async () => {
+    const startedAt = performance.now();
+    await sleep(workMs);
+    workedMs = performance.now() - startedAt;
+  });
+  return performance.now() - calledAt - workedMs;
+}
+
+/** Background work, such as starting a thread, must count against this lock and not slow down the next one. */
+async function untilIdle() {
+  await lock?.drain?.();
+  for (let check = 0; check < IDLE.maxChecks; check++) {
+    const before = cpuMs();
+    await sleep(IDLE.forMs);
+    if (cpuMs() - before <= IDLE.cpuMs) return;
+  }
+}
+
+function newKey() {
+  return `invoice:${process.pid}:${keys++}`;
+}
+
+function cpuMs() {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
+}
+
+function residentMb() {
+  return process.memoryUsage.rss() / 1e6;
+}
