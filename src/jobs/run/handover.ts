@@ -15,6 +15,8 @@ export interface JobCall {
   isRunning: boolean;
   /** Interrupts once it is certain that the run will be handed over. */
   readonly handingOver: Interruption;
+  /** The reason of an aborted signal that the job, or a job that it is a step of, may have seen. Undefined if there is none. */
+  readonly stopReason: () => Error | undefined;
 }
 
 const currentCall = new AsyncLocalStorage<JobCall>();
@@ -26,8 +28,8 @@ export function enclosingJob(): Readonly<JobCall> | undefined {
 }
 
 /** Calls a job, so that a `runOnce` inside it can find it. */
-export async function callJob<T>(handingOver: Interruption, job: () => T): Promise<Awaited<T>> {
-  const call = { isRunning: true, handingOver };
+export async function callJob<T>(state: Omit<JobCall, "isRunning">, job: () => T): Promise<Awaited<T>> {
+  const call = { isRunning: true, ...state };
   runningCalls++;
   try {
     return await currentCall.run(call, job);

@@ -384,6 +384,52 @@ describe("a job whose steps are calls of runOnce", () => {
   });
 });
 
+describe.each(["returns", "throws"])("a step that %s for its job's signal", (how) => {
+  /** Bills 40 customers in a step that is `depth` levels down. `cause` stops the first attempt halfway. */
+  async function bill(cause: string, stepOptions: object, depth = 1) {
+    const world = await createWorld();
+    let billed = 0;
+    const start = ({ locker }: Host) => {
+      const options = { cron: CRON, retries: 1, retryDelayMs: 1_000, timeoutMs: 30_000 };
+      return locker.schedule("job", options, async ({ scheduledAt, signal }) => {
+        const step = () =>
+          locker.runOnce("step", { scheduledAt, ...stepOptions }, async () => {
+            for (; billed < 40 && !signal.aborted; billed++) await world.time.sleep(1_000);
+            if (how === "throws") signal.throwIfAborted();
+          });
+        const first = depth === 1 ? step() : locker.runOnce("region", { scheduledAt, ...RETRIES }, step);
+        await first.catch(() => undefined);
+        await locker.runOnce("next", { scheduledAt }, () => undefined);
+      });
+    };
+    const host = world.host();
+    await start(host);
+    await world.time.advance(MINUTE + 15_000);
+    await start(world.host());
+    if (cause === "shutdown") await shutDown(world, host);
+    if (cause === "lost lock") await world.wait(world.admin.forceRelease("job"));
+    await world.time.advance(3 * MINUTE);
+
+    const jobs = await world.wait(world.admin.jobs());
+    const outcomes = Object.fromEntries(jobs.map(({ name, lastRun }) => [name, lastRun?.outcome]));
+    return { billed, outcomes, messages: host.messages };
+  }
+
+  describe.each(["shutdown", "timeout", "lost lock"])("after a %s", (cause) => {
+    it.each([1, 2])("is resumed by the job's next attempt, at depth %i", async (depth) => {
+      const { billed, outcomes } = await bill(cause, RETRIES, depth);
+      expect(billed).toBe(40);
+      expect(outcomes).toMatchObject({ job: "succeeded", step: "succeeded", next: "succeeded" });
+    });
+
+    it("is recorded as interrupted if it has no retries", async () => {
+      const { outcomes, messages } = await bill(cause, {});
+      expect(outcomes).toEqual({ job: "succeeded", step: "interrupted", next: "succeeded" });
+      expect(messages.join()).toContain("It has no retry left");
+    });
+  });
+});
+
 describe("a handover", () => {
   it("that an operator has completed isn't reported as dropped", async () => {
     const world = await createWorld();
