@@ -175,3 +175,25 @@ it("an inner call doesn't start if the lease that it borrows is lost while it wa
   expect(await stage.error(job)).toMatchObject({ code: "LEASE_LOST" });
   expect(hasStarted).toBe(false);
 });
+
+it.each([["b"], [["a", "b"]]])(
+  "warns if the job of %j returns before a call that has borrowed its lease",
+  async (keys) => {
+    const { stage, client, locker } = await start();
+    const listener = () => locker.withLock("b", REENTRANT, () => stage.time.sleep(100));
+    await stage.wait(locker.withLock(keys as string, REENTRANT, () => void listener()));
+    expect(client.events("warning")).toMatchObject([{ code: "UNAWAITED_WORK", key: "b" }]);
+  },
+);
+
+it("doesn't warn of inner calls that are awaited, fail, or borrow nothing", async () => {
+  const { stage, client, locker } = await start();
+  const inner = (key: string, waitMs = 1_000) =>
+    locker.withLock(key, { ...REENTRANT, waitMs }, () => stage.time.sleep(100));
+  await stage.wait(
+    locker.withLock("a", REENTRANT, () => Promise.allSettled([inner("a"), inner("a", 0), inner("a")])),
+  );
+  await stage.wait(locker.withLock("a", REENTRANT, () => void inner("b")));
+  await stage.error(locker.withLock("a", REENTRANT, () => Promise.all([inner("a"), inner("a", 0)])));
+  expect(client.events("warning")).toEqual([]);
+});
