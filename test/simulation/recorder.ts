@@ -37,7 +37,9 @@ export interface Recorder {
   extended(process: SimProcess, event: LockerEvents["extended"]): void;
   /** The renewal worker has extended the lease of this owner. */
   readonly extendedElsewhere: (owner: string, validUntil: Instant) => void;
-  lost(process: SimProcess, event: LockerEvents["lost"]): void;
+  lost(process: SimProcess, event: Omit<LockerEvents["lost"], "heldMs">): void;
+  /** A lease that is left to expire has no `lost` event, so only its signal shows when it ends. */
+  followSignal(process: SimProcess, lease: HeldLease): void;
   /** The holder released the lease, or died. */
   over(lease: LeaseRecord, atMs: number): void;
   crashed(process: SimProcess): void;
@@ -80,8 +82,8 @@ export function createRecorder(kernel: Kernel): Recorder {
   const forced: ForcedRecord[] = [];
   /** Caches the hashes of owners, because hashing costs more than everything else here. */
   const hashes = new Map<string, string>();
-  /** The owners of long locks as the backends see them, by the owner without its TTL, which is all that a process knows. */
-  const longOwners = new Map<string, string>();
+  /** The owners of long locks and writers as the backends see them, by the owner without its marks, which is all that a process knows. */
+  const markedOwners = new Map<string, string>();
   let fast = 0;
 
   function hashOf(owner: string): string {
@@ -93,7 +95,7 @@ export function createRecorder(kernel: Kernel): Recorder {
   }
 
   function noteOwner(owner: string): void {
-    if (owner.includes("~")) longOwners.set(owner.replace(/~\d+/, ""), owner);
+    if (/[~!]/.test(owner)) markedOwners.set(owner.replace(/~\d+|!/g, ""), owner);
   }
 
   function traceEvent(process: SimProcess, kind: "lease" | "write", text: string): void {
@@ -140,7 +142,7 @@ export function createRecorder(kernel: Kernel): Recorder {
     },
 
     acquired(process: SimProcess, event: LockerEvents["acquired"]): string | undefined {
-      const stored = (owner: string): string => longOwners.get(owner) ?? owner;
+      const stored = (owner: string): string => markedOwners.get(owner) ?? owner;
       const found = process.attempt((owner) => hashOf(stored(owner)) === event.ownerHash);
       if (found === undefined) return undefined;
       const attempt = { ...found, owner: stored(found.owner) };
@@ -206,7 +208,7 @@ export function createRecorder(kernel: Kernel): Recorder {
       kernel.trace?.({ atMs: kernel.nowMs, lane: record.client, kind: "lease", text });
     },
 
-    lost(process: SimProcess, event: LockerEvents["lost"]): void {
+    lost(process: SimProcess, event: Omit<LockerEvents["lost"], "heldMs">): void {
       const entry = byHash.get(event.ownerHash);
       if (entry === undefined) return;
       const { record } = entry;
@@ -218,6 +220,16 @@ export function createRecorder(kernel: Kernel): Recorder {
       entry.lossNoted = true;
       record.overAtMs = Math.min(record.overAtMs, atMs);
       traceEvent(process, "lease", `lost ${record.key} with token ${record.token}: ${event.reason}`);
+    },
+
+    followSignal(process: SimProcess, lease: HeldLease): void {
+      const { signal } = lease;
+      const onAbort = (): void => {
+        const event = lease.event({ reason: (signal.reason as LockerEvents["lost"]).reason });
+        if (byHash.get(event.ownerHash)?.lossNoted === false) this.lost(process, event);
+      };
+      if (signal.aborted) onAbort();
+      else signal.addEventListener("abort", onAbort);
     },
 
     over(lease: LeaseRecord, atMs: number): void {

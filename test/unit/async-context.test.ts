@@ -106,9 +106,7 @@ it("a lease's events stay in its context when another request extends and releas
 }) => {
   const { locker, seen } = setUp();
   onTestFinished(async () => void (await locker.close()));
-  const [a] = await Promise.all(
-    ["a", "b"].map((key) => request.run(key, () => locker.acquire(key, { ttlMs: 20_000 }))),
-  );
+  const [a] = await Promise.all(["a", "b"].map((key) => request.run(key, () => locker.acquire(key))));
 
   await request.run("other", async () => {
     await a?.extend();

@@ -32,6 +32,8 @@ beforeAll(async () => {
     "queue.mts": recipe("Queue workers", "docs/shutting-down.md"),
     "order.mts": recipe("Release a lock in another process", "docs/working-with-locks.md"),
     "retry.mts": recipe("Retrying", "docs/errors.md").replace("30_000", "0"),
+    "throttle.mts": recipe("Throttle"),
+    "cooldown.mts": recipe("Cooldown"),
     "next.mts": recipe("Next.js"),
     "day.mts": recipe("The day or month of a run", "docs/scheduled-jobs.md"),
     "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
@@ -248,6 +250,39 @@ await describeWithServer("redis-7", "the advice on retrying", () => {
     `);
     expect(printed.trim().split("\n")).toEqual(["done", "try-later", "LOCK_HELD", "NO_QUORUM"]);
   });
+});
+
+test("a throttle and a cooldown last for an hour, without a request or a warning", async () => {
+  const printed = await runModule(`
+    import { createLocker } from "quorum-lock";
+    import { memory } from "quorum-lock/memory";
+    import { createVirtualTime, faulty } from "quorum-lock/testing";
+    import { throttle } from "./throttle.mjs";
+    import { withCooldown } from "./cooldown.mjs";
+
+    const MINUTE = 60_000;
+    const time = createVirtualTime({ seed: 1 });
+    const backend = faulty(memory({ clock: time.backendClock() }));
+    const locker = createLocker({ backends: [backend], system: time.process() });
+    for (const name of ["lost", "warning"]) locker.on(name, console.log);
+
+    for (const attempt of [
+      () => throttle(locker, "reminder", 60 * MINUTE),
+      () => withCooldown(locker, "sync", 60 * MINUTE, () => time.sleep(2 * MINUTE)),
+    ]) {
+      const passes = () => time.until(attempt(), { limitMs: 3 * MINUTE });
+      const first = await passes();
+      const calls = JSON.stringify(backend.calls);
+      await time.advance(59 * MINUTE);
+      const wasIdle = JSON.stringify(backend.calls) === calls;
+      const early = await passes();
+      await time.advance(2 * MINUTE);
+      console.log(JSON.stringify({ first, wasIdle, early, late: await passes() }));
+    }
+  `);
+  expect(printed).toBe(
+    `${JSON.stringify({ first: true, wasIdle: true, early: false, late: true })}\n`.repeat(2),
+  );
 });
 
 /** The first block of code under the heading that starts with these words. */

@@ -60,10 +60,19 @@ describe("locks are counted once", () => {
     expect(series[HELD]).toBeCloseTo(0.3, 2);
   });
 
+  it("when a lock is left to expire", async () => {
+    const { stage, ...client } = await startedStage();
+    const scrape = measured(client);
+    await stage.wait(client.locker.acquire("a", { keepAlive: false }));
+    await stage.time.advance(2_000);
+    expect(counted(await scrape())).toEqual({ [ACQUIRED]: 1, [RELEASED]: 1 });
+  });
+
   it("when a lease is lost and released afterwards", async () => {
     const { stage, ...client } = await startedStage();
     const scrape = measured(client);
-    const lease = await stage.wait(client.locker.acquire("a", { keepAlive: false }));
+    const lease = await stage.wait(client.locker.acquire("a"));
+    client.process.stall(1_500);
     await stage.time.advance(2_000);
     await stage.wait(lease.release());
     const series = await scrape();

@@ -64,10 +64,10 @@ test("the span of an acquire is as long as its wait", async () => {
 test("a span records why a lock was refused, and what ended a lease", async () => {
   const { stage, ...client } = await startedStage();
   const { spans } = traced(client);
-  await stage.wait(client.locker.acquire("a", { keepAlive: false }));
+  await stage.wait(client.locker.acquire("a"));
   await stage.wait(tryWithDetails(client.locker, "a"));
-  await stage.time.advance(2_000);
   for (const link of client.links) link.kill();
+  await stage.time.advance(2_000);
   await stage.wait(tryWithDetails(client.locker, "a"));
   expect(spans.getFinishedSpans().map(brief)).toEqual([
     { name: "dlock.acquire", key: "a", why: undefined, status: OK },

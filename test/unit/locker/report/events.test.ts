@@ -71,7 +71,8 @@ describe("events", () => {
     expect(first.events("released")).toEqual([
       { ...ofLease, outcome: "released", heldMs: expect.any(Number) as number },
     ]);
-    const lost = await stage.wait(first.locker.acquire("lost", { keepAlive: false }));
+    const lost = await stage.wait(first.locker.acquire("lost"));
+    for (const link of first.links) link.kill();
     await stage.time.advance(2_000);
     expect(first.events("lost")).toEqual([
       {
@@ -124,8 +125,7 @@ describe("events", () => {
     const lease = await stage.wait(locker.acquire("key"));
     await stage.wait(lease.extend());
     expect(await stage.wait(lease.release())).toBe("released");
-    await stage.wait(locker.acquire("lost", { keepAlive: false }));
-    await stage.time.advance(2_000);
+    await stage.error(locker.withLock("lost", { keepAlive: false }, () => stage.time.sleep(2_000)));
     expect(events("lost")).toHaveLength(1);
   });
 
@@ -217,15 +217,15 @@ describe("the logger", () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links, heard } = stage.client({ logger: loggerOf(lines) });
-    const lease = await stage.wait(locker.acquire("key", { keepAlive: false }));
+    const lease = await stage.wait(locker.acquire("key"));
     const owners = new Set((await stage.owners("key")).filter((owner) => owner !== undefined));
     expect(owners.size).toBe(1);
     await stage.wait(lease.extend());
     for (const link of links) link.kill();
     await stage.error(lease.extend());
     await stage.wait(tryWithDetails(locker, "other"));
-    for (const link of links) link.revive();
     await stage.time.advance(5_000);
+    for (const link of links) link.revive();
     await stage.wait(lease.release());
     await stage.time.advance(30_000);
     expect(lines.map(({ fields }) => fields["event"]).toSorted()).toEqual(
