@@ -78,6 +78,9 @@ function inspectScreen(report) {
     quorum: 2,
     ...OWNER,
     waiters: 0,
+    permits: [],
+    readers: [],
+    writers: [],
     ...report,
   };
   return at(TOKEN / 1000 + HELD_MS, () => reportText(whole));

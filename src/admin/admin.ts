@@ -3,7 +3,7 @@ import type { ListOptions } from "../options/calls.js";
 import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./server-change-plan.js";
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 import type { BackendHealth, HealthOptions } from "./check-health.js";
-import type { KeyReport } from "./inspect.js";
+import type { LockReport } from "./inspect-lock.js";
 import type { JobReport, RunReport } from "../jobs/records/job-report.js";
 import type { PauseOptions } from "../jobs/admin/jobs.js";
 import type { RequestRunOptions, RunPlan } from "../jobs/admin/request-run.js";
@@ -13,12 +13,14 @@ import type { ForceReleaseReport, RaiseTokenReport, QuarantineReport } from "./r
 /** The methods of `locker.admin`. They reject with `CLOSED` once the locker is closed. */
 export interface Admin {
   /**
-   * Reports the state of a key on all backends, without changing anything. It resolves even if backends are
-   * unreachable, but the state may then be "unknown". Rejects with `INVALID_KEY`.
+   * Reports who holds the plain lock, the semaphore and the read/write lock of this name, without changing anything. It
+   * resolves even if backends are unreachable, but the state may then be "unknown". Rejects with `INVALID_KEY`.
+   *
+   * It reads every possible permit and slot, over a hundred keys per backend, so don't call it for each request.
    */
-  inspect(key: string): Promise<KeyReport>;
+  inspect(key: string): Promise<LockReport>;
   /**
-   * Lists the keys that are locked on any backend, each as {@link Admin.inspect} reports it.
+   * Lists the keys that are locked on any backend. Each permit and slot is a key of its own.
    * {@link KeyListing.coverage} says whether the list is complete. Locks that are acquired or released during the
    * listing may be missing. Throws `INVALID_OPTION`.
    *
@@ -100,7 +102,8 @@ export interface Admin {
    */
   forgetJob(name: string): Promise<JobReport | undefined>;
   /**
-   * Deletes a key's lock on all backends, regardless of its owner. Fencing tokens continue to increase afterwards.
+   * Deletes a key's lock on all backends, regardless of its owner. Fencing tokens continue to increase afterwards. For a
+   * semaphore or a read/write lock, pass the {@link HolderReport.keys} that {@link Admin.inspect} reports.
    *
    * This doesn't stop the holder, which only finds out at its next renewal and may write until then. Protect such
    * writes with the fencing token. An acquire that is in flight isn't undone either.

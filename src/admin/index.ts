@@ -8,6 +8,7 @@
 export type { Admin } from "./admin.js";
 export type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 export type { BackendView, KeyReport } from "./inspect.js";
+export type { HolderReport, LockReport } from "./inspect-lock.js";
 export type { LongLock, LongLocks } from "./long-locks.js";
 export type { PauseOptions } from "../jobs/admin/jobs.js";
 export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";

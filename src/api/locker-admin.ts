@@ -12,7 +12,7 @@ import {
 } from "../admin/server-change-plan.js";
 import { rejectLongLocks } from "../admin/long-locks.js";
 import { checkAllBackends, type BackendHealth, type HealthOptions } from "../admin/check-health.js";
-import { inspectKey, type KeyReport } from "../admin/inspect.js";
+import { inspectLock, type LockReport } from "../admin/inspect-lock.js";
 import { forgetJob, getJob, listJobs, pauseJob, resumeJob, type PauseOptions } from "../jobs/admin/jobs.js";
 import { planRun, requestRun, type RequestRunOptions, type RunPlan } from "../jobs/admin/request-run.js";
 import type { JobReport, RunReport } from "../jobs/records/job-report.js";
@@ -65,10 +65,10 @@ export class LockerAdmin implements Admin {
     return report;
   }
 
-  async inspect(key: string): Promise<KeyReport> {
+  async inspect(key: string): Promise<LockReport> {
     const checked = checkKey(key);
     await awaitConnections(this.#core, "quorum");
-    return inspectKey(this.#core, checked);
+    return inspectLock(this.#core, checked);
   }
 
   list(options: ListOptions = {}): KeyListing {

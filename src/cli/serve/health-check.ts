@@ -1,5 +1,8 @@
 /** The check behind `GET /health` of `quorum-lock serve`: does a quorum of backends answer? */
+import { inspectKeys, type KeyReport } from "../../admin/inspect.js";
 import type { Locker } from "../../api/locker.js";
+import { QuorumLocker } from "../../api/quorum-locker.js";
+import { awaitConnections } from "../../locker/query/await-connections.js";
 import { processSystem } from "../../locker/time/system.js";
 import { orTimeout } from "../../locker/time/interruption.js";
 
@@ -17,7 +20,10 @@ export function createHealthCheck(locker: Locker): () => Promise<boolean> {
 
   async function probe(): Promise<void> {
     try {
-      const { backends, quorum } = await locker.admin.inspect(PROBE_KEY);
+      // `admin.inspect` would also read every permit and slot of that name.
+      const core = QuorumLocker.coreOf(locker);
+      await awaitConnections(core, "quorum");
+      const [{ backends, quorum }] = (await inspectKeys(core, [PROBE_KEY])) as readonly [KeyReport];
       hasQuorum = backends.filter(({ kind }) => kind !== "fault").length >= quorum;
     } catch {
       // The locker is closed or misconfigured, so it cannot grant locks either.

@@ -20,6 +20,23 @@ async function crowd(hosts: Hosts, use: (locker: Locker, host: number) => Promis
 
 export const sharingCases: readonly RecipeCase[] = [
   {
+    name: "inspect shows a permit, a reader and a writer, even with the longest owner",
+    async run(hosts) {
+      const locker = await hosts.locker();
+      const name = `${hosts.prefix}shown`;
+      const inspect = () => locker.admin.inspect(name);
+      const options = { label: "ü".repeat(32), ttlMs: 86_400_000 };
+      const none = { state: "held", permits: [], readers: [], writers: [] };
+      const one = [{ state: "held", label: options.label }];
+
+      const semaphore = locker.semaphore(name, { permits: 1 });
+      expect(await semaphore.withPermit(options, inspect)).toMatchObject({ ...none, permits: one });
+      const lock = locker.readWriteLock(name);
+      expect(await lock.withRead(options, inspect)).toMatchObject({ ...none, readers: one });
+      expect(await lock.withWrite(options, inspect)).toMatchObject({ ...none, writers: one });
+    },
+  },
+  {
     name: "a semaphore: two of four hosts work at once, and each permit has one holder",
     async run(hosts) {
       const held = new Set<number>();

@@ -233,17 +233,25 @@ test("/health fails unless a quorum of backends answers", async () => {
 test("/health and /metrics ask the backends at most once a second", async () => {
   const now = vi.spyOn(performance, "now").mockReturnValue(Math.ceil(performance.now()));
   onTestFinished(() => now.mockRestore());
-  const requests = [vi.spyOn(locker.admin, "inspect"), vi.spyOn(locker.admin, "iterateJobs")];
+  await locker.close();
+  const backend = faulty(memory());
+  locker = createLocker({ backends: [backend] });
+  const listings = vi.spyOn(locker.admin, "iterateJobs");
   const [hasQuorum, page] = [createHealthCheck(locker), createJobMetricsExporter(locker)];
+  let reads = 0;
   for (const [laterMs, count] of [
     [0, 1],
     [999, 1],
     [1, 2],
   ] as const) {
     now.mockReturnValue(performance.now() + laterMs);
+    const before = backend.calls.read;
     expect(await hasQuorum()).toBe(true);
+    reads += backend.calls.read - before;
     expect(await page.text()).toContain("dlock_jobs_incomplete 0");
-    for (const each of requests) expect(each).toHaveBeenCalledTimes(count);
+    // One key, and the metadata record.
+    expect(reads).toBe(2 * count);
+    expect(listings).toHaveBeenCalledTimes(count);
   }
 });
 

@@ -1,0 +1,134 @@
+/**
+ * Reports on every kind of lock that has a given name. Nothing stores which kinds are in use, and not every backend can list
+ * its keys, so this reads every key that a semaphore or a read/write lock of that name could have.
+ */
+import { BackendError } from "../errors/errors.js";
+import { reportOf } from "../jobs/admin/jobs.js";
+import type { JobCore } from "../jobs/records/job-core.js";
+import type { JobReport } from "../jobs/records/job-report.js";
+import { isJobName } from "../jobs/records/job-store.js";
+import { LIMITS } from "../options/limits.js";
+import type { KeyState } from "../protocol/key-status.js";
+import { SLOTS } from "../recipes/read-write.js";
+import { hasRoomForSuffix } from "../recipes/recipe.js";
+import { inspectKeys, type BackendView, type KeyReport } from "./inspect.js";
+
+/** The holder of a permit, a reading process, or a writer. */
+export interface HolderReport extends Pick<
+  KeyReport,
+  "ownerHash" | "label" | "heldSince" | "token" | "remainingMs"
+> {
+  /**
+   * - "held": it has the lock.
+   * - "partial": a writer has only some of the slots, usually because it is waiting for readers to finish.
+   * - "unknown": it may have the lock, depending on the state of unreachable or quarantined backends.
+   */
+  readonly state: "held" | "partial" | "unknown";
+  /** The keys that it has locked, such as `encoder#permit-2`. Pass them to {@link Admin.forceRelease} to free them. */
+  readonly keys: readonly string[];
+}
+
+/** The locks of one name. The inherited fields describe the plain lock, which is also what a leader or a job holds. */
+export interface LockReport extends KeyReport {
+  /** "held" if the plain lock, a permit, or a part of the read/write lock is held. */
+  readonly state: KeyState;
+  /** The state of the plain lock alone. */
+  readonly plainState: KeyState;
+  /** One entry per permit in use. The backends don't know how many permits the semaphore has. */
+  readonly permits: readonly HolderReport[];
+  /** One entry per slot that is used for reading. The readers of one locker share a slot. */
+  readonly readers: readonly HolderReport[];
+  /** At most one of them has the state "held". */
+  readonly writers: readonly HolderReport[];
+}
+
+/** A permit or a slot that has a holder, or may have one. */
+interface Part {
+  readonly holder: HolderReport;
+  readonly isWriter: boolean;
+}
+
+/** @internal */
+export async function inspectLock(core: JobCore, name: string): Promise<LockReport> {
+  const permitKeys = keysOf(name, "permit", LIMITS.maxPermits);
+  const keys = [name, ...permitKeys, ...keysOf(name, "slot", SLOTS)];
+  const [reports, job] = await Promise.all([inspectKeys(core, keys), jobOf(core, name)]);
+
+  const [plain, ...others] = reports as readonly [KeyReport, ...KeyReport[]];
+  const permits = others.slice(0, permitKeys.length).flatMap((report) => partOf(report) ?? []);
+  const slots = others.slice(permitKeys.length).flatMap((report) => partOf(report) ?? []);
+  return {
+    ...plain,
+    job,
+    state: combinedState(plain, others),
+    plainState: plain.state,
+    permits: permits.map(({ holder }) => holder),
+    readers: slots.filter(({ isWriter }) => !isWriter).map(({ holder }) => holder),
+    writers: writersOf(slots.filter(({ isWriter }) => isWriter).map(({ holder }) => holder)),
+  };
+}
+
+function keysOf(name: string, unit: "permit" | "slot", count: number): readonly string[] {
+  return hasRoomForSuffix(name) ? Array.from({ length: count }, (_, i) => `${name}#${unit}-${i + 1}`) : [];
+}
+
+async function jobOf(core: JobCore, name: string): Promise<JobReport | undefined> {
+  try {
+    return isJobName(name) ? await reportOf(core, name) : undefined;
+  } catch (error) {
+    // The report on the lock already shows which backends have failed.
+    if (error instanceof BackendError) return undefined;
+    throw error;
+  }
+}
+
+function combinedState(plain: KeyReport, others: readonly KeyReport[]): KeyState {
+  if (plain.state === "held") return "held";
+
+  const unknown = others.filter(({ state }) => state === "unknown");
+  // Such a key may have a holder that the report doesn't list, so its counts can't be trusted.
+  if (unknown.some((report) => partOf(report) === undefined)) return "unknown";
+  if (others.some(({ state }) => state === "held")) return "held";
+  return unknown.length > 0 ? "unknown" : plain.state;
+}
+
+function partOf({ key, state, heldSince, token, remainingMs, backends }: KeyReport): Part | undefined {
+  const lock = backends.find(mayBeHolder);
+  if (lock?.kind !== "locked") return undefined;
+
+  const details = {
+    keys: [key],
+    ownerHash: lock.ownerHash,
+    label: lock.label,
+    heldSince,
+    token,
+    remainingMs,
+  };
+  return {
+    holder: { state: state === "held" ? state : "unknown", ...details },
+    isWriter: lock.isWriter === true,
+  };
+}
+
+function mayBeHolder(view: BackendView): boolean {
+  return view.kind === "locked" && (view.role === "holder" || view.role === "possible-holder");
+}
+
+/** Each slot has its own owner, so only the label separates the slots of a crashed writer from those of the next one. */
+function writersOf(slots: readonly HolderReport[]): readonly HolderReport[] {
+  const labels = new Set(slots.map(({ label }) => label));
+  return [...labels].map((label) => writerOf(slots.filter((slot) => slot.label === label)));
+}
+
+/** A writer's lease and its events have the token and the owner of the slot with the highest token. */
+function writerOf(slots: readonly HolderReport[]): HolderReport {
+  const highest = slots.reduce((a, b) => ((a.token ?? 0) > (b.token ?? 0) ? a : b));
+  const hasAll = slots.length === SLOTS;
+  const stateIfKnown = hasAll ? "held" : "partial";
+  return {
+    ...highest,
+    state: slots.some(({ state }) => state === "unknown") ? "unknown" : stateIfKnown,
+    keys: slots.flatMap(({ keys }) => keys),
+    token: hasAll && slots.every(({ token }) => token !== undefined) ? highest.token : undefined,
+  };
+}
