@@ -56,18 +56,12 @@ export type BackendErrorCode =
   | "BACKEND_NO_PERMISSION"
   /** The server is a read-only replica. */
   | "BACKEND_READONLY"
-  /** The server is still loading its data. */
-  | "BACKEND_LOADING"
-  /** Another client's script or transaction blocks the server. */
+  /** The server is still starting, or another client's script or transaction blocks it. */
   | "BACKEND_BUSY"
   /** The server is out of memory. Releases still work. */
   | "BACKEND_OUT_OF_MEMORY"
-  /** Unrelated data is stored under one of the lock's keys. */
+  /** Unrelated data is stored under one of the lock's keys, or its counter has reached the limit. */
   | "BACKEND_WRONG_TYPE"
-  /** A stored counter is not a number, or has reached its limit. */
-  | "BACKEND_COUNTER_CORRUPT"
-  /** The metadata record cannot be read, so there is no telling whether the backend has lost locks. */
-  | "BACKEND_METADATA_UNREADABLE"
   /** The metadata record was written by clients with different settings. Only this backend is kept from voting. */
   | "BACKEND_METADATA_MISMATCH"
   /** The backend lacks the current membership: it is new, was removed, or lost its data. */

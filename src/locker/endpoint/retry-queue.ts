@@ -26,10 +26,7 @@ const DELIVERIES_AT_ONCE = 16;
 const MIN_RETRY_DELAY_MS = 50;
 const MAX_RETRY_DELAY_MS = 1_000;
 /** Faults that concern a single key, and say nothing about the backend's health. */
-export const SINGLE_KEY_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
-  "BACKEND_WRONG_TYPE",
-  "BACKEND_COUNTER_CORRUPT",
-]);
+export const SINGLE_KEY_FAULTS: ReadonlySet<BackendErrorCode> = new Set(["BACKEND_WRONG_TYPE"]);
 
 export class RetryQueue {
   readonly #system: System;

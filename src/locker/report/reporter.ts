@@ -64,10 +64,6 @@ export class Reporter {
     this.#warned.delete(code);
   }
 
-  hasWarned(code: WarningCode): boolean {
-    return this.#warned.has(code);
-  }
-
   /** Checks a lease's invariants. If one is violated, warns and returns false. */
   isSound(key: string, lease: Promised): boolean {
     const broken = brokenBy(lease);

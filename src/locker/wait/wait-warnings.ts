@@ -22,6 +22,7 @@ export class WaitWarnings {
   #timer: Timer | undefined;
   #isOver = false;
   #hasExplainedStartup = false;
+  #hasWarnedOfLongWait = false;
   /** The number of calls that are waiting. */
   #calls = 0;
 
@@ -68,11 +69,12 @@ export class WaitWarnings {
     // A service may wait for a busy lock all day, so that is only news to a person at a terminal.
     const isNews = isRefusal(lost) ? core.isOnTerminal : !this.#hasExplainedWait;
     // The error would blame servers that are only slow to connect.
-    if (!isNews || core.reporter.hasWarned("LONG_WAIT") || neededDials(core, lost).length > 0) return;
+    if (!isNews || this.#hasWarnedOfLongWait || neededDials(core, lost).length > 0) return;
 
     const howLong =
       wait.limitMs === LIMITS.maxWaitMs ? "until it is free" : `for another ${wait.leftMs()} ms`;
-    core.reporter.warnOnce({ code: "LONG_WAIT", message: `${errorNow().message}; trying ${howLong}`, key });
+    this.#hasWarnedOfLongWait = true;
+    core.reporter.warn({ code: "LONG_WAIT", message: `${errorNow().message}; trying ${howLong}`, key });
   }
 
   /** No warning is needed any more, because a lock was acquired or the locker is closed. */

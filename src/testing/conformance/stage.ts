@@ -133,7 +133,6 @@ const RECONNECT_STEP_MS = 20;
 const WHILE_RESTARTING: readonly unknown[] = [
   "BACKEND_NOT_CONNECTED",
   "BACKEND_DISCONNECTED",
-  "BACKEND_LOADING",
   "BACKEND_TIMEOUT",
   "BACKEND_UNRESPONSIVE",
   // On an empty PostgreSQL, concurrent cases take turns at creating their tables.

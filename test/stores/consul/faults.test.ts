@@ -114,7 +114,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
   test.for<{
     readonly what: string;
     readonly listener: RequestListener;
-    readonly code: "BACKEND_UNSUPPORTED" | "BACKEND_REFUSED" | "BACKEND_BUSY" | "BACKEND_LOADING";
+    readonly code: "BACKEND_UNSUPPORTED" | "BACKEND_REFUSED" | "BACKEND_BUSY";
     readonly words: RegExp;
   }>([
     {

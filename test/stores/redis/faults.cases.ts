@@ -169,8 +169,7 @@ export async function describeMinimalAcl(name: ServerName): Promise<void> {
         });
         const opened = session(redis(client(redisServer, as)));
         const { error } = await timed(useAll(opened, redisServer.cli));
-        const code = removed === "+info" ? "BACKEND_METADATA_UNREADABLE" : "BACKEND_NO_PERMISSION";
-        checkFault(error, code, /ACL|permission/);
+        checkFault(error, "BACKEND_NO_PERMISSION", /ACL|permission/);
       });
     }
 

@@ -252,11 +252,11 @@ describe("createLocker", () => {
     const refusing: Backend = {
       ...memory(),
       open() {
-        throw new BackendError("BACKEND_METADATA_UNREADABLE", { backend: "x", detail: "no metadata record" });
+        throw new BackendError("BACKEND_UNSUPPORTED", { backend: "x", detail: "no metadata record" });
       },
     };
     expect(() => createLocker({ backends: [counting(memory()), counting(memory()), refusing] })).toThrow(
-      expect.objectContaining({ code: "BACKEND_METADATA_UNREADABLE" }),
+      expect.objectContaining({ code: "BACKEND_UNSUPPORTED" }),
     );
     await Promise.resolve();
     expect(open).toBe(0);

@@ -14,7 +14,7 @@ const LIMIT = { limitMs: 60_000 };
 function collectWarnings(): readonly string[] {
   const messages: string[] = [];
   const listen = ({ code, message }: Error & { readonly code?: string }): void => {
-    if (code === "SLOW_FIRST_LOCK" || code === "LONG_WAIT") messages.push(message);
+    if (code === "LONG_WAIT") messages.push(message);
   };
   process.on("warning", listen);
   onTestFinished(() => void process.off("warning", listen));
