@@ -72,6 +72,6 @@ function failureWarner(locker: Locker): (problem: string, error: unknown) => voi
 
     const detail = error === undefined ? "" : `: ${describeError(error)}`;
     const message = `the dashboard denied access because ${problem}${detail}`;
-    reporter.warn({ code: "AUTHORIZE_FAILED", message, error });
+    reporter.warn({ code: "CALLBACK_FAILED", message, error });
   };
 }

@@ -7,7 +7,7 @@ import type { Instant } from "./time.js";
 
 /** Thrown when quorum-lock violates one of its own invariants. Please report it as a bug. */
 export class InvariantError extends Error {
-  readonly code = "INVARIANT";
+  readonly code = "INTERNAL_ERROR";
   override readonly name: string = "InvariantError";
 }
 

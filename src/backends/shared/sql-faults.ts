@@ -23,7 +23,7 @@ const MEANINGS: readonly (readonly [codes: string, code: BackendErrorCode, what:
     ["1036 1290 1792 1836 1874", "BACKEND_READONLY", "it is a replica or read-only"],
     ["53300 1040 1203 1226", "BACKEND_BUSY", "it has reached its connection limit"],
     ["3D000 1049", "BACKEND_REFUSED", "it has no such database", CREATE_DATABASE],
-    ["57P03", "BACKEND_LOADING", "it is starting or shutting down"],
+    ["57P03", "BACKEND_BUSY", "it is starting or shutting down"],
     ["55P03", "BACKEND_BUSY", "another transaction has locked the row or the table"],
     ["1205", "BACKEND_BUSY", "another transaction has locked the row or the table", MYSQL_BACKUP],
     ["1213 1020 1969 3024 1317 3572", "BACKEND_BUSY", "another transaction has locked the row or the table"],

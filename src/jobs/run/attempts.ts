@@ -245,5 +245,5 @@ export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): 
   const what =
     `was not retried on this host after attempt ${failed.attempt} of ${maxAttempts} of its run scheduled for ` +
     `${formatTime(scheduledMs)}: ${reason}`;
-  warnAboutJob(core, name, { code: "JOB_NOT_RETRIED", what });
+  warnAboutJob(core, name, { code: "JOB_SKIPPED", what });
 }

@@ -39,7 +39,7 @@ export function warnIfPauseInDoubt(
   const what =
     `has been paused since ${formatTime(record.pause.pausedMs)}, but the backends have restarted or changed since then and may have ` +
     "lost a resume. Run quorum-lock jobs with --resume to resume it, or with --pause to confirm the pause";
-  warnAboutJob(core, name, { code: "JOB_PAUSE_IN_DOUBT", what, oncePer: `${record.pause.revision} ${name}` });
+  warnAboutJob(core, name, { code: "JOB_RECORD_AT_RISK", what, oncePer: `${record.pause.revision} ${name}` });
 }
 
 /** Warns once per locker: with host-local locks, each replica of a service runs each job. */
@@ -48,7 +48,7 @@ export function warnIfHostLocal(core: LockerCore, name: string): void {
   if (!isHostLocal) return;
   const what = "will run on every host, because no backend is configured and its lock is local to this host";
   warnAboutJob(core, name, {
-    code: "JOB_HOST_LOCAL",
+    code: "NO_LOCKING",
     what: `${what}. Set QUORUM_LOCK_BACKENDS`,
     oncePer: "locker",
   });

@@ -102,7 +102,7 @@ export class JobView {
     if (isPaused(snapshot.record) && !snapshot.copies.some(({ record }) => isPaused(record))) {
       const what =
         "was paused again because the backends lost its paused state. If you had resumed it, resume it again";
-      warnAboutJob(this.#core, this.#name, { code: "JOB_PAUSE_IN_DOUBT", what });
+      warnAboutJob(this.#core, this.#name, { code: "JOB_RECORD_AT_RISK", what });
     } else {
       warnIfPauseInDoubt(this.#core, this.#name, snapshot);
     }
@@ -131,7 +131,7 @@ export class JobView {
     const what =
       "is no longer paused, because the backends lost its paused state and it may have been resumed since this host last " +
       "polled. If it should be paused, pause it again";
-    warnAboutJob(this.#core, this.#name, { code: "JOB_PAUSE_IN_DOUBT", what });
+    warnAboutJob(this.#core, this.#name, { code: "JOB_RECORD_AT_RISK", what });
   }
 
   /** As `sync`, and also finds out whether the run that started last is still alive. */
@@ -180,7 +180,7 @@ export class JobView {
 
     if (this.#reportedRevision !== stored.revision) {
       warnAboutJob(this.#core, this.#name, {
-        code: "JOB_SCHEDULE_CONFLICT",
+        code: "SUSPICIOUS_CONFIG",
         what: otherScheduleText(stored, this.#times),
       });
       this.#reportedRevision = stored.revision;

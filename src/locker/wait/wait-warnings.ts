@@ -59,7 +59,7 @@ export class WaitWarnings {
     this.end();
     this.#hasExplainedStartup = true;
     this.#explained = causeKinds(this.#core);
-    this.#core.reporter.warn({ code: "STARTUP_WAIT", message: startupTextWithRemedy(wait) });
+    this.#core.reporter.warn({ code: "LONG_WAIT", message: startupTextWithRemedy(wait) });
   }
 
   /** Called whenever a call goes on waiting. It warns once, since the errors of later calls give the same information. */
@@ -105,7 +105,7 @@ export class WaitWarnings {
     const why = [causesText(faults), ...reasons, hint, adviceText(faults)].filter(Boolean).join("; ");
     // "No response yet" has already said what a timeout would.
     this.#explained = [...causeKinds(this.#core), "unreachable"];
-    reporter.warn({ code: "SLOW_FIRST_LOCK", message: `still waiting for the first lock: ${why}` });
+    reporter.warn({ code: "LONG_WAIT", message: `still waiting for the first lock: ${why}` });
   }
 
   /** Why a backend without a fault isn't voting. Undefined if it is. */

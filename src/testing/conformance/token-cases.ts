@@ -42,7 +42,7 @@ export const tokenCases: readonly ConformanceCase[] = [
         await stage.shows({ fence });
       }
       await stage.release(ALICE);
-      await checkRejects("an acquire", "BACKEND_COUNTER_CORRUPT", stage.acquire(BOB));
+      await checkRejects("an acquire", "BACKEND_WRONG_TYPE", stage.acquire(BOB));
       await stage.shows({ owner: undefined, counter: MAX_FENCE });
     },
     async "the counter is kept for the retention time after its last use"({ shortMs }, context) {

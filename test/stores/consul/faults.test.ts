@@ -156,7 +156,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
     {
       what: "an election",
       listener: answering(500, "No cluster leader"),
-      code: "BACKEND_LOADING",
+      code: "BACKEND_BUSY",
       words: /has no leader/,
     },
     {

@@ -102,7 +102,7 @@ export async function describeBatches(name: ServerName): Promise<void> {
       await Promise.all([
         expectFault(list, "BACKEND_WRONG_TYPE"),
         expectFault(text, "BACKEND_WRONG_TYPE"),
-        expectFault(count, "BACKEND_COUNTER_CORRUPT", /many/),
+        expectFault(count, "BACKEND_WRONG_TYPE", /many/),
       ]);
       expect((await first)?.kind).toBe("granted");
       expect((await last)?.kind).toBe("granted");

@@ -120,7 +120,7 @@ export async function describeRefusals(name: ServerName): Promise<void> {
       const restarting = redisServer.restart({ empty: false });
       after(() => restarting);
       const late = session(redis(client(redisServer), { durable: true }));
-      await eventualFault(() => acquire(late, "k"), "BACKEND_LOADING", /still loading its data \(LOADING/);
+      await eventualFault(() => acquire(late, "k"), "BACKEND_BUSY", /still loading its data \(LOADING/);
       await restarting;
       await recovers("loading", late);
     });
@@ -191,7 +191,7 @@ export async function describeMinimalAcl(name: ServerName): Promise<void> {
       const opened = session(redis(client(redisServer, as)));
       await useAll(opened, redisServer.cli);
       await redisServer.cli("ACL", "SETUSER", "locks", "-info");
-      await eventualFault(() => acquire(opened, "k"), "BACKEND_METADATA_UNREADABLE", /Grant its user \+info/);
+      await eventualFault(() => acquire(opened, "k"), "BACKEND_NO_PERMISSION", /Grant its user \+info/);
     });
   });
 }

@@ -130,8 +130,8 @@ await describeWithServer("redis-7", "an unusual server", () => {
     const running = await server();
     for (const [reply, code, words] of [
       [["old"], "BACKEND_UNSUPPORTED", /too old: upgrade to Redis 6/],
-      [[null, "INFO reports no run_id"], "BACKEND_METADATA_UNREADABLE", /\(INFO reports no run_id\)/],
-      [[], "BACKEND_METADATA_UNREADABLE", /INFO cannot be read/],
+      [[null, "INFO reports no run_id"], "BACKEND_NO_PERMISSION", /\(INFO reports no run_id\)/],
+      [[], "BACKEND_NO_PERMISSION", /INFO cannot be read/],
     ] as const) {
       for (const method of ["eval", "evalsha"] as const)
         vi.spyOn(Redis.prototype, method).mockResolvedValue(["0", null, ...reply]);

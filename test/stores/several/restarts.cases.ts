@@ -64,7 +64,7 @@ export async function describeRestarts(name: ServerName): Promise<void> {
       const rival = await lockerOn(servers, { after, locker });
       await rival.locker.acquire("job");
       expect(performance.now()).toBeGreaterThan(validUntilMs);
-      expect(rival.warnings).toContain("STARTUP_WAIT");
+      expect(rival.warnings).toContain("LONG_WAIT");
     });
 
     test.concurrent("and have been up for longer than a quarantine grant a lock after the pause", async ({

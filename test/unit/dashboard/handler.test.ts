@@ -102,7 +102,7 @@ test("an error in authorize is reported once a minute, and a plain denial never"
 
   await Promise.all([visit(), visit()]);
   const message: unknown = expect.stringMatching(/threw an error: can't reach (?!.*hunter2)/);
-  expect(warnings).toEqual([{ code: "AUTHORIZE_FAILED", message, error }]);
+  expect(warnings).toEqual([{ code: "CALLBACK_FAILED", message, error }]);
 
   await time.advance(61_000);
   await visit();

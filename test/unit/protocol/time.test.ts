@@ -22,11 +22,11 @@ describe("invariants", () => {
     expect(() => assert(true, "all is well")).not.toThrow();
     expect(() => assert(false, "two and two are four")).toThrow(InvariantError);
     expect(() => assert(false, "two and two are four")).toThrow("two and two are four");
-    expect(() => unreachable("x" as never)).toThrow(expect.objectContaining({ code: "INVARIANT" }));
+    expect(() => unreachable("x" as never)).toThrow(expect.objectContaining({ code: "INTERNAL_ERROR" }));
   });
 
   it("say whose fault it is, and what was broken", () => {
-    const broken = { name: "InvariantError", code: "INVARIANT" };
+    const broken = { name: "InvariantError", code: "INTERNAL_ERROR" };
     expect(() => assert(false, "one is two")).toThrow(
       expect.objectContaining({
         ...broken,

@@ -21,13 +21,11 @@ describe("on servers that have just started", () => {
     const client = stage.client(DEFAULTS);
     const acquiring = client.locker.acquire("k");
     await stage.time.advance(10);
-    expect(client.events("warning")).toEqual([
-      { code: "STARTUP_WAIT", message: expect.stringMatching(WAIT) },
-    ]);
+    expect(client.events("warning")).toEqual([{ code: "LONG_WAIT", message: expect.stringMatching(WAIT) }]);
 
     expect(await stage.lasting(acquiring)).toBeCloseTo(32_300, -3);
     await acquiring;
-    expect(warningsOf(client)).toEqual(["STARTUP_WAIT"]);
+    expect(warningsOf(client)).toEqual(["LONG_WAIT"]);
   });
 
   it("the error of a call that can't wait says the same, also in a later process", async () => {
@@ -60,7 +58,7 @@ describe("on servers that have just started", () => {
       await stage.time.advance(1_000);
       for (const backend of stage.memoryBackends) backend.restart("lost");
     }
-    expect(warningsOf(client)).toEqual(["STARTUP_WAIT", "STARTUP_WAIT"]);
+    expect(warningsOf(client)).toEqual(["LONG_WAIT", "LONG_WAIT"]);
   });
 
   it("nobody is told to run init once a holder has shown that they aren't new", async () => {

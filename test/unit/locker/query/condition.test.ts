@@ -63,7 +63,7 @@ it("a leader candidate is told of a cause that turns up after the first warning"
   links[0]?.resume();
   await stage.time.advance(60_000);
   expect(events("warning")).toMatchObject([
-    { code: "SLOW_FIRST_LOCK" },
+    { code: "LONG_WAIT" },
     { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
   ]);
   await stage.wait(Promise.allSettled([leading, locker.close()]));

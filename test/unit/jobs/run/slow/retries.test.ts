@@ -285,7 +285,7 @@ describe("a pending retry of schedule", () => {
     const options = { cron: "1,11 8 * * *", retries: 1, retryDelayMs: 5 * MINUTE, timeoutMs: MINUTE };
     await locker.schedule("job", options, () => time.sleep(6 * MINUTE));
     await time.advance(8 * MINUTE);
-    expect(warnings).toContain("JOB_NOT_RETRIED");
+    expect(warnings).toContain("JOB_SKIPPED");
   });
 
   it("isn't announced for a time after the next run", async () => {

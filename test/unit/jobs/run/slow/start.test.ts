@@ -109,7 +109,7 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       );
       await settle();
       // Any host that schedules the job takes the retry. One of `runOnce` needs another call.
-      expect(first.warnings.includes("JOB_NOT_RETRIED")).toBe(attempt > 1 && way !== WAYS["schedule"]);
+      expect(first.warnings.includes("JOB_SKIPPED")).toBe(attempt > 1 && way !== WAYS["schedule"]);
       await addHost();
       await settle();
       expect(starts).toEqual([attempt === 1 ? "first" : "second"]);
@@ -128,7 +128,7 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
         await settle();
         expect(starts).toEqual([]);
         const isPostponed = way === WAYS["schedule"] && call === "pauseJob";
-        expect(first.warnings.includes("JOB_NOT_RETRIED")).toBe(!isPostponed);
+        expect(first.warnings.includes("JOB_SKIPPED")).toBe(!isPostponed);
       },
     );
   });
@@ -309,7 +309,7 @@ describe("the retries of runOnce", () => {
         ),
       ),
     ).toBe(expected);
-    expect(warnings.includes("JOB_NOT_RETRIED")).toBe(hasWarned);
+    expect(warnings.includes("JOB_SKIPPED")).toBe(hasWarned);
   });
 
   it.each([-2 * DAY, -HOUR, HOUR, 2 * DAY])(
