@@ -64,7 +64,7 @@ export function quorumStatus(report: CheckReport): Status {
   const problems = findingsOf(report).filter(({ finding }) => finding.level === "problem").length;
   if (level === "warning") return { text: "quorum at risk", tone: "doubtful" };
   if (problems > 0) return { text: `quorum, but ${plural(problems, "problem")}`, tone: "bad" };
-  return { text: "quorum ok", tone: "good" };
+  return report.votes === 0 ? STATUSES.new : { text: "quorum ok", tone: "good" };
 }
 
 export function findingStatus({ level, text }: CheckFinding): Status {

@@ -21,21 +21,16 @@ const { bold, good, doubtful, bad } = coloursOfStdout();
 const COLUMN = 22;
 
 export function checkReportText(report: CheckReport): string {
+  const backends = problemsFirst(report.backends, ({ findings }) => findings);
   const sections = [
-    ...report.backends.map((each) => ({ title: titleOf(each), findings: each.findings })),
-    { title: "Summary", findings: report.overall },
+    [headline(report), ...findingLines(report.overall)],
+    ...backends.map((each) => [bold(titleOf(each)), ...findingLines(each.findings)]),
+    todoText(report),
   ];
-  const outage = outageText(report);
-  return [
-    ...(outage === undefined ? [] : [bad(outage), ""]),
-    ...problemsFirst(sections, ({ findings }) => findings).flatMap(({ title, findings }) => [
-      bold(title),
-      ...findingLines(findings),
-      "",
-    ]),
-    ...todoText(report),
-    bold(summary(report)),
-  ].join("\n");
+  return sections
+    .filter((lines) => lines.length > 0)
+    .map((lines) => lines.join("\n"))
+    .join("\n\n");
 }
 
 function titleOf(report: BackendReport): string {
@@ -76,7 +71,7 @@ function todoText(report: CheckReport): readonly string[] {
   }
   if (remedies.size === 0) return [];
   const lines = [...remedies].map(([remedy, abouts]) => `  ${whomText(abouts, report)}: ${remedy}`);
-  return [bold("What to do"), ...lines, ""];
+  return [bold("What to do"), ...lines];
 }
 
 function whomText(abouts: readonly string[], { backends }: CheckReport): string {
@@ -85,11 +80,14 @@ function whomText(abouts: readonly string[], { backends }: CheckReport): string 
   return named.length > 1 && named.length === backends.length ? "all backends" : named.join(", ");
 }
 
-function summary(report: CheckReport): string {
+function headline(report: CheckReport): string {
   const count = (level: CheckFinding["level"]): number =>
     findingsOf(report).filter(({ finding }) => finding.level === level).length;
   const [problems, warnings] = [count("problem"), count("warning")];
-  if (problems + warnings === 0) return "No problems found.";
-  const text = `${plural(problems, "problem")}, ${plural(warnings, "warning")}.`;
-  return text.charAt(0).toUpperCase() + text.slice(1);
+  const counts = `${plural(problems, "problem")}, ${plural(warnings, "warning")}`;
+
+  const outage = outageText(report);
+  if (outage !== undefined) return bad(`Summary: ${counts}. ${outage}`);
+  if (report.votes === 0 && problems === 0) return bold("Summary: no backend is in service yet.");
+  return bold(`Summary: ${problems + warnings === 0 ? "no problems found" : counts}.`);
 }
