@@ -3,14 +3,14 @@ import type { LoggerService } from "@nestjs/common";
 import type { Logger } from "../options/locker.js";
 
 /**
- * Passes on warnings and errors only. The lower levels have several lines for every lock, and NestJS prints all
- * levels by default, so they would flood the log of a busy application.
+ * Drops the level "debug". It has several lines for every lock, and NestJS prints all
+ * levels by default, so it would flood the log of a busy application.
  */
 export function lockerLogger(nest: LoggerService): Logger {
   return {
-    isLevelEnabled: (level) => level === "warn" || level === "error",
+    isLevelEnabled: (level) => level !== "debug",
     debug: () => undefined,
-    info: () => undefined,
+    info: (fields, text) => void nest.log(format(fields, text)),
     warn: (fields, text) => void nest.warn(format(fields, text)),
     error: (fields, text) => {
       const stack = "stack" in fields ? [fields.stack] : [];

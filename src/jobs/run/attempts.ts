@@ -144,6 +144,7 @@ async function attemptOnce<T>(
   const { lease, attempt } = tracker;
   const { scheduledMs, previousMs } = tracker.inputs;
   const previousRunAt = previousMs === undefined ? undefined : new Date(previousMs);
+  tracker.reportStart();
 
   const report = (error: unknown, delayMs: number | undefined): void => {
     const willRetry = delayMs !== undefined;

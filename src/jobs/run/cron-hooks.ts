@@ -25,7 +25,7 @@ export function cronHooks(
 
     const nowMs = Math.max(core.clockWatch.timeOfDayMs(), scheduledMs);
     if (record.schedule !== undefined && !hasSchedule(record, times, nowMs)) {
-      const what = `${otherScheduleText(record.schedule, times)}. Ignore this if you have just changed the schedule`;
+      const what = otherScheduleText(record.schedule, times);
       warnAboutJob(core, name, { code: "SUSPICIOUS_CONFIG", what });
     }
     const stored = { sinceMs: scheduledMs - 1, nowMs, label, pollMs: undefined };

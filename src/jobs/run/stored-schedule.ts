@@ -69,7 +69,7 @@ export function otherScheduleText(stored: CronText & { readonly label: string },
   const textOf = ({ cron, timeZone }: CronText): string => `${formatValue(cron)} (${timeZone})`;
   return (
     `has a different schedule on ${stored.label}: ${textOf(stored)} there, and ${textOf(own)} here. ` +
-    "It runs on both schedules until all hosts agree"
+    "It runs on both schedules until you deploy the same one to all hosts"
   );
 }
 

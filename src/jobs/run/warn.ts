@@ -9,6 +9,9 @@ import { isAfterEviction } from "../../protocol/metadata.js";
 import { causeKinds, noQuorumText } from "../../locker/query/condition.js";
 import type { JobSnapshot } from "../records/job-store.js";
 
+/** The next step after a run that may have stopped halfway. */
+export const CHECK_PROGRESS = "Check how far it got";
+
 export interface JobWarning {
   readonly code: WarningCode;
   /** Follows the job's name in the message. */
@@ -95,5 +98,5 @@ export function formatTime(ms: number): string {
 }
 
 export function missedText(missed: number, scheduledMs: number): string {
-  return `missed ${missed} scheduled time${missed > 1 ? "s" : ""} before ${formatTime(scheduledMs)}`;
+  return `missed ${missed} scheduled time${missed > 1 ? "s" : ""} before ${formatTime(scheduledMs)}. Check whether that work is still needed`;
 }

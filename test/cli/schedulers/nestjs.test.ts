@@ -179,6 +179,13 @@ describe("startup", () => {
   });
 });
 
+test("info lines reach the logger of NestJS, and debug lines don't", () => {
+  const adapted = lockerLogger(logger);
+  for (const level of ["info", "debug"] as const)
+    if (adapted.isLevelEnabled?.(level) === true) adapted[level]({}, `at level ${level}`);
+  expect(linesWith("at level")).toEqual(["log at level info"]);
+});
+
 test("a log line without details is only its text", () => {
   lockerLogger(logger).warn({ event: "warning" }, "only text");
   expect(linesWith("only text")).toEqual(["warn only text"]);

@@ -39,11 +39,8 @@ await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", ()
       String(servers[STOCK_PORTS.indexOf(port)]?.port),
     );
     await project.write("mixed.mjs", withPorts);
-    const log = (await project.run(process.execPath, ["mixed.mjs"])).trim().split("\n");
-    expect(log.map((line) => JSON.parse(line) as object)).toMatchObject([
-      { event: "acquired" },
-      { event: "released" },
-    ]);
+    // A lock that works logs nothing at the default level.
+    expect(await project.run(process.execPath, ["mixed.mjs"])).toBe("");
     const data = new Redis(urls[0] ?? "");
     expect(await data.get("account:7:balance").finally(() => data.disconnect())).toBe("20");
 

@@ -55,6 +55,13 @@ describe("first contact with a new deployment", () => {
     expect(tookMs).toBeLessThan(1_500);
   });
 
+  it("is reported once per backend, also by an operator's bootstrap", async () => {
+    const stage = createStage();
+    const { locker, events } = stage.client();
+    await stage.wait(locker.admin.bootstrap());
+    expect(events("backendBootstrapped")).toHaveLength(3);
+  });
+
   it('installs the membership at once under "off", which assumes no data loss', async () => {
     const stage = createStage();
     const { locker, events } = stage.client({ restartGuard: "off" });

@@ -60,6 +60,29 @@ async function shutDown({ wait }: World, { locker, system }: Host) {
 }
 
 describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, way) => {
+  it("can be followed in the default log", async () => {
+    const world = await createWorld();
+    const lines: string[] = [];
+    const log = (fields: object, text: string): void => {
+      if ("token" in fields && "label" in fields) lines.push(`${String(fields.label)}: ${text}`);
+    };
+    const logger = { debug: () => undefined, info: log, warn: log, error: log };
+    const logged = { ...world, host: () => world.host(0, { logger }) };
+    const { job } = stepsOf(world, 2 * MINUTE);
+
+    const old = await running(logged, way, RETRIES, job);
+    await running(logged, way, RETRIES, job);
+    await shutDown(world, old);
+    await world.time.advance(5 * MINUTE);
+
+    expect(lines.map((line) => line.replace(/\S+Z/, "TIME"))).toEqual([
+      'web-2: job "job" started its run scheduled for TIME',
+      'web-2: job "job" handed over its run scheduled for TIME, because this host is shutting down',
+      'web-3: job "job" started its run scheduled for TIME (attempt 2), which web-2 handed over',
+      'web-3: job "job" succeeded in its run scheduled for TIME (attempt 2)',
+    ]);
+  });
+
   it("lets the job finish its step under the lease, and another host resumes at once, as often as it takes", async () => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);

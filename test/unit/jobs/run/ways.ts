@@ -40,7 +40,7 @@ export async function createWorld(members = 3) {
   const replicated = new Map<Backend, Read<unknown>["job"]>();
   let isReplicating = true;
 
-  function host(aheadMs = 0, options: Pick<LockerOptions, "jobPollIntervalMs"> = {}) {
+  function host(aheadMs = 0, options: Pick<LockerOptions, "jobPollIntervalMs" | "logger"> = {}) {
     const label = `web-${++hosts}`;
     const lagging = new Set<Backend>();
     const hasWritten = new Set<Backend>();

@@ -142,7 +142,7 @@ describe("events", () => {
 });
 
 describe("the logger", () => {
-  it("shows at the default level who held which lock for how long, and why one was lost", async () => {
+  it("shows why a lock was lost, and only at debug level who held which lock for how long", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links } = await startedClient(stage, { logger: loggerOf(lines), label: "web-1" });
@@ -151,7 +151,7 @@ describe("the logger", () => {
     const lease = await stage.wait(locker.acquire("bad", { keepAlive: true }));
     for (const link of links) link.kill();
     await stage.time.advance(2_000);
-    const logged = lines.filter(({ level, fields }) => level !== "debug" && "key" in fields);
+    const logged = lines.filter(({ fields }) => "key" in fields);
     const about = {
       label: "web-1",
       ownerHash: expect.any(String) as string,
@@ -159,19 +159,27 @@ describe("the logger", () => {
     };
     expect(logged.filter(({ fields }) => fields["event"] !== "atRisk")).toEqual([
       {
-        level: "info",
+        level: "debug",
         text: "lock acquired",
         fields: expect.objectContaining({ ...about, key: "good" }) as unknown,
       },
       {
-        level: "info",
+        level: "debug",
         text: "lock released",
         fields: { ...about, event: "released", key: "good", outcome: "released", heldMs: 250 },
       },
       {
-        level: "info",
+        level: "debug",
         text: "lock acquired",
-        fields: { ...about, event: "acquired", key: "bad", validityMs: 989.05, waitedMs: 0, attempts: 1 },
+        fields: {
+          ...about,
+          event: "acquired",
+          key: "bad",
+          validityMs: 989.05,
+          waitedMs: 0,
+          attempts: 1,
+          votes: expect.any(Array) as unknown,
+        },
       },
       {
         level: "error",
@@ -181,7 +189,7 @@ describe("the logger", () => {
     ]);
   });
 
-  it("gets two lines for a flapping backend: when it fails, and when it has been healthy for a while", async () => {
+  it("is silent about a flapping backend from its second fault until it has been healthy for a while", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links, events } = await startedClient(stage, { logger: loggerOf(lines) });
@@ -195,22 +203,51 @@ describe("the logger", () => {
       await stage.wait(locker.withLock("key", () => stage.time.sleep(1_000)));
     }
     expect(events("backendError").length).toBeGreaterThanOrEqual(20);
-    expect(logged()).toEqual([{ event: "backendError", backend: "b1", code: "BACKEND_NOT_CONNECTED" }]);
+    const failed = { event: "backendError", backend: "b1", code: "BACKEND_NOT_CONNECTED" };
+    expect(logged()).toEqual([failed, { event: "backendVoting", backend: "b1" }, failed]);
     await stage.time.advance(30_000);
     const faults = events("backendError").length;
-    expect(logged().slice(1)).toEqual([{ event: "backendRecovered", backend: "b1", faults }]);
+    expect(logged().slice(3)).toEqual([{ event: "backendRecovered", backend: "b1", faults }]);
     links[0]?.kill();
     await stage.wait(locker.withLock("key", () => undefined));
-    expect(logged()).toHaveLength(3);
+    expect(logged()).toHaveLength(5);
+  });
+
+  it.each([
+    ["an outage", false],
+    ["a restart", true],
+  ])("tells the story of %s, and says that the backend votes only once it does", async (_, losesData) => {
+    const stage = createStage();
+    const lines: Line[] = [];
+    const { locker, links } = await startedClient(stage, { logger: loggerOf(lines) });
+    const story = (): string[] => lines.filter(({ level }) => level !== "debug").map(({ text }) => text);
+    const lock = () => stage.wait(locker.withLock("key", () => stage.time.sleep(1_000)));
+    lines.length = 0;
+
+    links[0]?.kill();
+    await lock();
+    if (losesData) stage.memoryBackends[0]?.restart("lost");
+    links[0]?.revive();
+    for (let seconds = 0; seconds < 70; seconds++) {
+      await lock();
+      const isVoting = locker.status().backends[0]?.state === "voting";
+      expect(story().includes("backend b1 is voting again")).toBe(isVoting);
+    }
+
+    expect(story()).toEqual([
+      expect.stringMatching(/^backend b1 failed: connection refused; check that the server is running/),
+      ...(losesData ? [expect.stringMatching(/^backend b1 is quarantined for \d+s: .*restart/)] : []),
+      "backend b1 is voting again",
+    ]);
   });
 
   it("is not called for levels that are off", async () => {
     const stage = createStage();
     const lines: Line[] = [];
-    const logger = { ...loggerOf(lines), isLevelEnabled: (level: string) => level !== "info" };
+    const logger = { ...loggerOf(lines), isLevelEnabled: (level: string) => level !== "debug" };
     const { locker } = await startedClient(stage, { logger });
     await stage.wait(locker.withLock("key", () => undefined));
-    expect(lines.filter(({ level }) => level === "info")).toEqual([]);
+    expect(lines.filter(({ level }) => level === "debug")).toEqual([]);
   });
 
   it("gets one JSON-serializable line per event, and never the owner", async () => {
