@@ -252,7 +252,7 @@ function onSql(
         await limit(isPostgres ? 0 : -1)();
         return { url: as(url, "app"), fix: limit(50) };
       },
-      says: /it has reached its connection limit.*; stop whatever is keeping the server busy, or raise its limits$/,
+      says: /it has reached its connection limit.*; if it persists, stop whatever is keeping the server busy, or raise its limits$/,
     },
     {
       name: "a read-only server",
