@@ -53,9 +53,9 @@ function examined(backend, { offsetMs = 1, policy = "noeviction" }) {
 export function checkScreen() {
   const { deployment } = resolveOptions({ backends: [memory(), memory(), memory()] });
   const backends = [
-    examined("a.example:6379", {}),
-    examined("b.example:6379", { policy: "allkeys-lru" }),
-    examined("c.example:6379", { offsetMs: -3_004 }),
+    examined("redis:a.example:6379", {}),
+    examined("redis:b.example:6379", { policy: "allkeys-lru" }),
+    examined("redis:c.example:6379", { offsetMs: -3_004 }),
   ];
   return fence(checkReportText(diagnose(backends, deployment, new Map())));
 }

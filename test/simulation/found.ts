@@ -29,7 +29,7 @@ export function foundOn(server: Server, servers: readonly Server[], deployment: 
 /** The id that a locker derives from the address that `network.ts` gives to the server. */
 function idOf({ name }: { readonly name: string }): string {
   const [id = ""] = addressIdsOf(
-    [{ name, address: addressOf({ server: undefined, namespace: [] }) }],
+    [{ kind: "memory", name, address: addressOf({ server: undefined, namespace: [] }) }],
     "host",
   );
   return id;

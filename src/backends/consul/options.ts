@@ -2,7 +2,7 @@
 
 /** Options for `consul`. */
 export interface ConsulBackendOptions {
-  /** The name in messages and logs. Default: host and port. */
+  /** The name in messages and logs. Default: "consul:", then host and port. */
   readonly name?: string | undefined;
   /** The ACL token, sent as `X-Consul-Token`. It never appears in messages. */
   readonly token?: string | undefined;

@@ -1,6 +1,7 @@
 /** Validates an adapter's options. An invalid one throws `INVALID_OPTION` with the option's name. */
 import { InvalidOptionError } from "../../errors/errors.js";
 import { rejectUnknownOptions } from "../../errors/validate.js";
+import { backendName } from "../../errors/backend-name.js";
 
 type Check = readonly [rule: string, fits: (value: never) => boolean];
 
@@ -17,10 +18,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
 };
 const FLAG: Check = ["true or false", (value: unknown) => typeof value === "boolean"];
 
-/** Validates `given` and fills in the defaults. `defaults` must list every option that the adapter accepts. */
+/** Validates `given` and fills in the defaults. `defaults` must list every option that the adapter accepts. Its `name` gets the kind as a prefix. */
 export function readOptions<
   Options extends object,
-  const Defaults extends { [Name in keyof Required<Options>]: Options[Name] },
+  const Defaults extends { [Name in keyof Required<Options>]: Options[Name] } & { name: string },
 >(
   adapter: string,
   given: Options,
@@ -28,7 +29,7 @@ export function readOptions<
 ): { readonly [Name in keyof Defaults & keyof Options]: NonNullable<Options[Name]> | Defaults[Name] } {
   rejectUnknownOptions(given, new Set(Object.keys(defaults)), `the options of ${adapter}()`);
 
-  const read: Record<string, unknown> = { ...defaults };
+  const read: Record<string, unknown> = { ...defaults, name: backendName(adapter, defaults.name) };
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;
     const check = typeof read[name] === "boolean" ? FLAG : CHECKS[name];

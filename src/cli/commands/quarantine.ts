@@ -13,9 +13,9 @@ import type { Arguments } from "../command-spec.js";
 import { usage } from "../parse-arguments.js";
 import { wrapped } from "../output/layout.js";
 import { print } from "../output/terminal.js";
+import { fullName, nameWithoutKind } from "../../errors/backend-name.js";
 
 export async function quarantine(args: Arguments): Promise<number> {
-  const name = args.positional("BACKEND");
   const config = await readCommonOptions(args);
   if (config.options.restartGuard === "off") {
     const why = "it disables quarantine; use the same options as your clients";
@@ -23,9 +23,10 @@ export async function quarantine(args: Arguments): Promise<number> {
   }
 
   return withLocker(config, async (locker, { backends, deployment }) => {
+    const name = fullName(backends, args.positional("BACKEND"));
     const names = backends.map((each) => each.name);
     if (!names.includes(name)) {
-      const near = nearest(name, names);
+      const near = nearest(name, [...names, ...backends.map(nameWithoutKind)]);
       const hint = near === undefined ? "" : `; did you mean ${near}?`;
       const problem = `BACKEND must be the name of one of the backends: ${names.join(", ")}; got ${formatValue(name)}${hint}`;
       throw new CommandLineError(EXIT.usage, problem);

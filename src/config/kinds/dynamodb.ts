@@ -2,6 +2,7 @@
 import type * as sdk from "@aws-sdk/client-dynamodb";
 import { given, hostText, LOGIN_FIELDS, rejectPartialLogin, type Kind } from "../kind.js";
 import { loadPackage } from "../packages.js";
+import { backendName } from "../../errors/backend-name.js";
 
 const PACKAGE = "@aws-sdk/client-dynamodb";
 /** AWS regions use this port. Any other port means a self-hosted server, such as DynamoDB Local. */
@@ -33,7 +34,7 @@ export const dynamodbKind: Kind = {
         ? {}
         : { credentials: { accessKeyId: user, secretAccessKey: password } }),
     });
-    const name = isRegion ? server.host : hostText(server);
+    const name = backendName("dynamodb", isRegion ? server.host : hostText(server));
     const backend = dynamodb(client, { name, ...given(fields, "name", "table") });
     return { backend, close: async () => client.destroy() };
   },

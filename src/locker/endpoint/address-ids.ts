@@ -2,6 +2,7 @@
 import { withServer } from "../../store/address.js";
 import type { Backend } from "../../store/backend.js";
 import { shortHash } from "../short-hash.js";
+import { nameWithoutKind } from "../../errors/backend-name.js";
 
 /** Matches at the start of an address on this host: a loopback address or a path. */
 const LOOPBACK = /^(localhost|127\.0\.0\.1|\[?::1\]?)(?=:\d)|^(?=\/)/;
@@ -15,10 +16,11 @@ const LOOPBACK = /^(localhost|127\.0\.0\.1|\[?::1\]?)(?=:\d)|^(?=\/)/;
  *   replaces it.
  */
 export function addressIdsOf(
-  backends: readonly Pick<Backend, "name" | "address">[],
+  backends: readonly Pick<Backend, "kind" | "name" | "address">[],
   hostName: string,
 ): readonly string[] {
-  const addresses = backends.map(({ name, address }) => withServer(address, name));
+  // With the kind in front, a loopback address would go unnoticed, and the servers of two hosts would get one id.
+  const addresses = backends.map((backend) => withServer(backend.address, nameWithoutKind(backend)));
   const host = addresses.every((address) => LOOPBACK.test(address)) ? "localhost" : hostName;
   const locations = addresses.map((address) => address.replace(LOOPBACK, host));
 
@@ -33,7 +35,8 @@ export async function resolveAddressIds(
   backends: readonly Backend[],
   hostName: string,
 ): Promise<readonly string[]> {
-  const resolved = backends.map(async ({ name, address, resolveAddress }) => ({
+  const resolved = backends.map(async ({ kind, name, address, resolveAddress }) => ({
+    kind,
     name,
     // A client that can't tell where its server is can't send requests either, and those report the cause.
     address: (await resolveAddress?.().catch(() => undefined)) ?? address,

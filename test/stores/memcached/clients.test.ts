@@ -96,7 +96,7 @@ await describeWithServer(NAME, "a client of the user's own", () => {
       memcached(new Client([new Server(undefined as never, where as never)], {}));
     await putInService(session(at(path)));
     expect(at(path).address).not.toBe(at("/run/another.sock").address);
-    expect([at(path).name, at().name]).toEqual([path, "localhost:11211"]);
+    expect([at(path).name, at().name]).toEqual([`memcached:${path}`, "memcached:localhost:11211"]);
   });
 
   test("keys that memcached does not accept are hashed", async ({ server, inService }) => {

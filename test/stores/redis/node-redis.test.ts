@@ -168,14 +168,16 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
   });
 
   test("names its server by host, port and database", () => {
-    expect(redis(createClient()).name).toBe("localhost:6379");
-    expect(redis(createClient({ url: "redis://u:p@db.internal:7000/3" })).name).toBe("db.internal:7000/3");
-    expect(redis(createClient5({ url: "redis://db.internal:7000" })).name).toBe("db.internal:7000");
+    expect(redis(createClient()).name).toBe("redis:localhost:6379");
+    expect(redis(createClient({ url: "redis://u:p@db.internal:7000/3" })).name).toBe(
+      "redis:db.internal:7000/3",
+    );
+    expect(redis(createClient5({ url: "redis://db.internal:7000" })).name).toBe("redis:db.internal:7000");
     expect(redis(createClient({ socket: { path: "/run/redis.sock", tls: false } })).name).toBe(
-      "/run/redis.sock",
+      "redis:/run/redis.sock",
     );
     const texts = { socket: { host: "db.internal", port: "7000" as never }, database: "3" as never };
-    expect(redis(createClient(texts)).name).toBe("db.internal:7000/3");
+    expect(redis(createClient(texts)).name).toBe("redis:db.internal:7000/3");
   });
 
   test("of a Cluster, a Sentinel group or a pool is refused by name", () => {

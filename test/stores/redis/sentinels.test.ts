@@ -90,7 +90,7 @@ await describeWithServer("redis-7", "a Sentinel URL", () => {
   });
 
   test.concurrent("has another name than a second group called main", async ({ backendAt }) => {
-    expect((await backendAt("redis+sentinel://a,b/main")).name).toBe("a:26379/main");
+    expect((await backendAt("redis+sentinel://a,b/main")).name).toBe("redis:a:26379/main");
   });
 
   test.concurrent("with a wrong sentinelPassword gets an error that names it, but doesn't show it", async ({

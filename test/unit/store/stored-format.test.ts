@@ -66,6 +66,7 @@ it("derives the same names and texts as ever", () => {
 
 it("derives the same member ids as ever for remote, local and shared addresses", () => {
   const backends = ["a.internal", "127.0.0.1", "pooler", "pooler"].map((host, i) => ({
+    kind: "postgres",
     name: `db-${i}`,
     address: addressOf({ server: serverAt({ host, port: 5432 }), namespace: ["locks"] }),
   }));

@@ -159,7 +159,7 @@ describe.skipIf(!hasLab).concurrent("behind a real network", async () => {
       const report = text(cli.stdout ?? expect.fail("no stdout"));
       const [said] = await once(cli.stderr ?? expect.fail("no stderr"), "data");
       expect(String(said)).toMatch(
-        /waiting to connect to cache.internal:6379: the DNS lookup of cache.internal/,
+        /waiting to connect to redis:cache.internal:6379: the DNS lookup of cache.internal/,
       );
       expect((await report).replace(/\s+/g, " ")).toMatch(/the DNS lookup of cache.internal.*name servers/);
     });

@@ -362,7 +362,7 @@ it("two backends behind one address get different ids", () => {
   expect(
     new Set(
       addressIdsOf(
-        ["a", "b"].map((name) => ({ name, address })),
+        ["a", "b"].map((name) => ({ kind: "postgres", name, address })),
         "host",
       ),
     ).size,

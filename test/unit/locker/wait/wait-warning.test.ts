@@ -42,7 +42,9 @@ test.each([
   await refused;
   await time.advance(1_500);
   expect(warnings).toEqual([
-    expect.stringMatching(/^still waiting for the first lock: 127\.0\.0\.1:1: .*ECONNREFUSED/),
+    expect.stringMatching(
+      /^still waiting for the first lock: (redis|mongodb):127\.0\.0\.1:1: .*ECONNREFUSED/,
+    ),
   ]);
 
   end.abort();
