@@ -160,6 +160,7 @@ async function attemptOnce<T>(
   const { lease, attempt } = tracker;
   const { scheduledMs, previousMs } = tracker.inputs;
   const previousRunAt = previousMs === undefined ? undefined : new Date(previousMs);
+  tracker.reportStart();
 
   const report = (error: unknown, delayMs: number | undefined): void => {
     const willRetry = delayMs !== undefined;
@@ -293,5 +294,5 @@ export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): 
   const what =
     `was not retried on this host after attempt ${failed.attempt} of ${maxAttempts} of its run scheduled for ` +
     `${formatTime(scheduledMs)}: ${reason}`;
-  warnAboutJob(core, name, { code: "JOB_NOT_RETRIED", what });
+  warnAboutJob(core, name, { code: "JOB_SKIPPED", what });
 }

@@ -22,6 +22,7 @@ export class WaitWarnings {
   #timer: Timer | undefined;
   #isOver = false;
   #hasExplainedStartup = false;
+  #hasWarnedOfLongWait = false;
   /** The number of calls that are waiting. */
   #calls = 0;
 
@@ -58,7 +59,7 @@ export class WaitWarnings {
     this.end();
     this.#hasExplainedStartup = true;
     this.#explained = causeKinds(this.#core);
-    this.#core.reporter.warn({ code: "STARTUP_WAIT", message: startupTextWithRemedy(wait) });
+    this.#core.reporter.warn({ code: "LONG_WAIT", message: startupTextWithRemedy(wait) });
   }
 
   /** Called whenever a call goes on waiting. It warns once, since the errors of later calls give the same information. */
@@ -68,11 +69,12 @@ export class WaitWarnings {
     // A service may wait for a busy lock all day, so that is only news to a person at a terminal.
     const isNews = isRefusal(lost) ? core.isOnTerminal : !this.#hasExplainedWait;
     // The error would blame servers that are only slow to connect.
-    if (!isNews || core.reporter.hasWarned("LONG_WAIT") || neededDials(core, lost).length > 0) return;
+    if (!isNews || this.#hasWarnedOfLongWait || neededDials(core, lost).length > 0) return;
 
     const howLong =
       wait.limitMs === LIMITS.maxWaitMs ? "until it is free" : `for another ${wait.leftMs()} ms`;
-    core.reporter.warnOnce({ code: "LONG_WAIT", message: `${errorNow().message}; trying ${howLong}`, key });
+    this.#hasWarnedOfLongWait = true;
+    core.reporter.warn({ code: "LONG_WAIT", message: `${errorNow().message}; trying ${howLong}`, key });
   }
 
   /** No warning is needed any more, because a lock was acquired or the locker is closed. */
@@ -103,7 +105,7 @@ export class WaitWarnings {
     const why = [causesText(faults), ...reasons, hint, adviceText(faults)].filter(Boolean).join("; ");
     // "No response yet" has already said what a timeout would.
     this.#explained = [...causeKinds(this.#core), "unreachable"];
-    reporter.warn({ code: "SLOW_FIRST_LOCK", message: `still waiting for the first lock: ${why}` });
+    reporter.warn({ code: "LONG_WAIT", message: `still waiting for the first lock: ${why}` });
   }
 
   /** Why a backend without a fault isn't voting. Undefined if it is. */

@@ -14,7 +14,7 @@ const LIMIT = { limitMs: 60_000 };
 function collectWarnings(): readonly string[] {
   const messages: string[] = [];
   const listen = ({ code, message }: Error & { readonly code?: string }): void => {
-    if (code === "SLOW_FIRST_LOCK" || code === "LONG_WAIT") messages.push(message);
+    if (code === "LONG_WAIT") messages.push(message);
   };
   process.on("warning", listen);
   onTestFinished(() => void process.off("warning", listen));
@@ -42,7 +42,9 @@ test.each([
   await refused;
   await time.advance(1_500);
   expect(warnings).toEqual([
-    expect.stringMatching(/^still waiting for the first lock: 127\.0\.0\.1:1: .*ECONNREFUSED/),
+    expect.stringMatching(
+      /^still waiting for the first lock: (redis|mongodb):127\.0\.0\.1:1: .*ECONNREFUSED/,
+    ),
   ]);
 
   end.abort();
