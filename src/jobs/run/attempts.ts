@@ -293,6 +293,6 @@ export function warnIfNotRetried(run: Run, failed: RunTracker, reason: string): 
 
   const what =
     `was not retried on this host after attempt ${failed.attempt} of ${maxAttempts} of its run scheduled for ` +
-    `${formatTime(scheduledMs)}: ${reason}`;
+    `${formatTime(scheduledMs)}: ${reason}. See quorum-lock jobs`;
   warnAboutJob(core, name, { code: "JOB_SKIPPED", what });
 }

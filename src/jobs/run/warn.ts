@@ -1,7 +1,7 @@
 /** Warnings about scheduled jobs. No caller waits for such a job, so these must reach an operator some other way. */
 import { describeError, formatValue } from "../../errors/errors.js";
 import { formatList } from "../../errors/format.js";
-import { STOP_EVICTIONS } from "../../errors/remedies.js";
+import { LEAVE_CACHE } from "../../errors/remedies.js";
 import type { LockerCore } from "../../locker/core.js";
 import type { SkipReason } from "../../locker/report/events.js";
 import type { WarningCode } from "../../locker/report/warning.js";
@@ -11,6 +11,9 @@ import type { JobSnapshot } from "../records/job-store.js";
 
 /** The next step after a run that may have stopped halfway. */
 export const CHECK_PROGRESS = "Check how far it got";
+
+/** The next step after a run that this host has skipped. */
+export const RUN_IF_NEEDED = "If no host has run it, start it with quorum-lock jobs --run";
 
 export interface JobWarning {
   readonly code: WarningCode;
@@ -88,7 +91,7 @@ export function unknownRunText({ endpoints }: LockerCore): string {
   const cause =
     evicting.length === 0
       ? "the backends restarted or were replaced around that time"
-      : `${formatList(evicting.map(({ backend }) => backend.name))} evicted keys; ${STOP_EVICTIONS}`;
+      : `${formatList(evicting.map(({ backend }) => backend.name))} evicted keys; ${LEAVE_CACHE}`;
   return `can't confirm that it hasn't already run, because ${cause}`;
 }
 

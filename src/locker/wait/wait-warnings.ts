@@ -2,7 +2,7 @@
 import { adviceText, causesText, startupTextWithRemedy } from "../../errors/messages.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
-import { STOP_EVICTIONS } from "../../errors/remedies.js";
+import { LEAVE_CACHE } from "../../errors/remedies.js";
 import type { Timer } from "../../protocol/time.js";
 import { availabilityAtFailure, causeKinds, conditionOf } from "../query/condition.js";
 import { LIMITS } from "../../options/limits.js";
@@ -118,7 +118,7 @@ export class WaitWarnings {
       return `${name} is empty, and is initialized once all backends respond`;
 
     if (remainingMs === undefined) return endpoint.isVoting() ? undefined : `${name} is not voting yet`;
-    if (cause === "eviction") return `${name} is quarantined because it evicts keys; ${STOP_EVICTIONS}`;
+    if (cause === "eviction") return `${name} is quarantined because it evicts keys; ${LEAVE_CACHE}`;
     return `${name} is quarantined for ${Math.ceil(remainingMs / 1_000)}s, probably after a restart`;
   }
 }
