@@ -15,6 +15,7 @@ import { orAcquireFailure, refusalOf, type AcquireFailure } from "../locker/repo
 import { either, linkSignals, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
+import { after, type Instant } from "../protocol/time.js";
 import { PermitSearch } from "./permit-search.js";
 import type { Permits } from "./permits.js";
 
@@ -32,6 +33,8 @@ const WAITER = {
   // Two held slots suggest a writer. Readers then wait at the gate, which keeps them in line with writers.
   slot: { tries: 2, queues: 0 },
 };
+/** At the end of a wait, a permit that was held this recently isn't tried again. */
+const RECENT_MS = 100;
 
 /** Rejects as `Locker.acquire` does. */
 export function acquireAny(permits: Permits, options: ResolvedAcquire, wait: Wait): Promise<HeldPermit> {
@@ -39,7 +42,6 @@ export function acquireAny(permits: Permits, options: ResolvedAcquire, wait: Wai
     PermitSearch.join(permits.context.permitSearches, permits.gate, async (search) => {
       const held = await new Acquisition(permits, search, wait).run(named);
       permits.lastHeld = held.permit;
-      search.sawTaken(held.permit);
       return held;
     }),
   );
@@ -59,17 +61,17 @@ class Acquisition {
   }
 
   async run(options: ResolvedAcquire): Promise<HeldPermit> {
-    let wasSeenTaken = this.#search.watch();
+    let since = this.#now();
     let held = await this.#trySome(options);
     if (held !== undefined) return held;
 
     if (this.#wait.leftMs() > 0) {
-      wasSeenTaken = this.#search.watch();
       held = await this.#queue(options);
+      since = after(this.#now(), -RECENT_MS);
     }
 
     // If backends fail, the other permits would not be granted either.
-    if (this.#failures.every(isHeld)) held ??= await this.#tryRest(options, wasSeenTaken);
+    if (this.#failures.every(isHeld)) held ??= await this.#tryRest(options, since);
     if (held === undefined) throw mostTelling(this.#failures);
     return held;
   }
@@ -77,9 +79,9 @@ class Acquisition {
   // Step 1
 
   async #trySome(options: ResolvedAcquire): Promise<HeldPermit | undefined> {
-    const wasSeenTaken = this.#search.watch();
+    const since = this.#now();
     for (let tries = 0; tries < this.#maxTries(tries); tries++) {
-      const permit = this.#nextCandidate(wasSeenTaken);
+      const permit = this.#nextCandidate(since);
       if (permit === undefined) break;
 
       const outcome = await orAcquireFailure(this.#try(permit, options));
@@ -106,16 +108,15 @@ class Acquisition {
   }
 
   /** The permit that was held last, or else a random one. Skips those that this locker holds or is trying. */
-  #nextCandidate(wasSeenTaken: (permit: number) => boolean): number | undefined {
+  #nextCandidate(since: Instant): number | undefined {
     const { context, all, lastHeld } = this.#permits;
-    const [heldKeys, leftMs] = [context.heldKeys(), this.#wait.leftMs()];
-    const mayBeFree = (permit: number): boolean => {
-      if (wasSeenTaken(permit) || this.#search.isBeingTried(permit)) return false;
-      const key = this.#permits.keyOf(permit);
+    const [mayBeFree, leftMs] = [this.#mayBeFree(since), this.#wait.leftMs()];
+    const isCandidate = (permit: number): boolean =>
+      mayBeFree(permit) &&
+      !this.#search.isBeingTried(permit) &&
       // A try doesn't wait, so it would take back a permit that this locker is leaving to other hosts.
-      return !heldKeys.has(key) && context.core.courtesy.pauseLeftMs(key, leftMs) === 0;
-    };
-    return mayBeFree(lastHeld) ? lastHeld : this.#draw(all.filter(mayBeFree), 1)[0];
+      context.core.courtesy.pauseLeftMs(this.#permits.keyOf(permit), leftMs) === 0;
+    return isCandidate(lastHeld) ? lastHeld : this.#draw(all.filter(isCandidate), 1)[0];
   }
 
   // Step 2
@@ -153,12 +154,9 @@ class Acquisition {
    * The gate's holder may be dead or slow, so a permit can be free although callers are queuing. Callers share their findings.
    * Otherwise each refusal would cost a request per permit, just when the load is highest.
    */
-  async #tryRest(
-    options: ResolvedAcquire,
-    wasSeenTaken: (permit: number) => boolean,
-  ): Promise<HeldPermit | undefined> {
+  async #tryRest(options: ResolvedAcquire, since: Instant): Promise<HeldPermit | undefined> {
     const { all, lastHeld } = this.#permits;
-    const rest = all.filter((permit) => !wasSeenTaken(permit));
+    const rest = all.filter(this.#mayBeFree(since));
     // An error never rests on other calls' replies alone.
     if (rest.length === 0 && this.#failures.length === 0) rest.push(lastHeld);
     if (rest.length === 0) return undefined;
@@ -187,9 +185,19 @@ class Acquisition {
         permit,
       });
     } catch (error) {
-      if (error instanceof LockHeldError) this.#search.sawTaken(permit);
+      if (error instanceof LockHeldError) this.#search.sawHeld(permit, this.#now());
       throw error;
     }
+  }
+
+  /** Rules out the permits that this locker holds, or that one of its callers has seen held since then. */
+  #mayBeFree(since: Instant): (permit: number) => boolean {
+    const heldKeys = this.#permits.context.heldKeys();
+    return (permit) => !this.#search.wasSeenHeld(permit, since) && !heldKeys.has(this.#permits.keyOf(permit));
+  }
+
+  #now(): Instant {
+    return this.#permits.context.core.system.now();
   }
 
   /** Up to `count` of the permits, at random. */

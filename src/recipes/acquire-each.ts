@@ -30,6 +30,10 @@ const YIELD_MS = { min: 10, max: 1_000 };
 const ROUNDS_BEFORE_INSISTING = 5;
 /** A call insists on a key for this multiple of its wait so far. The key may be held for hours. */
 const PATIENCE = 2;
+/** After waiting this long for one key, a call releases those that it has never seen anybody else use. */
+const KEEP_UNUSED_MS = 1_000;
+/** More tries at once would queue in this locker, and could time out on a slow server in every round. */
+const KEYS_AT_ONCE = 100;
 
 /** Resolves to the leases in the order of `keys`. Rejects as `Locker.acquire` does, and then holds none. */
 export async function acquireEach(
@@ -58,7 +62,8 @@ class Acquisition {
   readonly #releases = new Map<string, Promise<unknown>>();
   /** How long the latest grant took. A refusal is no measure, since it may have waited for a hung server. */
   #roundTripMs = 0;
-  #hasMissed = false;
+  /** The keys that the call has failed to get at least once. */
+  readonly #missed = new Set<string>();
 
   constructor(context: RecipeContext, keys: readonly string[], options: ResolvedAcquire, wait: Wait) {
     this.#context = context;
@@ -129,27 +134,41 @@ class Acquisition {
 
   /** Waits for one missing key after the other, and meanwhile holds the keys before it. */
   async #takeInOrder(first: Missing | undefined, waitForKey: () => Wait): Promise<Missing | undefined> {
+    const { system } = this.#context.core;
+    const releaseUnused = (): void => this.#release(this.#keys.filter((key) => !this.#missed.has(key)));
+
     let missing = first;
     while (missing?.error instanceof LockHeldError) {
+      const wait = waitForKey();
+      if (wait.leftMs() === 0) break;
+
       this.#release(this.#inOrder.slice(this.#inOrder.indexOf(missing.key)));
-      const refused = await this.#take(missing.key, waitForKey());
+      const timer = system.startTimer("watch", KEEP_UNUSED_MS, releaseUnused);
+      const refused = await this.#take(missing.key, wait);
+      system.cancelTimer(timer);
       if (refused !== undefined) return refused;
+
       missing = await this.#tryRest();
     }
     return missing;
   }
 
-  /** Asks for all keys that the call lacks, without waiting. Resolves to the first that is still missing. */
+  /** Asks for the keys that the call lacks, without waiting. Resolves to the first that is still missing. */
   async #tryRest(): Promise<Missing | undefined> {
+    const lacking = this.#inOrder.filter((key) => !this.#held.has(key));
+    while (lacking.length > 0) {
+      const tries = await Promise.all(lacking.splice(0, KEYS_AT_ONCE).map((key) => this.#try(key)));
+      const missing = tries.find((each) => each !== undefined);
+      if (missing !== undefined) return missing;
+    }
+    return undefined;
+  }
+
+  async #try(key: string): Promise<Missing | undefined> {
     const noWait = this.#wait.forStep(0);
-    const tries = this.#inOrder
-      .filter((key) => !this.#held.has(key))
-      .map(async (key) => {
-        const missing = await this.#take(key, noWait);
-        if (missing === undefined) this.#roundTripMs = noWait.waitedMs();
-        return missing;
-      });
-    return (await Promise.all(tries)).find((missing) => missing !== undefined);
+    const missing = await this.#take(key, noWait);
+    if (missing === undefined) this.#roundTripMs = noWait.waitedMs();
+    return missing;
   }
 
   /** Never rejects, so no request is left running when the call fails. */
@@ -163,7 +182,7 @@ class Acquisition {
       this.#held.set(key, await acquireQuietly(key, renewed, wait));
       return undefined;
     } catch (error) {
-      this.#hasMissed = true;
+      this.#missed.add(key);
       return { key, error };
     }
   }
@@ -179,9 +198,10 @@ class Acquisition {
   /** Stops the renewal, unless the caller has asked for it. */
   #handOver(leases: readonly HeldLease[]): readonly HeldLease[] {
     const { keepAlive, ttlMs } = this.#options;
+    const hasAged = this.#missed.size > 0 || leases.length > KEYS_AT_ONCE;
     for (const lease of keepAlive ? [] : leases) {
       // Leases won early have aged while the call waited for the last key.
-      if (this.#hasMissed) void lease.extendOnce(trustedTtlMs(ttlMs, lease.core.clockBounds));
+      if (hasAged) void lease.extendOnce(trustedTtlMs(ttlMs, lease.core.clockBounds));
       lease.startRenewal(0);
     }
     return leases;

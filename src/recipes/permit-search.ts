@@ -2,6 +2,7 @@
  * What the concurrent callers of one locker know about the permits of a semaphore. Without it, 50 callers would all try
  * the same permit first, and the last of them would be rejected while most permits are free.
  */
+import type { Instant } from "../protocol/time.js";
 
 /** By semaphore. An entry exists only while it has callers, so dynamic names do not pile up. */
 export type PermitSearches = Map<string, PermitSearch>;
@@ -10,11 +11,9 @@ export class PermitSearch {
   /** The number of callers that have found no free permit, and are queuing. */
   waiters = 0;
   #callers = 0;
-  #sightings = 0;
   /** The permits that a caller is trying right now. */
   readonly #inFlight = new Map<number, Promise<unknown>>();
-  /** For each permit, the value of `#sightings` when it was last seen taken. */
-  readonly #lastSeenTaken = new Map<number, number>();
+  readonly #lastSeenHeld = new Map<number, Instant>();
 
   /** Runs one call. */
   static async join<T>(
@@ -36,14 +35,12 @@ export class PermitSearch {
     return this.#callers > 1;
   }
 
-  sawTaken(permit: number): void {
-    this.#lastSeenTaken.set(permit, ++this.#sightings);
+  sawHeld(permit: number, now: Instant): void {
+    this.#lastSeenHeld.set(permit, now);
   }
 
-  /** Returns a function that says whether any caller has seen a permit taken since now. */
-  watch(): (permit: number) => boolean {
-    const since = this.#sightings;
-    return (permit) => (this.#lastSeenTaken.get(permit) ?? 0) > since;
+  wasSeenHeld(permit: number, since: Instant): boolean {
+    return (this.#lastSeenHeld.get(permit) ?? -Infinity) >= since;
   }
 
   isBeingTried(permit: number): boolean {

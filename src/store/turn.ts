@@ -7,23 +7,39 @@ import { realTime } from "../real-time.js";
 
 let waiting: (() => void)[] = [];
 let hasBegun = false;
+/** Both last until the current callback has returned. */
 let isHurried = false;
+let hasSentNow = false;
 
 /** The turns of this process's event loop. */
-export const processTurn: Turn = {
-  atEnd(send) {
-    begin();
-    if (waiting.push(send) === 1 && isHurried) realTime.nextTick(sendWaiting);
-  },
+export const processTurn: Turn = { atEnd, hurry, sendNow };
 
-  // Only the first call of a turn sends at once. Otherwise a thousand renewals would be a thousand requests.
-  hurry() {
-    if (isHurried) return;
-    begin();
-    isHurried = true;
-    sendWaiting();
-  },
-};
+function atEnd(send: () => void): void {
+  begin();
+  waiting.push(send);
+}
+
+function hurry(): void {
+  if (isHurried) return;
+  isHurried = true;
+  realTime.nextTick(endCallback);
+  // After a timer, ticks run before promises, and a store may await something before its operation joins a batch.
+  void Promise.resolve().then(() => realTime.nextTick(sendWaiting));
+}
+
+function sendNow(): void {
+  hurry();
+  // Otherwise releasing a thousand leases would take a thousand requests.
+  if (hasSentNow || waiting.length === 0) return;
+  hasSentNow = true;
+  sendWaiting();
+}
+
+function endCallback(): void {
+  isHurried = false;
+  hasSentNow = false;
+  sendWaiting();
+}
 
 function begin(): void {
   if (hasBegun) return;
@@ -35,7 +51,6 @@ function begin(): void {
 
 function end(): void {
   hasBegun = false;
-  isHurried = false;
   process.off("exit", sendWaiting);
   sendWaiting();
 }
