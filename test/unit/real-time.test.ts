@@ -35,3 +35,16 @@ describe.each(["before", "after"])("with fake timers installed %s the import", (
     },
   );
 });
+
+it("a schedule follows fake timers, and misses no run", async () => {
+  onTestFinished(() => void vi.useRealTimers());
+  const { createLocker } = await import("../../src/index.js");
+  const locker = createLocker({ backends: [await BACKENDS.memory()] });
+  vi.useFakeTimers({ now: new Date("2031-01-01T00:00:30Z") });
+  const job = vi.fn();
+  await locker.schedule("report", { cron: "* * * * *" }, job);
+
+  await vi.advanceTimersByTimeAsync(20 * 60_000);
+  expect(job).toHaveBeenCalledTimes(20);
+  await locker.close();
+});

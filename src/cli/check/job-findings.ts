@@ -15,7 +15,10 @@ export async function jobFindings(locker: Locker, report: CheckReport): Promise<
   if (responding.length < report.quorum) return [];
 
   const search = findJobs(locker);
-  const found = await findingsAbout(search);
+  // Quarantined backends may have lost the records of failing jobs.
+  const found = (await findingsAbout(search)).filter(
+    ({ level }) => level !== "good" || report.votes >= report.quorum,
+  );
   const { fault } = search;
   // A store that can't list jobs, or a user who may only take locks, would get this warning forever.
   if (fault === undefined || (found.length === 0 && LASTING_FAULTS.has(fault.code))) return found;

@@ -249,9 +249,9 @@ async function interruptStep(
   willRetry: boolean,
 ): Promise<AttemptResult<never>> {
   const { core, key } = tracker.lease;
-  const stopped = "may have stopped halfway for the signal of its enclosing job";
+  const stopped = "may be incomplete, because its enclosing job was aborted";
   const next = willRetry
-    ? "The next call for this run resumes it"
+    ? "It is only resumed if that job is retried"
     : "It has no retry left, so check its work";
   warnAboutJob(core, key, { code: "JOB_INTERRUPTED", what: `${stopped}. ${next}` });
 

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { openSession } from "../../../src/store/session.js";
-import { createLocker, type Lease } from "../../../src/index.js";
+import { createLocker, type Lease, type LeaseLostError } from "../../../src/index.js";
 import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
 import type { LockerEvents, QuorumLockError } from "../../../src/index.js";
 import type { LockerEventName } from "../../../src/locker/report/events.js";
@@ -37,7 +37,6 @@ const NEWS: { readonly [Name in LockerEventName]?: (event: LockerEvents[Name]) =
   acquireFailed: ({ key, reason }) => `does not get ${key}: ${reason}`,
   extended: ({ key, remainingMs }) => `holds ${key} for another ${seconds(remainingMs)}`,
   atRisk: ({ key }) => `could not extend ${key}`,
-  lost: ({ key, reason }) => `has lost ${key}: ${reason}`,
   released: ({ key }) => `has released ${key}`,
 };
 
@@ -85,12 +84,24 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
     }
     return { name, process, reach, locker, leases: new Map<string, Lease>() };
   }
+
+  function followed(holder: string, lease: Lease): Lease {
+    const { key, signal } = lease;
+    signal.addEventListener("abort", () =>
+      say(`${holder} has lost ${key}: ${(signal.reason as LeaseLostError).reason}`),
+    );
+    return lease;
+  }
+
   type Client = ReturnType<typeof start>;
   const clients = new Map<string, Client>();
   const acts: Readonly<Record<string, (by: Client, what: string, ...how: string[]) => Promise<unknown>>> = {
-    locks: async ({ locker, leases }, key) =>
-      leases.set(key, await locker.acquire(key, { keepAlive: false })),
-    tries: async ({ locker }, key) => tryWithDetails(locker, key, { keepAlive: false }),
+    locks: async ({ name, locker, leases }, key) =>
+      leases.set(key, followed(name, await locker.acquire(key, { keepAlive: false }))),
+    async tries({ name, locker }, key) {
+      const lease = await tryWithDetails(locker, key, { keepAlive: false });
+      if (lease.acquired) followed(name, lease);
+    },
     extends: async ({ leases }, key) => leases.get(key)?.extend(),
     releases: async ({ leases }, key) => leases.get(key)?.release(),
     async writes({ name, leases }, key) {

@@ -6,7 +6,11 @@ const DEFAULTS = { name: "a", prefix: "ql", maxConnections: 4, durable: false };
 const read = (given: object): unknown => readOptions("redis", given, DEFAULTS as never);
 
 it("an option that is omitted or undefined gets its default", () => {
-  expect(read({ name: undefined, maxConnections: 1 })).toEqual({ ...DEFAULTS, maxConnections: 1 });
+  expect(read({ name: undefined, maxConnections: 1 })).toEqual({
+    ...DEFAULTS,
+    name: "redis:a",
+    maxConnections: 1,
+  });
 });
 
 it.each([

@@ -453,6 +453,19 @@ describe.each(["returns", "throws"])("a step that %s for its job's signal", (how
   });
 });
 
+it("a step doesn't start if its job has timed out while the step was waiting for its lock", async () => {
+  const world = await createWorld();
+  const { locker } = world.host();
+  await world.wait(world.host().locker.acquire("step", { ttlMs: 5_000 }));
+  let hasStarted = false;
+  const running = locker.runOnce("job", { everyMs: MINUTE, timeoutMs: 1_000 }, ({ signal }) => {
+    signal.throwIfAborted();
+    return locker.runOnce("step", { everyMs: MINUTE, waitMs: MINUTE }, () => (hasStarted = true));
+  });
+  await expect(world.wait(running)).rejects.toMatchObject({ code: "TIMEOUT" });
+  expect(hasStarted).toBe(false);
+});
+
 describe("a handover", () => {
   it("that an operator has completed isn't reported as dropped", async () => {
     const world = await createWorld();

@@ -183,10 +183,21 @@ describe("the logger", () => {
       },
       {
         level: "error",
-        text: "lease lost: b1, b2 and b3: connection refused",
+        text: 'lease lost on "bad": b1, b2 and b3: connection refused',
         fields: expect.objectContaining({ ...about, token: `${lease.token}`, reason: "expired" }) as unknown,
       },
     ]);
+  });
+
+  it("says once that a lease is at risk, however often its renewal fails", async () => {
+    const stage = createStage();
+    const lines: Line[] = [];
+    const { locker, links, events } = await startedClient(stage, { logger: loggerOf(lines), ttlMs: 10_000 });
+    await stage.wait(locker.acquire("key"));
+    for (const link of links) link.kill();
+    await stage.time.advance(10_000);
+    expect(events("atRisk").length).toBeGreaterThan(1);
+    expect(lines.filter(({ text }) => text.startsWith('lease at risk: "key"'))).toHaveLength(1);
   });
 
   it("is silent about a flapping backend from its second fault until it has been healthy for a while", async () => {
@@ -265,8 +276,16 @@ describe("the logger", () => {
     for (const link of links) link.revive();
     await stage.wait(lease.release());
     await stage.time.advance(30_000);
-    expect(lines.map(({ fields }) => fields["event"]).toSorted()).toEqual(
-      heard.map(({ name }) => name).toSorted(),
+    expect(
+      lines
+        .map(({ fields }) => fields["event"])
+        .filter((name) => name !== "atRisk")
+        .toSorted(),
+    ).toEqual(
+      heard
+        .map(({ name }) => name)
+        .filter((name) => name !== "atRisk")
+        .toSorted(),
     );
     const text = lines.map((line) => JSON.stringify(line)).join("\n");
     for (const owner of owners) expect(text).not.toContain(secretOf(owner));
