@@ -68,6 +68,9 @@ class Acquisition {
     if (this.#wait.leftMs() > 0) {
       held = await this.#queue(options);
       since = after(this.#now(), -RECENT_MS);
+    } else if (this.#wait.limitMs > 0) {
+      // The tries during the wait have settled for any refusal, even a split vote.
+      since = this.#now();
     }
 
     // If backends fail, the other permits would not be granted either.

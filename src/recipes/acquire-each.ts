@@ -10,8 +10,9 @@
  */
 import { LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
+import { isSeenFree } from "../locker/query/holders.js";
 import { refusalOf } from "../locker/report/acquire-failure.js";
-import { either, sleep } from "../locker/time/interruption.js";
+import { either, sleep, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { trustedTtlMs } from "../protocol/validity.js";
@@ -23,8 +24,8 @@ interface Missing {
   readonly error: unknown;
 }
 
-/** How long a call gives its rivals to release their keys. A call whose wait is over has no second chance. */
-const YIELD_ROUND_TRIPS = { waiting: 4, last: 10 };
+/** How long a call whose wait is over still gives its rivals to release their keys. */
+const YIELD_ROUND_TRIPS = 10;
 const YIELD_MS = { min: 10, max: 1_000 };
 /** If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
 const ROUNDS_BEFORE_INSISTING = 5;
@@ -62,7 +63,7 @@ class Acquisition {
   readonly #releases = new Map<string, Promise<unknown>>();
   /** How long the latest grant took. A refusal is no measure, since it may have waited for a hung server. */
   #roundTripMs = 0;
-  /** The keys that the call has failed to get at least once. */
+  /** The keys that the call has found busy at least once. */
   readonly #missed = new Set<string>();
 
   constructor(context: RecipeContext, keys: readonly string[], options: ResolvedAcquire, wait: Wait) {
@@ -99,29 +100,53 @@ class Acquisition {
   }
 
   async #takeAll(): Promise<void> {
-    let missing = await this.#tryPolitely(this.#inOrder[0] as string);
-    for (let rounds = 1; missing !== undefined; rounds++) {
-      if (this.#wait.leftMs() === 0 || refusalOf(missing.error) === undefined) throw missing.error;
+    for (let rounds = 0; this.#wait.leftMs() > 0; rounds++) {
+      const busyKey =
+        rounds < ROUNDS_BEFORE_INSISTING
+          ? ((await this.#findBusyKey()) ?? this.#keyToWaitFor(await this.#tryRest()))
+          : this.#keyToWaitFor(await this.#insist());
+      if (busyKey === undefined) return;
+      if (this.#wait.leftMs() === 0) break;
 
+      this.#missed.add(busyKey);
       this.#release(this.#keys);
-      const refused = await this.#take(missing.key, this.#wait);
+      const refused = await this.#take(busyKey, this.#wait);
       if (refused !== undefined) throw refused.error;
-
-      missing = await (rounds < ROUNDS_BEFORE_INSISTING ? this.#tryPolitely(missing.key) : this.#insist());
     }
+
+    const missing = await this.#tryLastTime();
+    if (missing !== undefined) throw missing.error;
+  }
+
+  /** Throws if asking again can't help. */
+  #keyToWaitFor(missing: Missing | undefined): string | undefined {
+    if (missing === undefined || missing.error instanceof LockHeldError) return missing?.key;
+    if (this.#wait.leftMs() === 0 || refusalOf(missing.error) === undefined) throw missing.error;
+    return missing.key;
   }
 
   /**
-   * Suppose two calls want a and b, and each gets one. If both gave way, they would swap their keys forever. So a call
-   * waits briefly if the missing key sorts after the one that it has started from.
+   * A try that fails has locked the other keys for nothing. That makes other calls fail in turn, and on a slow store they
+   * never catch up. So a call that has already had to wait looks first.
    */
-  async #tryPolitely(startedFrom: string): Promise<Missing | undefined> {
-    const missing = await this.#tryRest();
-    if (missing === undefined || missing.key <= startedFrom) return missing;
+  async #findBusyKey(): Promise<string | undefined> {
+    const { core, heldKeys } = this.#context;
+    const [lacking, heldHere] = [this.#lacking(), heldKeys()];
+    const busyHere = lacking.find((key) => heldHere.has(key));
+    if (busyHere !== undefined || this.#missed.size === 0) return busyHere;
 
-    const leftMs = this.#wait.leftMs();
-    const yieldMs = this.#roundTripMs * YIELD_ROUND_TRIPS[leftMs > 0 ? "waiting" : "last"];
-    const brief = this.#wait.forStep(Math.min(Math.max(yieldMs, YIELD_MS.min), YIELD_MS.max));
+    const reads = Promise.all(lacking.slice(0, KEYS_AT_ONCE).map((key) => isSeenFree(core, key)));
+    const areFree = await within(core.system, Infinity, either(core.closing, this.#options.signal), reads);
+    return lacking.find((_, i) => areFree?.[i] === false);
+  }
+
+  /** Suppose two calls want a and b, and each gets one. If both gave up, neither would run. So the one with a waits briefly. */
+  async #tryLastTime(): Promise<Missing | undefined> {
+    const missing = await this.#tryRest();
+    if (missing === undefined || missing.key === this.#inOrder[0]) return missing;
+
+    const yieldMs = Math.min(Math.max(YIELD_ROUND_TRIPS * this.#roundTripMs, YIELD_MS.min), YIELD_MS.max);
+    const brief = this.#wait.forStep(yieldMs);
     return this.#takeInOrder(missing, () => brief);
   }
 
@@ -155,7 +180,7 @@ class Acquisition {
 
   /** Asks for the keys that the call lacks, without waiting. Resolves to the first that is still missing. */
   async #tryRest(): Promise<Missing | undefined> {
-    const lacking = this.#inOrder.filter((key) => !this.#held.has(key));
+    const lacking = this.#lacking();
     while (lacking.length > 0) {
       const tries = await Promise.all(lacking.splice(0, KEYS_AT_ONCE).map((key) => this.#try(key)));
       const missing = tries.find((each) => each !== undefined);
@@ -185,6 +210,10 @@ class Acquisition {
       this.#missed.add(key);
       return { key, error };
     }
+  }
+
+  #lacking(): string[] {
+    return this.#inOrder.filter((key) => !this.#held.has(key));
   }
 
   #release(keys: readonly string[]): void {

@@ -5,18 +5,25 @@
 import type { Turn } from "../protocol/time.js";
 import { realTime } from "../real-time.js";
 
-let waiting: (() => void)[] = [];
+let waiting = new Set<() => void>();
 let hasBegun = false;
 /** Both last until the current callback has returned. */
 let isHurried = false;
 let hasSentNow = false;
 
 /** The turns of this process's event loop. */
-export const processTurn: Turn = { atEnd, hurry, sendNow };
+export const processTurn: Turn = { atEnd, afterCallback, hurry, sendNow };
 
 function atEnd(send: () => void): void {
   begin();
-  waiting.push(send);
+  waiting.add(send);
+}
+
+function afterCallback(send: () => void): void {
+  atEnd(send);
+  realTime.nextTick(() => {
+    if (waiting.delete(send)) send();
+  });
 }
 
 function hurry(): void {
@@ -30,7 +37,7 @@ function hurry(): void {
 function sendNow(): void {
   hurry();
   // Otherwise releasing a thousand leases would take a thousand requests.
-  if (hasSentNow || waiting.length === 0) return;
+  if (hasSentNow || waiting.size === 0) return;
   hasSentNow = true;
   sendWaiting();
 }
@@ -57,6 +64,6 @@ function end(): void {
 
 function sendWaiting(): void {
   const due = waiting;
-  waiting = [];
+  waiting = new Set();
   for (const send of due) send();
 }

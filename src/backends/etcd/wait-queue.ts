@@ -366,8 +366,8 @@ export class WaitQueues implements WakeUps {
     this.#noteFree(waiter.key, revision);
 
     const hasFirstHadItsTurn = place.holder === undefined || releasedAt > place.revision;
-    // The second waiter tries when the reservation has ended, in case the first is dead.
-    this.#offer(waiter, place.ahead === 0 || hasFirstHadItsTurn ? 0 : FIRST_TURN_MS);
+    // The second waiter soon asks too. The first may be dead, or have left, as a semaphore's waiters often do.
+    this.#offer(waiter, place.ahead === 0 || hasFirstHadItsTurn ? 0 : RESERVATION_MS);
   }
 
   /** The key is free, and the waiter may take it in `inMs`. */
