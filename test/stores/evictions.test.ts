@@ -45,7 +45,7 @@ const CACHES: readonly Cache[] = [
 /** The choice that breaks the cache comes last, and each has its price. */
 const CHOICES =
   /\(1\) move .*SQL database.*\(2\) .*restartGuard: "off".*two holders.*\(3\) .*noeviction.*-M.*rejects writes/;
-const NAMED = new RegExp(`evicted keys.*${CHOICES.source}`);
+const NAMED = /evicted keys.*move the locks to a server that isn't a cache, or run quorum-lock check/;
 
 const resultOf = (locker: Locker): Promise<string> =>
   locker.withLock("k", { waitMs: 0 }, () => "granted").catch((error: Error) => error.message);
