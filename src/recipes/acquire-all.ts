@@ -4,7 +4,7 @@
  * Only the holder of the gate may hold some locks while it waits for the rest. Otherwise two writers could get half of the
  * slots each, and deadlock.
  */
-import { AbortedError } from "../errors/errors.js";
+import { AbortedError, LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { linkSignals } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
@@ -53,13 +53,10 @@ async function allOrNone(
   all.stop();
   if (failure === undefined && leases.every(({ remainingMs }) => remainingMs > 0)) return leases;
 
-  await awaitReleases(
-    core,
-    options,
-    [...leases, gate].map((lease) => lease.release()),
-  );
+  const releases = [...leases, gate].map((lease) => lease.release());
   const isLost =
     failure === undefined || (failure instanceof AbortedError && options.signal?.aborted !== true);
+  if (isLost || failure instanceof LockHeldError) await awaitReleases(core, options, releases);
   if (!isLost) throw failure;
   return undefined;
 }

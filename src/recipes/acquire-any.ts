@@ -83,7 +83,7 @@ class Acquisition {
 
   async #trySome(options: ResolvedAcquire): Promise<HeldPermit | undefined> {
     const since = this.#now();
-    for (let tries = 0; tries < this.#maxTries(tries); tries++) {
+    for (let tries = 0; tries < this.#maxTries(); tries++) {
       const permit = this.#nextCandidate(since);
       if (permit === undefined) break;
 
@@ -99,11 +99,10 @@ class Acquisition {
     return undefined;
   }
 
-  #maxTries(soFar: number): number {
-    const { waiters, hasOtherCallers } = this.#search;
+  /** The tries may go beyond the end of the wait. Otherwise a short wait would fail where no wait succeeds. */
+  #maxTries(): number {
+    const { waiters } = this.#search;
     if (this.#wait.limitMs === 0) return MAX_TRIES;
-    // Callers in a burst go beyond the end of their wait. They share the work, so they try each permit about once.
-    if (soFar > 0 && this.#wait.leftMs() === 0 && !hasOtherCallers) return 0;
 
     // The more callers are queuing here, the less likely a free permit is, and the sooner they would notice one.
     const { tries, queues } = WAITER[this.#permits.unit];

@@ -47,7 +47,9 @@ export async function acquireEach(
   try {
     return await acquisition.run();
   } catch (error) {
-    await acquisition.releaseAll();
+    const releases = acquisition.releaseAll();
+    // The caller may ask for one of the keys next. In an outage, waiting would only delay its error.
+    if (error instanceof LockHeldError) await awaitReleases(context.core, options, releases);
     throw error;
   }
 }
@@ -61,7 +63,7 @@ class Acquisition {
   readonly #held = new Map<string, HeldLease>();
   /** By key: the latest release. */
   readonly #releases = new Map<string, Promise<unknown>>();
-  /** How long the latest grant took. A refusal is no measure, since it may have waited for a hung server. */
+  /** How long a try took. A grant is the better measure, since a refusal may have waited for a hung server. */
   #roundTripMs = 0;
   /** The keys that the call has found busy at least once. */
   readonly #missed = new Set<string>();
@@ -94,9 +96,9 @@ class Acquisition {
     }
   }
 
-  releaseAll(): Promise<unknown> {
+  releaseAll(): readonly Promise<unknown>[] {
     this.#release(this.#keys);
-    return awaitReleases(this.#context.core, this.#options, [...this.#releases.values()]);
+    return [...this.#releases.values()];
   }
 
   async #takeAll(): Promise<void> {
@@ -110,7 +112,9 @@ class Acquisition {
 
       this.#missed.add(busyKey);
       this.#release(this.#keys);
-      const refused = await this.#take(busyKey, this.#wait);
+      // The key's holder may be a rival that is giving way too. If all waits ended now, nobody would run.
+      const brief = this.#briefWait();
+      const refused = await this.#take(busyKey, brief.limitMs > this.#wait.leftMs() ? brief : this.#wait);
       if (refused !== undefined) throw refused.error;
     }
 
@@ -136,7 +140,12 @@ class Acquisition {
     if (busyHere !== undefined || this.#missed.size === 0) return busyHere;
 
     const reads = Promise.all(lacking.slice(0, KEYS_AT_ONCE).map((key) => isSeenFree(core, key)));
-    const areFree = await within(core.system, Infinity, either(core.closing, this.#options.signal), reads);
+    const areFree = await within(
+      core.system,
+      this.#wait.leftMs(),
+      either(core.closing, this.#options.signal),
+      reads,
+    );
     return lacking.find((_, i) => areFree?.[i] === false);
   }
 
@@ -145,9 +154,13 @@ class Acquisition {
     const missing = await this.#tryRest();
     if (missing === undefined || missing.key === this.#inOrder[0]) return missing;
 
-    const yieldMs = Math.min(Math.max(YIELD_ROUND_TRIPS * this.#roundTripMs, YIELD_MS.min), YIELD_MS.max);
-    const brief = this.#wait.forStep(yieldMs);
+    const brief = this.#briefWait();
     return this.#takeInOrder(missing, () => brief);
+  }
+
+  #briefWait(): Wait {
+    const yieldMs = YIELD_ROUND_TRIPS * this.#roundTripMs;
+    return this.#wait.forStep(Math.min(Math.max(yieldMs, YIELD_MS.min), YIELD_MS.max));
   }
 
   /** For a call whose keys keep changing hands, and may never be free at once. */
@@ -192,7 +205,7 @@ class Acquisition {
   async #try(key: string): Promise<Missing | undefined> {
     const noWait = this.#wait.forStep(0);
     const missing = await this.#take(key, noWait);
-    if (missing === undefined) this.#roundTripMs = noWait.waitedMs();
+    if (missing === undefined || this.#roundTripMs === 0) this.#roundTripMs = noWait.waitedMs();
     return missing;
   }
 

@@ -31,10 +31,6 @@ export class PermitSearch {
     }
   }
 
-  get hasOtherCallers(): boolean {
-    return this.#callers > 1;
-  }
-
   sawHeld(permit: number, now: Instant): void {
     this.#lastSeenHeld.set(permit, now);
   }
