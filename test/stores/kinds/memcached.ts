@@ -37,7 +37,8 @@ const newest: Store = {
       const seconds = Number(/^HD t(-?\d+)/.exec(reply)?.[1] ?? 0);
       return seconds === -1 ? Infinity : seconds * 1_000;
     },
-    // An item outlasts its record by three seconds, and is rounded up to a second.
+    // An item outlasts its record by a second, and is rounded up to one. A counter that is ahead of the clock also gains
+    // the lag of the server's time of day.
     surplusMs: () => 4_000,
   },
   connect({ host, port, place, connectTimeoutMs }, after) {
