@@ -9,6 +9,7 @@ import type { JobReport } from "../jobs/records/job-report.js";
 import { isJobName } from "../jobs/records/job-store.js";
 import { LIMITS } from "../options/limits.js";
 import type { KeyState } from "../protocol/key-status.js";
+import { permitKey } from "../recipes/permits.js";
 import { SLOTS } from "../recipes/read-write.js";
 import { hasRoomForSuffix } from "../recipes/recipe.js";
 import { inspectKeys, type BackendView, type KeyReport } from "./inspect.js";
@@ -69,7 +70,7 @@ export async function inspectLock(core: JobCore, name: string): Promise<LockRepo
 }
 
 function keysOf(name: string, unit: "permit" | "slot", count: number): readonly string[] {
-  return hasRoomForSuffix(name) ? Array.from({ length: count }, (_, i) => `${name}#${unit}-${i + 1}`) : [];
+  return hasRoomForSuffix(name) ? Array.from({ length: count }, (_, i) => permitKey(name, unit, i + 1)) : [];
 }
 
 async function jobOf(core: JobCore, name: string): Promise<JobReport | undefined> {
