@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, vi } from "vitest";
 import type { Locker } from "../../../src/api/locker.js";
 import { etcd } from "../../../src/backends/etcd.js";
 import { TICKET_LEASE_MS } from "../../../src/backends/etcd/ticket-lease.js";
-import { eventually } from "../../tools/kit.ts";
+import { ALICE, BOB, eventually, grant } from "../../tools/kit.ts";
 import { describeWithServer } from "../../tools/servers/needs.ts";
 import type { RunningServer } from "../../tools/servers/running-server.ts";
 import { startEtcd } from "../../tools/servers/start-etcd.ts";
@@ -168,6 +168,22 @@ await describeWithServer("etcd-3.5", "waiters on etcd", () => {
     await leases[0]?.release();
     await eventually("one has left", async () => (await metric("etcd_debugging_mvcc_watcher_total")) === 19);
     await Promise.all([...calls, ...leases.map((lease) => lease.release())]);
+  });
+
+  test("look up the holder's etcd lease at most once for all their glances and lost attempts", async ({
+    inService,
+  }) => {
+    const session = await inService(server);
+    await grant(session, "k", { ttlMs: 9_000 });
+    const lookups = (): Promise<number> => metric('grpc_server_started_total{grpc_method="LeaseTimeToLive"');
+
+    const before = await lookups();
+    for (let i = 0; i < 5; i++) {
+      const { lock } = await session.inspect("k", { hasGivenUp: () => false, ignoresExpiry: true });
+      expect(lock?.owner).toBe(ALICE);
+      expect(await session.release("k", BOB)).toBe("not-owner");
+    }
+    expect((await lookups()) - before).toBeLessThanOrEqual(1);
   });
 
   test("write nothing while they wait, for longer than their etcd lease", async ({ world }) => {
