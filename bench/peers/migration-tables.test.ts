@@ -2,10 +2,10 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, test } from "vitest";
-import { install, root, type Installed } from "../../test/docs/package/installed.ts";
-import { initServers } from "../../test/tools/init-servers.ts";
-import { describeWithServer } from "../../test/tools/servers/needs.ts";
-import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.ts";
+import { install, root, type Installed } from "../../test/docs/package/installed.js";
+import { initServers } from "../../test/tools/init-servers.js";
+import { describeWithServer } from "../../test/tools/servers/needs.js";
+import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.js";
 
 const page = readFileSync(`${root}docs/migration-guide.md`, "utf8");
 

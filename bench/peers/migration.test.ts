@@ -3,10 +3,10 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { install, root, type Installed } from "../../test/docs/package/installed.ts";
-import { describeWithServer } from "../../test/tools/servers/needs.ts";
-import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.ts";
-import { initServers } from "../../test/tools/init-servers.ts";
+import { install, root, type Installed } from "../../test/docs/package/installed.js";
+import { describeWithServer } from "../../test/tools/servers/needs.js";
+import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.js";
+import { initServers } from "../../test/tools/init-servers.js";
 
 const page = readFileSync(`${root}docs/migration-guide.md`, "utf8");
 

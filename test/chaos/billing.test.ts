@@ -10,10 +10,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
-import { openLocker } from "../../src/config/index.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { startServer } from "../tools/servers/start-server.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
+import { openLocker } from "../../src/config/index.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { startServer } from "../tools/servers/start-server.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const CUSTOMERS = 200;

@@ -1,9 +1,9 @@
 /** A short run of chaos on real servers, every phase once. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { PHASES } from "./phases.ts";
-import { chaos, ROOT, run, TIMEOUT_MS } from "./run-chaos.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { PHASES } from "./phases.js";
+import { chaos, ROOT, run, TIMEOUT_MS } from "./run-chaos.js";
 
 await describeWithServer("postgres", "chaos on real servers", () => {
   test("nothing promised breaks in a short run of every phase", { timeout: TIMEOUT_MS }, async () => {

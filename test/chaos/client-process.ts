@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { signal, startGuarded } from "../tools/servers/guarded-process.mjs";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import type { ClientOrders, ClientTask } from "./client-task.ts";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import type { ClientOrders, ClientTask } from "./client-task.js";
 import type { ClientFile } from "./history.js";
 
 export interface ClientProcess {

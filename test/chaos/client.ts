@@ -12,11 +12,11 @@ import type * as RedisGuard from "../../src/guard/redis.js";
 import type * as QuorumLock from "../../src/index.js";
 import type { Lease, Locker, LockerOptions } from "../../src/index.js";
 import { seededRandom } from "../../src/testing/random.js";
-import type { ClientOrders, ClientTask } from "./client-task.ts";
+import type { ClientOrders, ClientTask } from "./client-task.js";
 import type { Line } from "./history.js";
-import { kindOf } from "./kinds.ts";
-import { library } from "./library.ts";
-import { RECIPES, recipesOf, type Recipe } from "./recipes.ts";
+import { kindOf } from "./kinds.js";
+import { library } from "./library.js";
+import { RECIPES, recipesOf, type Recipe } from "./recipes.js";
 
 const WORKERS = 3;
 const HEARTBEAT_MS = 10;

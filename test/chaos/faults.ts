@@ -1,7 +1,7 @@
 /** The faults. Each begins, lasts, and is undone, and names what no other fault may touch meanwhile. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Direction } from "../tools/servers/tcp-proxy.ts";
-import type { Seat, Stage } from "./stage.ts";
+import type { Direction } from "../tools/servers/tcp-proxy.js";
+import type { Seat, Stage } from "./stage.js";
 
 /** The dice of the plan. */
 export interface Dice {

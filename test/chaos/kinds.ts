@@ -1,15 +1,15 @@
 /**
  * Every kind of backend that can be put under chaos. A new adapter adds its file to kinds/ and a line here.
  */
-import type { Kind } from "./kind.ts";
-import { consulKind } from "./kinds/consul.ts";
-import { dynamodbKind } from "./kinds/dynamodb.ts";
-import { etcdKind } from "./kinds/etcd.ts";
-import { mongodbKind } from "./kinds/mongodb.ts";
-import { mysqlKind } from "./kinds/mysql.ts";
-import { postgresKind } from "./kinds/postgres.ts";
-import { durableRedis, stockRedis, volatileRedis } from "./kinds/redis.ts";
-import { zookeeperKind } from "./kinds/zookeeper.ts";
+import type { Kind } from "./kind.js";
+import { consulKind } from "./kinds/consul.js";
+import { dynamodbKind } from "./kinds/dynamodb.js";
+import { etcdKind } from "./kinds/etcd.js";
+import { mongodbKind } from "./kinds/mongodb.js";
+import { mysqlKind } from "./kinds/mysql.js";
+import { postgresKind } from "./kinds/postgres.js";
+import { durableRedis, stockRedis, volatileRedis } from "./kinds/redis.js";
+import { zookeeperKind } from "./kinds/zookeeper.js";
 
 const KINDS: readonly Kind[] = [
   volatileRedis,

@@ -18,10 +18,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { freePort } from "../tools/servers/free-port.ts";
-import { hasPrograms } from "../tools/servers/has-programs.ts";
-import { startRedises, type RunningRedis } from "../tools/servers/redis-server.ts";
+import { initServers } from "../tools/init-servers.js";
+import { freePort } from "../tools/servers/free-port.js";
+import { hasPrograms } from "../tools/servers/has-programs.js";
+import { startRedises, type RunningRedis } from "../tools/servers/redis-server.js";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const HERE = join(ROOT, "test/chaos/languages");

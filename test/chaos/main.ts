@@ -4,13 +4,13 @@ import { loadavg } from "node:os";
 import { relative } from "node:path";
 import { resolveFaketime } from "../../scripts/servers/faketime.mjs";
 import { isCi } from "../../scripts/servers.mjs";
-import { volatileRedis } from "./kinds/redis.ts";
-import { HELP, parseOptions, type BackendSet, type ChaosOptions } from "./options.ts";
-import { MOVES, type Phase } from "./phases.ts";
-import { bringPorcupine } from "./porcupine.ts";
-import { startResources } from "./resources.ts";
-import { runPhase, type PhaseResult } from "./run-phase.ts";
-import { lineOf, textOf, verdictOf } from "./verdict.ts";
+import { volatileRedis } from "./kinds/redis.js";
+import { HELP, parseOptions, type BackendSet, type ChaosOptions } from "./options.js";
+import { MOVES, type Phase } from "./phases.js";
+import { bringPorcupine } from "./porcupine.js";
+import { startResources } from "./resources.js";
+import { runPhase, type PhaseResult } from "./run-phase.js";
+import { lineOf, textOf, verdictOf } from "./verdict.js";
 
 const KEYS = 6;
 /** Starting and ending a phase takes a few seconds, so shorter ones prove little. */

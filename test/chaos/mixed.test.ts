@@ -1,7 +1,7 @@
 /** A short run of chaos, with every kind of fault, on one quorum of five backends of four kinds. */
 import { expect, test } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { chaos, TIMEOUT_MS } from "./run-chaos.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { chaos, TIMEOUT_MS } from "./run-chaos.js";
 
 const KINDS = ["redis", "redis", "postgres", "etcd", "zookeeper"];
 

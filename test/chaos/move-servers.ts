@@ -9,10 +9,10 @@ import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { seededRandom } from "../../src/testing/random.js";
-import { respCall } from "../tools/servers/redis-server.ts";
-import type { Phase } from "./phases.ts";
+import { respCall } from "../tools/servers/redis-server.js";
+import type { Phase } from "./phases.js";
 import { messageOf } from "../../src/errors/errors.js";
-import { MOVING, type Stage, type StagePlan } from "./stage.ts";
+import { MOVING, type Stage, type StagePlan } from "./stage.js";
 
 type Counts = Record<string, number>;
 type Between = (min: number, max: number) => number;

@@ -1,7 +1,7 @@
 /** One round of membership changes under load. `npm run chaos -- --moves N` runs more. */
 import { expect, test } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { chaos, TIMEOUT_MS } from "./run-chaos.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { chaos, TIMEOUT_MS } from "./run-chaos.js";
 
 await describeWithServer("postgres", "chaos while the membership changes", () => {
   test(

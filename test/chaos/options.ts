@@ -1,9 +1,9 @@
 /** The command line of a chaos run. */
 import { parseArgs } from "node:util";
-import { PLANTS, type Plant } from "./client-task.ts";
-import { kindNames, kindOf } from "./kinds.ts";
-import type { Kind } from "./kind.ts";
-import { PHASES, type Phase } from "./phases.ts";
+import { PLANTS, type Plant } from "./client-task.js";
+import { kindNames, kindOf } from "./kinds.js";
+import type { Kind } from "./kind.js";
+import { PHASES, type Phase } from "./phases.js";
 
 /** A combination of backends. */
 export interface BackendSet {

@@ -1,5 +1,5 @@
 /** The phases of a run: which faults, how many at once, and what must hold under them. */
-import type { FaultName } from "./faults.ts";
+import type { FaultName } from "./faults.js";
 
 export interface Phase {
   readonly name: string;

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { violationsOf } from "./checkers/all.js";
 import { readHistory, type Line } from "./history.js";
-import { bringPorcupine, writePhase } from "./porcupine.ts";
-import { addToSummary } from "../tools/summary.ts";
+import { bringPorcupine, writePhase } from "./porcupine.js";
+import { addToSummary } from "../tools/summary.js";
 
 interface Held {
   readonly token: bigint;

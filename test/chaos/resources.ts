@@ -4,10 +4,10 @@
  */
 import pg from "pg";
 import type * as PostgresGuard from "../../src/guard/postgres.js";
-import { startPostgres } from "../tools/servers/start-sql.ts";
-import { respCall, startRedis } from "../tools/servers/redis-server.ts";
+import { startPostgres } from "../tools/servers/start-sql.js";
+import { respCall, startRedis } from "../tools/servers/redis-server.js";
 import type { ResourceLog } from "./history.js";
-import { library } from "./library.ts";
+import { library } from "./library.js";
 
 export interface Resources {
   readonly postgresUrl: string;

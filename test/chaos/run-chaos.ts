@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { compile } from "../../scripts/compile.mjs";
-import type { Verdict } from "./verdict.ts";
+import type { Verdict } from "./verdict.js";
 
 export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
 /** For a run of some seconds on a busy machine. */

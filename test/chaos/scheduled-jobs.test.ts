@@ -10,10 +10,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { judgeRuns, type Entry, type JudgedRuns } from "../simulation/scheduled-runs.ts";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { startRedises } from "../tools/servers/start-redis.ts";
+import { judgeRuns, type Entry, type JudgedRuns } from "../simulation/scheduled-runs.js";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { startRedises } from "../tools/servers/start-redis.js";
 
 /** Scheduled times of all jobs together. */
 const TIMES = Number(process.env["QUORUM_LOCK_JOB_TIMES"] ?? 500);

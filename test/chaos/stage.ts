@@ -4,14 +4,14 @@ import type { BackendSession, PeekReply } from "../../src/store/backend.js";
 import { parseMembership } from "../../src/protocol/membership.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 import type * as Options from "../../src/options/locker.js";
-import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { startClient, type ClientProcess } from "./client-process.ts";
-import type { ClientTask, Plant } from "./client-task.ts";
+import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { startClient, type ClientProcess } from "./client-process.js";
+import type { ClientTask, Plant } from "./client-task.js";
 import type { ClientFile } from "./history.js";
-import type { ChaosServer, Connected, Kind } from "./kind.ts";
-import { library } from "./library.ts";
-import type { Resources } from "./resources.ts";
+import type { ChaosServer, Connected, Kind } from "./kind.js";
+import { library } from "./library.js";
+import type { Resources } from "./resources.js";
 
 /** What a phase is made of. */
 export interface StagePlan {

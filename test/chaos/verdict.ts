@@ -1,7 +1,7 @@
 /** The figures of all phases together, as text and for the docs. */
 import { cpus, loadavg } from "node:os";
-import { RECIPES, type Recipe } from "./recipes.ts";
-import type { PhaseResult } from "./run-phase.ts";
+import { RECIPES, type Recipe } from "./recipes.js";
+import type { PhaseResult } from "./run-phase.js";
 
 export interface Verdict {
   readonly command: string;

@@ -1,10 +1,10 @@
 /** Following the advice of `check` fixes the problem. Its statements are run exactly as printed. */
 import { expect } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { respCall } from "../tools/servers/resp-call.ts";
-import type { CliOptions, RunningCli } from "./running-cli.ts";
-import { askMysql, askPostgres, test } from "./with-servers.ts";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { respCall } from "../tools/servers/resp-call.js";
+import type { CliOptions, RunningCli } from "./running-cli.js";
+import { askMysql, askPostgres, test } from "./with-servers.js";
 
 type Cli = (args: readonly string[], options?: CliOptions) => RunningCli;
 type Query = (url: string, sql: string) => Promise<unknown>;

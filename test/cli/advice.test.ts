@@ -1,4 +1,4 @@
-import { describeAdvice } from "./advice.cases.ts";
+import { describeAdvice } from "./advice.cases.js";
 
 // MariaDB stands in for MySQL, which takes longer to start.
 for (const server of ["redis-7", "postgres", "mariadb"] as const) await describeAdvice(server);

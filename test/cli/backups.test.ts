@@ -1,7 +1,7 @@
 /** Our table must not break the application's backups unnoticed. */
 import { expect } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { askPostgres, test } from "./with-servers.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { askPostgres, test } from "./with-servers.js";
 
 const APPLICATION = `CREATE ROLE app LOGIN; GRANT CREATE ON DATABASE postgres TO app; GRANT ALL ON SCHEMA public TO app;
   CREATE ROLE archivist LOGIN; CREATE ROLE readers; CREATE ROLE "Night Shift" LOGIN IN ROLE readers;

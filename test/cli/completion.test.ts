@@ -3,10 +3,10 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import { COMMANDS } from "../../src/cli/command-table.ts";
-import { bashCompletion, zshCompletion } from "../../src/cli/commands/completion.ts";
-import { inTerminal } from "./in-terminal.ts";
-import { test } from "./running-cli.ts";
+import { COMMANDS } from "../../src/cli/command-table.js";
+import { bashCompletion, zshCompletion } from "../../src/cli/commands/completion.js";
+import { inTerminal } from "./in-terminal.js";
+import { test } from "./running-cli.js";
 
 /** The completions of bash for the last word. */
 function offered(...words: readonly string[]): readonly string[] {

@@ -1,10 +1,10 @@
 // `quorum-lock dashboard` over HTTP. nightly/dashboard.test.ts drives it in a browser.
 import { join } from "node:path";
 import { expect } from "vitest";
-import { formIn, OWN_FORM, pageWith, send, urlWith } from "../tools/dashboard-client.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { test } from "./running-cli.ts";
-import { NEVER, startDashboard, startHost } from "./running-dashboard.ts";
+import { formIn, OWN_FORM, pageWith, send, urlWith } from "../tools/dashboard-client.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { test } from "./running-cli.js";
+import { NEVER, startDashboard, startHost } from "./running-dashboard.js";
 
 test("only a POST with the token, from the dashboard's own origin, changes a job", async ({
   cli,

@@ -2,9 +2,9 @@
 import { execFileSync } from "node:child_process";
 import { afterAll, beforeAll } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
-import { startRedises, type RunningRedis } from "../tools/servers/redis-server.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { MAIN, type RunningCli } from "./running-cli.ts";
+import { startRedises, type RunningRedis } from "../tools/servers/redis-server.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { MAIN, type RunningCli } from "./running-cli.js";
 
 export interface Deployment {
   readonly servers: readonly RunningRedis[];

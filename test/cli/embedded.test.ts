@@ -4,9 +4,9 @@ import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, statSync, write
 import { join } from "node:path";
 import { expect } from "vitest";
 import { runtime } from "../../scripts/runtimes.mjs";
-import { DEPENDENCIES, linkPackages } from "../docs/package/installed.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { MAIN, test } from "./running-cli.ts";
+import { DEPENDENCIES, linkPackages } from "../docs/package/installed.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { MAIN, test } from "./running-cli.js";
 
 const SAYS =
   /^quorum-lock: no backend is configured, so this lock only applies to this user's processes on this host \(\S+\/quorum-lock\/locks\.db\); set QUORUM_LOCK_BACKENDS or pass --backend, or make this an error with --require-shared\n$/;

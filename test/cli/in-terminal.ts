@@ -1,8 +1,8 @@
 // Runs a command in a real terminal (a pty, by `script` of util-linux).
 import { spawn } from "node:child_process";
 import { onTestFinished } from "vitest";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { MAIN } from "./running-cli.ts";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { MAIN } from "./running-cli.js";
 
 export interface InTerminal {
   /** The raw output. */

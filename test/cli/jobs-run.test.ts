@@ -2,11 +2,11 @@
 import { expect } from "vitest";
 import { openLocker } from "../../src/config/index.js";
 import type { ScheduledRun } from "../../src/index.js";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { expectDocumented } from "./matches-fields.ts";
-import { test as plainTest, type RunningCli } from "./running-cli.ts";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { expectDocumented } from "./matches-fields.js";
+import { test as plainTest, type RunningCli } from "./running-cli.js";
 
 interface Worker {
   readonly runs: ScheduledRun[];

@@ -1,9 +1,9 @@
 // `run --cron`, `run --timeout`, and the command `jobs`, on a SQLite file of their own for each test.
 import { join } from "node:path";
 import { expect } from "vitest";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { expectDocumented } from "./matches-fields.ts";
-import { test, type RunningCli } from "./running-cli.ts";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { expectDocumented } from "./matches-fields.js";
+import { test, type RunningCli } from "./running-cli.js";
 
 type Cli = (args: readonly string[], options: { readonly env: Record<string, string> }) => RunningCli;
 

@@ -1,6 +1,6 @@
 // Compares the output of --json with the fields in the docs.
 import { expect } from "vitest";
-import type { JsonFields } from "../../src/cli/output/json.ts";
+import type { JsonFields } from "../../src/cli/output/json.js";
 
 /** Fails unless the output has exactly the documented fields and types. */
 export async function expectDocumented(command: string, printed: unknown): Promise<void> {

@@ -8,14 +8,14 @@ import { createServer as createTlsServer, type Server as TlsServer } from "node:
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
 import type { ServerName } from "../../scripts/servers.mjs";
-import { initServers } from "../tools/init-servers.ts";
-import { freePort } from "../tools/servers/free-port.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { respCall } from "../tools/servers/redis-server.ts";
-import type { RunningServer } from "../tools/servers/running-server.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import type { RunningCli } from "./running-cli.ts";
-import { askMysql, askPostgres, test, type Servers } from "./with-servers.ts";
+import { initServers } from "../tools/init-servers.js";
+import { freePort } from "../tools/servers/free-port.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { respCall } from "../tools/servers/redis-server.js";
+import type { RunningServer } from "../tools/servers/running-server.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import type { RunningCli } from "./running-cli.js";
+import { askMysql, askPostgres, test, type Servers } from "./with-servers.js";
 
 interface Trouble {
   /** The address that is used, if it is not that of the server. */

@@ -1,3 +1,3 @@
-import { DAY_SERVERS, describeMistakes } from "./mistakes.cases.ts";
+import { DAY_SERVERS, describeMistakes } from "./mistakes.cases.js";
 
 for (const server of DAY_SERVERS) await describeMistakes(server);

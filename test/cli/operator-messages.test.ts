@@ -1,15 +1,15 @@
 // What the operator's commands say in rare situations. They run in this process, on a locker in virtual time.
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import type { ServerChangePlan } from "../../src/admin/server-change-plan.ts";
-import { dispatch } from "../../src/cli/dispatch.ts";
-import { explain } from "../../src/cli/explain.ts";
-import { withOperatorLocker } from "../../src/cli/open-locker.ts";
-import { canAsk, canRedraw, print, printError, writeStderr } from "../../src/cli/output/terminal.ts";
-import type { JobReport, RunReport } from "../../src/jobs/records/job-report.ts";
-import { startedStage } from "../unit/locker/stage.ts";
+import type { ServerChangePlan } from "../../src/admin/server-change-plan.js";
+import { dispatch } from "../../src/cli/dispatch.js";
+import { explain } from "../../src/cli/explain.js";
+import { withOperatorLocker } from "../../src/cli/open-locker.js";
+import { canAsk, canRedraw, print, printError, writeStderr } from "../../src/cli/output/terminal.js";
+import type { JobReport, RunReport } from "../../src/jobs/records/job-report.js";
+import { startedStage } from "../unit/locker/stage.js";
 
-vi.mock("../../src/cli/open-locker.ts", { spy: true });
-vi.mock("../../src/cli/output/terminal.ts", { spy: true });
+vi.mock("../../src/cli/open-locker.js", { spy: true });
+vi.mock("../../src/cli/output/terminal.js", { spy: true });
 
 beforeEach(() => {
   vi.resetAllMocks();

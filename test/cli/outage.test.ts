@@ -1,8 +1,8 @@
 // What every command says when backends are down.
 import { expect } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { useDeployment } from "./deployment.ts";
-import { test, type RunningCli } from "./running-cli.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { useDeployment } from "./deployment.js";
+import { test, type RunningCli } from "./running-cli.js";
 
 const OPERATOR_COMMANDS = [
   "jobs",

@@ -1,10 +1,10 @@
 // inspect and list on real servers.
 import { expect } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { OTHER, useDeployment } from "./deployment.ts";
-import { expectDocumented } from "./matches-fields.ts";
-import { test } from "./running-cli.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { OTHER, useDeployment } from "./deployment.js";
+import { expectDocumented } from "./matches-fields.js";
+import { test } from "./running-cli.js";
 
 interface PrintedReport {
   readonly key: string;

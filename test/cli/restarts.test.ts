@@ -1,11 +1,11 @@
 // What an operator sees and does around restarts: the first minute on new servers, and a rolling restart of idle ones.
 import { expect } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { DOCUMENTED_ACL as aclLines } from "../tools/servers/documented-acl.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { STOCK_PERSISTENCE } from "../tools/servers/start-redis.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { backendsOf, test } from "./running-cli.ts";
+import { initServers } from "../tools/init-servers.js";
+import { DOCUMENTED_ACL as aclLines } from "../tools/servers/documented-acl.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { STOCK_PERSISTENCE } from "../tools/servers/start-redis.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { backendsOf, test } from "./running-cli.js";
 
 const ADVICE = "if the servers are new, quorum-lock init skips the wait";
 const oneLine = (text: string): string => text.replace(/\s+/g, " ");

@@ -2,9 +2,9 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
 import {
   beatsIn,
   expectGoneInTime,
@@ -15,7 +15,7 @@ import {
   untilAlive,
   untilGone,
   validityEndMs,
-} from "./running-cli.ts";
+} from "./running-cli.js";
 
 /** Root without the right to signal other users' processes, as under `sudo`. */
 const WITHOUT_KILL = ["setpriv", "--bounding-set", "-kill"];

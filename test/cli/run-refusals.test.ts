@@ -3,10 +3,10 @@
 import { cpSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
-import { DEPENDENCIES, linkPackages } from "../docs/package/installed.ts";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { backendsOf, MAIN, test, type RunningCli } from "./running-cli.ts";
+import { DEPENDENCIES, linkPackages } from "../docs/package/installed.js";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { backendsOf, MAIN, test, type RunningCli } from "./running-cli.js";
 
 await describeWithServer("redis-7", "quorum-lock run that is refused", (server) => {
   test.concurrent("says that the password is wrong, without showing it", async ({ cli, redises }) => {

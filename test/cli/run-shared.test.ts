@@ -1,10 +1,10 @@
 // `quorum-lock run --permits` and `--leader`.
 import { expect } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { respCall } from "../tools/servers/resp-call.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import { backendsOf, beatsIn, runArgs, test } from "./running-cli.ts";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { respCall } from "../tools/servers/resp-call.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import { backendsOf, beatsIn, runArgs, test } from "./running-cli.js";
 
 const PRINT_ENV = 'echo "$QUORUM_LOCK_PERMIT $QUORUM_LOCK_KEY"';
 

@@ -2,9 +2,9 @@
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
+import { initServers } from "../tools/init-servers.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
 import {
   beatsIn,
   expectGoneInTime,
@@ -18,7 +18,7 @@ import {
   untilAlive,
   untilGone,
   validityEndMs,
-} from "./running-cli.ts";
+} from "./running-cli.js";
 
 await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) => {
   test("ends the command within the validity of a long lock, which stays locked", async ({ startJob }) => {

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test as plainTest } from "vitest";
-import { initServers } from "../tools/init-servers.ts";
-import { startRedises, type RedisOptions, type RunningRedis } from "../tools/servers/redis-server.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
+import { initServers } from "../tools/init-servers.js";
+import { startRedises, type RedisOptions, type RunningRedis } from "../tools/servers/redis-server.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
 
 /** `dist/bin/main.js`, or another build. */
 export const MAIN =

@@ -1,9 +1,9 @@
 // Starts `quorum-lock dashboard`, and hosts whose jobs it can show.
 import { onTestFinished } from "vitest";
-import { openLocker } from "../../src/config/index.ts";
-import type { Locker } from "../../src/index.ts";
-import { waitUntil } from "../tools/servers/wait-until.ts";
-import type { RunningCli } from "./running-cli.ts";
+import { openLocker } from "../../src/config/index.js";
+import type { Locker } from "../../src/index.js";
+import { waitUntil } from "../tools/servers/wait-until.js";
+import type { RunningCli } from "./running-cli.js";
 
 /** A schedule that never falls due during a test. */
 export const NEVER = { cron: "0 0 29 2 *" };

@@ -1,9 +1,9 @@
 // Questions and colours appear in a terminal, but not in a pipe.
 import { expect } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { useDeployment } from "./deployment.ts";
-import { cliInTerminal } from "./in-terminal.ts";
-import { test } from "./running-cli.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { useDeployment } from "./deployment.js";
+import { cliInTerminal } from "./in-terminal.js";
+import { test } from "./running-cli.js";
 
 // oxlint-disable-next-line no-control-regex -- what colours are made of
 const COLOUR = /\x1b\[(1|2|31|32|33)m/;

@@ -1,8 +1,8 @@
 /** Tests whose servers are stopped after the test. */
 import type { ServerName } from "../../scripts/servers.mjs";
-import type { RunningServer } from "../tools/servers/running-server.ts";
-import { startServer, type StartOptions } from "../tools/servers/start-server.ts";
-import { test as plainTest } from "./running-cli.ts";
+import type { RunningServer } from "../tools/servers/running-server.js";
+import { startServer, type StartOptions } from "../tools/servers/start-server.js";
+import { test as plainTest } from "./running-cli.js";
 
 export interface Servers {
   readonly started: (name: ServerName, options?: StartOptions) => Promise<RunningServer>;

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { adapterCapabilities, adapterNames } from "../../scripts/adapter-samples.mjs";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -13,14 +13,14 @@ const locks = adapters.filter((name) =>
 );
 
 describe("every adapter", () => {
-  it("is an entry point of the package", () => {
+  test("is an entry point of the package", () => {
     const files = readdirSync(join(ROOT, "src/backends")).filter((name) => name.endsWith(".ts"));
     expect(files.map((name) => name.replace(/\.ts$/, "")).sort()).toEqual([...adapters].sort());
     expect(adapters).toEqual(expect.arrayContaining(["redis", "memory", "noop"]));
     expect(locks).toEqual(adapters.filter((name) => name !== "noop"));
   });
 
-  it.each(locks.filter((name) => name !== "memory"))(
+  test.each(locks.filter((name) => name !== "memory"))(
     "has a page and a description for the tests of all stores: %s",
     (name) => {
       expect(existsSync(join(ROOT, `docs/adapters/${name}.md`))).toBe(true);

@@ -1,5 +1,5 @@
 /** Planted bugs in the release that skips the read. Each must fail the conformance case that is about it. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import type { Backend } from "../../src/store/backend.js";
 import { memory } from "../../src/backends/memory.js";
 import { openSession } from "../../src/store/session.js";
@@ -57,7 +57,7 @@ async function run(name: string, bugs: Bugs): Promise<void> {
   await drive?.(found.run(context));
 }
 
-it.each<[bug: string, caseName: string, bugs: Bugs]>([
+test.each<[bug: string, caseName: string, bugs: Bugs]>([
   ["versions start over after a restart", "a release after a data loss", { versionsStartOver: true }],
   [
     "the session overlooks that its lock has expired",
@@ -79,7 +79,7 @@ it.each<[bug: string, caseName: string, bugs: Bugs]>([
   await expect(run(caseName, bugs)).rejects.toMatchObject({ name: "ConformanceFailure" });
 });
 
-it("the conformance list notices if a takeover keeps the version and the session overlooks the expiry", async () => {
+test("the conformance list notices if a takeover keeps the version and the session overlooks the expiry", async () => {
   const caseName = "a release after the lock has expired";
   await run(caseName, { sessionClockStandsStill: true });
   const running = run(caseName, { sessionClockStandsStill: true, keepsVersion: () => true });

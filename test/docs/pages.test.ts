@@ -3,9 +3,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { KINDS } from "../../src/config/kinds.ts";
-import { DOCS } from "../../src/errors/errors.ts";
-import { packedFiles } from "./package/installed.ts";
+import { KINDS } from "../../src/config/kinds.js";
+import { DOCS } from "../../src/errors/errors.js";
+import { packedFiles } from "./package/installed.js";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 

@@ -1,7 +1,7 @@
 /** No error shows a password, however it is printed. */
 import { inspect } from "node:util";
 import { pino } from "pino";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { consul } from "../../src/backends/consul.js";
 import { dynamodb } from "../../src/backends/dynamodb.js";
 import { etcd } from "../../src/backends/etcd.js";
@@ -61,21 +61,21 @@ describe("an address where something else belongs", () => {
       throw new InvalidKeyError("shorter", key);
     },
   });
-  it.each(calls)("shows no password in the error of %s", (_, call) => {
+  test.each(calls)("shows no password in the error of %s", (_, call) => {
     for (const given of [...ADDRESSES, { host: "a", password: PASSWORD }, new URL(ADDRESSES[0] ?? "")]) {
       const text = printed(thrownBy(() => call(given as never)));
       expect(text, inspect(given)).not.toContain(PASSWORD);
     }
   });
 
-  it("shows no value of an option that is none", () => {
+  test("shows no value of an option that is none", () => {
     const options = { backends: [], password: PASSWORD };
     expect(printed(thrownBy(() => createLocker(options)))).not.toContain(PASSWORD);
   });
 });
 
 describe("an error of a client", () => {
-  it("becomes a cause without what it carries of the login, and stays one of its class", () => {
+  test("becomes a cause without what it carries of the login, and stays one of its class", () => {
     class ReplyError extends Error {
       override readonly name = "ReplyError";
     }
@@ -93,14 +93,14 @@ describe("an error of a client", () => {
     expect(reply.command.args, "the client's own error is left alone").toContain(PASSWORD);
   });
 
-  it("is the cause itself where it carries nothing", () => {
+  test("is the cause itself where it carries nothing", () => {
     const reset = Object.assign(new Error("reset"), { code: "ECONNRESET" });
     expect(new BackendError("BACKEND_DISCONNECTED", { backend: "a", detail: "x" }, reset).cause).toBe(reset);
   });
 });
 
 describe("what is no password", () => {
-  it.each([
+  test.each([
     "redis://a.internal:6379/2?prefix=locks",
     "mongodb://a:1,b:2/?replicaSet=rs0",
     "redis://[::1]:6379",
@@ -114,7 +114,7 @@ describe("what is no password", () => {
     expect(new InvalidOptionError("o", "right", text).value).toBe(text);
   });
 
-  it("leaves the key in a message as it is", () => {
+  test("leaves the key in a message as it is", () => {
     const data = { votes: [], attempts: 1, waitedMs: 0, retryAfterMs: 1 };
     expect(new LockHeldError({ key: "mail:bob@example.com", ...data }).message).toContain("bob@example.com");
   });

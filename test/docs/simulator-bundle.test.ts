@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "rolldown";
 import { expect, test } from "vitest";
-import { simulatorBundle } from "../../docs/.vitepress/simulator/bundle.ts";
+import { simulatorBundle } from "../../docs/.vitepress/simulator/bundle.js";
 
 test("the simulator has a browser substitute for everything that the library imports from Node", async () => {
   const { output } = await build({

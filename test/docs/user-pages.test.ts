@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { contents } from "../../docs/.vitepress/contents.ts";
+import { contents } from "../../docs/.vitepress/contents.js";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 

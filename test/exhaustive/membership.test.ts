@@ -1,7 +1,7 @@
 /** The membership rules in every history of a small world. `nightly/` has larger ones. */
 import { describe, expect, test } from "vitest";
-import { hasTwoHolders, itKeepsThePromises } from "./promises.ts";
-import { search } from "./search.ts";
+import { hasTwoHolders, itKeepsThePromises } from "./promises.js";
+import { search } from "./search.js";
 
 itKeepsThePromises([
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 2 },

@@ -1,8 +1,8 @@
 /** What the membership rules promise to clients with identical endpoint lists, as questions about one state. */
 import { expect, test } from "vitest";
 import { quorumOf } from "../../src/protocol/membership.js";
-import { search, type Bounds } from "./search.ts";
-import { newClient, serverIndex, storedOn, Turn, type Client, type Server, type World } from "./world.ts";
+import { search, type Bounds } from "./search.js";
+import { newClient, serverIndex, storedOn, Turn, type Client, type Server, type World } from "./world.js";
 
 export function hasTwoHolders({ clients }: World): boolean {
   return clients.every(({ holdsLock }) => holdsLock);

@@ -10,7 +10,7 @@ import {
   type Replies,
   type Server,
   type World,
-} from "./world.ts";
+} from "./world.js";
 
 export interface Bounds {
   /** Such as "ABC". */

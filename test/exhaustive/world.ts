@@ -16,7 +16,7 @@ import {
   quorumOf,
   type Membership,
 } from "../../src/protocol/membership.js";
-import { KnownView, type Status } from "./known-view.ts";
+import { KnownView, type Status } from "./known-view.js";
 
 /** Servers are named A, B, C, after their first addresses. A list such as "AB" has these addresses, and "ab" aliases. */
 export type List = string;

@@ -1,5 +1,5 @@
 /** One bug for each rule about member ids, addresses and leftovers. `simulation/nightly/address-rules.test.ts` must find them all. */
-import type { Edit } from "./edit.ts";
+import type { Edit } from "./edit.js";
 
 const MEMBERSHIP = "src/protocol/membership";
 const VIEW = "src/protocol/membership-view";

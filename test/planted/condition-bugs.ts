@@ -2,7 +2,7 @@
  * One bug for each condition in an adapter, a guard or a format check that protects a guarantee. `stores/nightly/condition-rules.test.ts`
  * plants them one at a time, and expects the test that each one names to fail. All of those tests run in CI.
  */
-import type { Edit } from "./edit.ts";
+import type { Edit } from "./edit.js";
 
 export interface ConditionBug extends Edit {
   /** A test file, relative to `test/stores/` and without its extension, and a part of a test's name. */

@@ -1,5 +1,5 @@
 /** Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need these rules. */
-import type { BugWithHistory } from "./membership-bugs.ts";
+import type { BugWithHistory } from "./membership-bugs.js";
 
 const ATTEMPT = "src/locker/vote/attempt";
 

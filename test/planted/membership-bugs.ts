@@ -1,5 +1,5 @@
 /** Bugs in the membership rules. Random simulations rarely reach the histories that need these rules. */
-import type { Edit } from "./edit.ts";
+import type { Edit } from "./edit.js";
 
 interface Bug {
   /** The rule that the bug removes. */

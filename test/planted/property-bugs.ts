@@ -1,6 +1,6 @@
 /** At least one bug for each property in `test/properties`. `nightly/property-rules.test.ts` expects that property to find it. */
-import type { Property } from "../properties/properties.ts";
-import type { Edit } from "./edit.ts";
+import type { Property } from "../properties/properties.js";
+import type { Edit } from "./edit.js";
 
 export interface PropertyBug extends Edit {
   readonly violates: Property;

@@ -1,6 +1,6 @@
 /** One bug for each rule about volatile servers that restart. Each names the incident of `restart-world.ts` that finds it. */
-import type { Incident } from "../simulation/restart-world.ts";
-import type { BugWithHistory } from "./membership-bugs.ts";
+import type { Incident } from "../simulation/restart-world.js";
+import type { BugWithHistory } from "./membership-bugs.js";
 
 const BOOTSTRAPPER = "src/locker/membership/bootstrapper";
 const BOOTSTRAP_PAUSE = "src/protocol/bootstrap-pause";

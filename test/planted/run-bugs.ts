@@ -1,5 +1,5 @@
 /** Bugs in `quorum-lock run`. `nightly/run-rules.test.ts` expects the properties to find each of them. */
-import type { Edit } from "./edit.ts";
+import type { Edit } from "./edit.js";
 
 const RUN = "src/cli/commands/run";
 const SUPERVISE = "src/cli/run/supervise";

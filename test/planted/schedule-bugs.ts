@@ -1,5 +1,5 @@
 /** One bug for each rule of scheduled jobs. `simulation/nightly/schedule-rules.test.ts` must find them all. */
-import type { Edit } from "./edit.ts";
+import type { Edit } from "./edit.js";
 
 const PRECHECK = "src/jobs/rules/start-precheck";
 const SCHEDULE = "src/jobs/schedule/schedule";

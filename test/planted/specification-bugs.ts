@@ -1,5 +1,5 @@
 /** Changes to `src/protocol` that the comparison with the TLA+ specification must notice. */
-import type { Edit } from "./edit.ts";
+import type { Edit } from "./edit.js";
 
 interface SpecificationBug extends Edit {
   /** The function whose results then differ from the specification. */

@@ -4,21 +4,21 @@
  */
 import { readFileSync } from "node:fs";
 import ts from "typescript-6";
-import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.ts";
-import { MUTANTS } from "../simulation/mutants.ts";
-import { ADDRESS_BUGS } from "./address-bugs.ts";
-import { CONDITION_BUGS } from "./condition-bugs.ts";
-import { applyEdit, type Edit } from "./edit.ts";
-import { LATE_BUGS } from "./late-bugs.ts";
-import { MAINTENANCE_BUGS } from "./maintenance-bugs.ts";
-import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.ts";
-import { OVERLOAD_BUGS } from "./overload-bugs.ts";
-import { PROPERTY_BUGS } from "./property-bugs.ts";
-import { RESTART_BUGS } from "./restart-bugs.ts";
-import { RETENTION_BUGS } from "./retention-bugs.ts";
-import { RUN_BUGS } from "./run-bugs.ts";
-import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.ts";
-import { SPECIFICATION_BUGS } from "./specification-bugs.ts";
+import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.js";
+import { MUTANTS } from "../simulation/mutants.js";
+import { ADDRESS_BUGS } from "./address-bugs.js";
+import { CONDITION_BUGS } from "./condition-bugs.js";
+import { applyEdit, type Edit } from "./edit.js";
+import { LATE_BUGS } from "./late-bugs.js";
+import { MAINTENANCE_BUGS } from "./maintenance-bugs.js";
+import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.js";
+import { OVERLOAD_BUGS } from "./overload-bugs.js";
+import { PROPERTY_BUGS } from "./property-bugs.js";
+import { RESTART_BUGS } from "./restart-bugs.js";
+import { RETENTION_BUGS } from "./retention-bugs.js";
+import { RUN_BUGS } from "./run-bugs.js";
+import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.js";
+import { SPECIFICATION_BUGS } from "./specification-bugs.js";
 
 export interface PlantedBug {
   readonly name: string;

@@ -3,10 +3,10 @@
  * scenario is played once for every request that it sends, and for each way to fail it.
  */
 import { expect, test } from "vitest";
-import { violationsOf } from "./properties.ts";
-import { report } from "./report.ts";
-import type { Fault, Scenario, ServerPlan, Step, TimedFault } from "./scenario.ts";
-import { majoritiesOf, play } from "./world/play.ts";
+import { violationsOf } from "./properties.js";
+import { report } from "./report.js";
+import type { Fault, Scenario, ServerPlan, Step, TimedFault } from "./scenario.js";
+import { majoritiesOf, play } from "./world/play.js";
 
 const SERVERS: readonly ServerPlan[] = [{ kind: "scripted" }, { kind: "durable" }, { kind: "scripted" }];
 

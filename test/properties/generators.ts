@@ -1,5 +1,5 @@
 /** The scenarios that fast-check draws. Each optional part shrinks to nothing, and each duration to the shortest. */
-import { fc } from "../tools/fast-check.ts";
+import { fc } from "../tools/fast-check.js";
 import {
   HOST_FAULTS,
   MOMENTS,
@@ -10,8 +10,8 @@ import {
   type Scenario,
   type Step,
   type TimedFault,
-} from "./scenario.ts";
-import { DRIFT_PPM } from "./world/world.ts";
+} from "./scenario.js";
+import { DRIFT_PPM } from "./world/world.js";
 
 const HOSTS = 3;
 

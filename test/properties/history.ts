@@ -1,5 +1,5 @@
 /** What the hosts saw and did in one scenario. All times are true time, which no host can read. */
-import type { Fault, Scenario, Step } from "./scenario.ts";
+import type { Fault, Scenario, Step } from "./scenario.js";
 
 export interface History {
   readonly scenario: Scenario;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { violationsOf } from "./properties.ts";
-import { itHoldsInRandomScenarios } from "./random.cases.ts";
-import { play } from "./world/play.ts";
+import { violationsOf } from "./properties.js";
+import { itHoldsInRandomScenarios } from "./random.cases.js";
+import { play } from "./world/play.js";
 
 itHoldsInRandomScenarios("locks", 300);
 

@@ -1,9 +1,9 @@
 /** What must be true of every history. Each property returns a description of each violation. */
-import { DEFAULTS } from "../../src/options/limits.ts";
-import { holdText, isCalm, type Attempt, type CallRecord, type History, type Hold } from "./history.ts";
-import { HOST_FAULTS, majority, PERIOD_MS, PERMITS, type Fault, type Step } from "./scenario.ts";
-import { SCHEDULED_JOB } from "./world/calls.ts";
-import { timeText } from "./world/world.ts";
+import { DEFAULTS } from "../../src/options/limits.js";
+import { holdText, isCalm, type Attempt, type CallRecord, type History, type Hold } from "./history.js";
+import { HOST_FAULTS, majority, PERIOD_MS, PERMITS, type Fault, type Step } from "./scenario.js";
+import { SCHEDULED_JOB } from "./world/calls.js";
+import { timeText } from "./world/world.js";
 
 const DEFAULT_WAIT_MS = 40_000;
 const FASTEST_CLOCK = 1 + DEFAULTS.driftPpm / 1e6;

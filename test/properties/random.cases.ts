@@ -1,11 +1,11 @@
 /** fast-check draws scenarios, and shrinks the first one that violates a property. */
 import { test } from "vitest";
-import { fc } from "../tools/fast-check.ts";
-import { CALLS, scenarios } from "./generators.ts";
-import { PROPERTIES, violationsOf, type Property } from "./properties.ts";
-import { report } from "./report.ts";
-import type { Scenario } from "./scenario.ts";
-import { play } from "./world/play.ts";
+import { fc } from "../tools/fast-check.js";
+import { CALLS, scenarios } from "./generators.js";
+import { PROPERTIES, violationsOf, type Property } from "./properties.js";
+import { report } from "./report.js";
+import type { Scenario } from "./scenario.js";
+import { play } from "./world/play.js";
 
 export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: number): void {
   // With one seed, all properties get the same scenarios, and each is only played once.

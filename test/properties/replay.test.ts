@@ -1,8 +1,8 @@
 /** Plays the scenario in `QUORUM_LOCK_SCENARIO`, which a failing property prints. */
 import { expect, test } from "vitest";
-import { violationsOf } from "./properties.ts";
-import type { Scenario } from "./scenario.ts";
-import { play } from "./world/play.ts";
+import { violationsOf } from "./properties.js";
+import type { Scenario } from "./scenario.js";
+import { play } from "./world/play.js";
 
 const given = process.env["QUORUM_LOCK_SCENARIO"];
 

@@ -1,6 +1,6 @@
 /** Turns a violation into a message that fits on a screen. */
-import type { History } from "./history.ts";
-import type { Property } from "./properties.ts";
+import type { History } from "./history.js";
+import type { Property } from "./properties.js";
 
 const MAX_LINES = 30;
 

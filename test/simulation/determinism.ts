@@ -1,5 +1,5 @@
 /** The same seed gives the same trace, byte for byte; `npm run test:newest-node` compares two versions of Node. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import type { Drain } from "./drain.js";
 import { judge } from "./judge.js";
 import { drawPlan } from "./plan.js";
@@ -19,7 +19,7 @@ export async function trace(seed: number, name: ProfileName, drain?: Drain): Pro
 
 /** "turn" waits for a turn of the event loop at each event; "tick" is the cheap way that all other tests use. */
 export function itIsDeterministicIn(names: readonly ProfileName[]): void {
-  it.each(names)("determines a whole world of profile %s, however promises are drained", async (name) => {
+  test.each(names)("determines a whole world of profile %s, however promises are drained", async (name) => {
     const first = await trace(3, name, "tick");
     expect(first.length).toBeGreaterThan(50);
     expect(await trace(3, name, "turn")).toEqual(first);

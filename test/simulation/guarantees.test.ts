@@ -1,9 +1,9 @@
 /** `docs/internals/guarantees.md` lists the checker for each claim. */
 import { readFileSync } from "node:fs";
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { CHECKERS } from "./checkers/all.js";
 
-it("the guarantees page names every checker, and no others", () => {
+test("the guarantees page names every checker, and no others", () => {
   const page = readFileSync(new URL("../../docs/internals/guarantees.md", import.meta.url), "utf8");
   const [, section = ""] = page.split("## What tests each claim");
   const rows = section.split("\n").filter((line) => line.startsWith("|"));

@@ -1,5 +1,5 @@
 /** Worlds of every kind, as tests. `npm run sim -- --minutes 30` runs any number of them. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { INSIDE_NAMES, OUTSIDE_NAMES, PROFILES, type ProfileName } from "./profiles.js";
 import { runWorlds, type Failure, type Tally } from "./run.js";
 
@@ -38,7 +38,7 @@ async function run(
 
 export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
   describe("every promise of the production code", () => {
-    it.each(INSIDE_NAMES.map((name) => [PROFILES[name].what, name] as const))(
+    test.each(INSIDE_NAMES.map((name) => [PROFILES[name].what, name] as const))(
       "holds in worlds inside the assumptions: %s",
       async (_what, name) => {
         const { worlds, events, faults, leases } = await run(name, { firstSeed, seeds: inside });
@@ -55,7 +55,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
       LIMIT_MS,
     );
 
-    it.each(OUTSIDE_NAMES.map((name) => [PROFILES[name].what, name] as const))(
+    test.each(OUTSIDE_NAMES.map((name) => [PROFILES[name].what, name] as const))(
       "holds as far as it is promised outside of them: %s",
       async (_what, name) => {
         const { worlds, leases } = await run(name, { firstSeed, seeds: outside });
@@ -65,7 +65,7 @@ export function describeWorlds({ firstSeed, inside, outside }: Worlds): void {
       LIMIT_MS,
     );
 
-    it("is violated where its assumption is broken, which shows that these worlds do break it", async () => {
+    test("is violated where its assumption is broken, which shows that these worlds do break it", async () => {
       const { excused } = await run("expiry", { firstSeed, seeds: outside });
       expect(excused["exclusion"]).toBeGreaterThan(outside / 10);
     });

@@ -1,8 +1,8 @@
 /** The conditions of every write, on one server of each kind. A volatile Redis has conditions that a durable one lacks. */
 import { afterAll, beforeAll, describe } from "vitest";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { itChecksConditions } from "./every/conditions.ts";
-import { chosenStores, start, type Running } from "./every/store.ts";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { itChecksConditions } from "./every/conditions.js";
+import { chosenStores, start, type Running } from "./every/store.js";
 
 const stores = await chosenStores();
 for (const store of stores) {

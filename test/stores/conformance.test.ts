@@ -1,5 +1,5 @@
-import { itConforms } from "./every/conformance.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itConforms } from "./every/conformance.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("conformance")) {
   await describeStore(store, "conformance", () => itConforms(store));

@@ -1,6 +1,6 @@
-import { itKeepsNoRequestAlive } from "./every/async-context.ts";
-import { itSharesLocksWithTheCli } from "./every/deployment.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itKeepsNoRequestAlive } from "./every/async-context.js";
+import { itSharesLocksWithTheCli } from "./every/deployment.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("deployment")) {
   await describeStore(store, "deployment", () => {

@@ -5,11 +5,11 @@ import { openLocker } from "../../src/config/index.js";
 import type { Locker } from "../../src/index.js";
 import { redis } from "../../src/backends/redis.js";
 import { createMetricsExporter } from "../../src/prometheus.js";
-import { test } from "../cli/with-servers.ts";
-import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.ts";
-import { describeWithServer } from "../tools/servers/needs.ts";
-import { respCall } from "../tools/servers/resp-call.ts";
-import { textCall } from "../tools/servers/text-call.ts";
+import { test } from "../cli/with-servers.js";
+import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.js";
+import { describeWithServer } from "../tools/servers/needs.js";
+import { respCall } from "../tools/servers/resp-call.js";
+import { textCall } from "../tools/servers/text-call.js";
 
 interface Cache {
   readonly server: ServerName;

@@ -1,5 +1,5 @@
-import { itsExampleRuns } from "./every/example.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itsExampleRuns } from "./every/example.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("example")) {
   if (store.example !== undefined) await describeStore(store, "example", () => itsExampleRuns(store));

@@ -1,5 +1,5 @@
-import { itSurvivesFaults } from "./every/faults.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itSurvivesFaults } from "./every/faults.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("faults")) {
   await describeStore(store, "faults", () => itSurvivesFaults(store));

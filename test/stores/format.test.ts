@@ -1,5 +1,5 @@
-import { itKeepsItsFormat } from "./every/format.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itKeepsItsFormat } from "./every/format.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("deployment")) {
   await describeStore(store, "deployment", () => itKeepsItsFormat(store));

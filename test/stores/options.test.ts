@@ -1,5 +1,5 @@
-import { itSurvivesOneDifferingOption, loadOptionTable } from "./every/options.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itSurvivesOneDifferingOption, loadOptionTable } from "./every/options.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("deployment")) {
   const table = await loadOptionTable(store);

@@ -1,6 +1,6 @@
 import { describe } from "vitest";
-import { itRunsRecipes, itRunsRecipesOn } from "./every/recipes.ts";
-import { allStores, dayStores, describeStore } from "./every/store.ts";
+import { itRunsRecipes, itRunsRecipesOn } from "./every/recipes.js";
+import { allStores, dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("recipes")) {
   await describeStore(store, "recipes", () => itRunsRecipes(store));

@@ -1,5 +1,5 @@
-import { itHandsOver } from "./every/waiting.ts";
-import { dayStores, describeStore } from "./every/store.ts";
+import { itHandsOver } from "./every/waiting.js";
+import { dayStores, describeStore } from "./every/store.js";
 
 for (const store of await dayStores("waiting")) {
   await describeStore(store, "waiting", () => itHandsOver(store));

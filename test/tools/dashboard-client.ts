@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { request, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect } from "vitest";
-import { waitUntil } from "./servers/wait-until.ts";
+import { waitUntil } from "./servers/wait-until.js";
 
 type Headers = Readonly<Record<string, string>>;
 

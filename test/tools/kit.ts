@@ -10,10 +10,10 @@ import { BackendError, type BackendErrorCode } from "../../src/errors/errors.js"
 import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import type { LockerOptions } from "../../src/options/locker.js";
-import { startRedis, startRedises, type RedisOptions, type RunningRedis } from "./servers/redis-server.ts";
-import type { RunningServer } from "./servers/running-server.ts";
-import { startTcpProxy, type TcpProxy } from "./servers/tcp-proxy.ts";
-import { waitUntil } from "./servers/wait-until.ts";
+import { startRedis, startRedises, type RedisOptions, type RunningRedis } from "./servers/redis-server.js";
+import type { RunningServer } from "./servers/running-server.js";
+import { startTcpProxy, type TcpProxy } from "./servers/tcp-proxy.js";
+import { waitUntil } from "./servers/wait-until.js";
 
 /** ioredis has two types for this one, which exclude each other. */
 export type ClientOptions = Omit<IoredisOptions, "replyMapping">;

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { eventually } from "./kit.ts";
+import { eventually } from "./kit.js";
 
 interface Requests extends Disposable {
   /** Runs `handle` in a context of its own. */

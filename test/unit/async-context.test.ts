@@ -1,12 +1,12 @@
 /** Whose async context logs, events and abort listeners run in. Virtual timers carry no context, so these tests use real ones. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { memory } from "../../src/backends/memory.js";
 import { createLocker, type Lease, type Locker, type Logger } from "../../src/index.js";
 import { observeLocker } from "../../src/locker/report/events.js";
 import { faulty } from "../../src/testing/index.js";
-import { eventually } from "../tools/kit.ts";
-import { trackRequests } from "../tools/track-requests.ts";
+import { eventually } from "../tools/kit.js";
+import { trackRequests } from "../tools/track-requests.js";
 
 type Job = (lease: Pick<Lease, "signal">) => Promise<unknown>;
 
@@ -68,7 +68,7 @@ function setUp() {
   return { backend, locker, seen, note };
 }
 
-it.concurrent.for(Object.entries(CALLS))(
+test.concurrent.for(Object.entries(CALLS))(
   "%s reports a loss in its caller's context",
   async ([, call], { onTestFinished }) => {
     const { backend, locker, seen, note } = setUp();
@@ -101,7 +101,7 @@ it.concurrent.for(Object.entries(CALLS))(
   },
 );
 
-it("a lease's events stay in its context when another request extends and releases it, or closes the locker", async ({
+test("a lease's events stay in its context when another request extends and releases it, or closes the locker", async ({
   onTestFinished,
 }) => {
   const { locker, seen } = setUp();
@@ -117,7 +117,7 @@ it("a lease's events stay in its context when another request extends and releas
   expect(seen.map(({ what }) => what)).toEqual(expect.arrayContaining(["extended", "released", "lost"]));
 });
 
-it.for([
+test.for([
   { fault: "hang", repair: "resume" },
   { fault: "kill", repair: "revive" },
 ] as const)(

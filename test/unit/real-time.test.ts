@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "libsql";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 const BACKENDS = {
   memory: async () => (await import("../../src/backends/memory.js")).memory(),
@@ -15,7 +15,7 @@ const BACKENDS = {
 };
 
 describe.each(["before", "after"])("with fake timers installed %s the import", (when) => {
-  it.each(Object.entries(BACKENDS))(
+  test.each(Object.entries(BACKENDS))(
     "a lock on %s keeps one holder, and a wait ends",
     { timeout: 60_000 },
     async (_, backend) => {
@@ -36,7 +36,7 @@ describe.each(["before", "after"])("with fake timers installed %s the import", (
   );
 });
 
-it("a schedule follows fake timers, and misses no run", async () => {
+test("a schedule follows fake timers, and misses no run", async () => {
   onTestFinished(() => void vi.useRealTimers());
   const { createLocker } = await import("../../src/index.js");
   const locker = createLocker({ backends: [await BACKENDS.memory()] });

@@ -4,8 +4,8 @@
  */
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";
-import { applyEdit } from "../../../test/planted/edit.ts";
-import { SIMULATOR_EDITS } from "./edits.ts";
+import { applyEdit } from "../../../test/planted/edit.js";
+import { SIMULATOR_EDITS } from "./edits.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));

@@ -3,14 +3,14 @@ import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { resolveServer, type ResolvedServer } from "../../../scripts/servers.mjs";
-import type { Kit } from "../../tools/kit.ts";
-import { logOf, startBody, type Body } from "../../tools/servers/server-body.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { STEP_MS } from "../patroni/host.ts";
-import { WAITING } from "../patroni/workload.ts";
-import { buildNetwork, isolate, MACHINES, type Machine } from "./network.ts";
+import type { Kit } from "../../tools/kit.js";
+import { logOf, startBody, type Body } from "../../tools/servers/server-body.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { STEP_MS } from "../patroni/host.js";
+import { WAITING } from "../patroni/workload.js";
+import { buildNetwork, isolate, MACHINES, type Machine } from "./network.js";
 import type { ClusterServer, Fault } from "./play.mjs";
-import { PRODUCTS } from "./products.ts";
+import { PRODUCTS } from "./products.js";
 
 export interface Cluster {
   readonly version: string;

@@ -1,9 +1,9 @@
 /** Real clusters of three members, whose leader is killed, frozen and isolated. Hosts have default settings. */
 import { expect, test } from "vitest";
-import { figure } from "../../tools/kit.ts";
-import { describeWithServers } from "../../tools/servers/needs.ts";
-import { addToSummary } from "../../tools/summary.ts";
-import { bringPorcupine } from "../porcupine.ts";
+import { figure } from "../../tools/kit.js";
+import { describeWithServers } from "../../tools/servers/needs.js";
+import { addToSummary } from "../../tools/summary.js";
+import { bringPorcupine } from "../porcupine.js";
 import { canBuildNetwork, CLUSTERS, FAULTS, play, type ClusterServer } from "./play.mjs";
 
 /**

@@ -1,9 +1,9 @@
 /** etcd3's own lock, for comparison: a client with default settings that takes free keys as often as a host does. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Etcd3 } from "etcd3";
-import type { Kit } from "../../tools/kit.ts";
-import { STEP_MS } from "../patroni/host.ts";
-import { MACHINES } from "./network.ts";
+import type { Kit } from "../../tools/kit.js";
+import { STEP_MS } from "../patroni/host.js";
+import { MACHINES } from "./network.js";
 
 /** etcd3 sets no deadline, so a call to a frozen member would last as long as the fault. */
 const GIVE_UP_MS = 2_000;

@@ -1,12 +1,12 @@
 /** Kills, freezes and isolates the leader of a cluster under a workload, and prints a report. `play.mjs` starts it. */
-import type { Kit } from "../../tools/kit.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import type { Kit } from "../../tools/kit.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 import { checkLock } from "../checkers/linearizability.js";
 import { checkScheduledRuns } from "../checkers/recipes.js";
 import type { History } from "../history.js";
-import { HOSTS, longestGapMs, startWorkload, UNRENEWED, WAITING } from "../patroni/workload.ts";
-import { startCluster } from "./cluster.ts";
-import { startEtcd3Lock } from "./etcd3-lock.ts";
+import { HOSTS, longestGapMs, startWorkload, UNRENEWED, WAITING } from "../patroni/workload.js";
+import { startCluster } from "./cluster.js";
+import { startEtcd3Lock } from "./etcd3-lock.js";
 import type { Fault, Plan, Report } from "./play.mjs";
 
 /** From the start of a fault until its end. */

@@ -2,11 +2,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ResolvedServer } from "../../../scripts/servers.mjs";
-import { adminCommand } from "../../tools/servers/mongodb-replica-set.ts";
-import { probeTimeoutMs } from "../../tools/servers/start-options.ts";
-import { programOf } from "../../tools/servers/start-zookeeper.ts";
-import { textCall } from "../../tools/servers/text-call.ts";
-import { MACHINES, type Machine } from "./network.ts";
+import { adminCommand } from "../../tools/servers/mongodb-replica-set.js";
+import { probeTimeoutMs } from "../../tools/servers/start-options.js";
+import { programOf } from "../../tools/servers/start-zookeeper.js";
+import { textCall } from "../../tools/servers/text-call.js";
+import { MACHINES, type Machine } from "./network.js";
 import type { ClusterServer } from "./play.mjs";
 
 /** What a member believes. An isolated member may still believe that it is the leader. */

@@ -1,8 +1,8 @@
 /** Consul through fetch, one server. */
 import type * as Adapter from "../../../src/backends/consul.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 export const consulKind: Kind = {
   name: "consul",

@@ -1,8 +1,8 @@
 /** An emulator of DynamoDB, through the AWS SDK. */
 import type * as Adapter from "../../../src/backends/dynamodb.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 export const dynamodbKind: Kind = {
   name: "dynamodb",
@@ -11,7 +11,7 @@ export const dynamodbKind: Kind = {
   start: () => started("dynamodb"),
   async connect({ port, name }) {
     const { dynamodb } = await library<typeof Adapter>("backends/dynamodb.js");
-    const { clientOf } = await import("../../tools/servers/start-dynamodb.ts");
+    const { clientOf } = await import("../../tools/servers/start-dynamodb.js");
     const client = clientOf({ port });
     return { backend: dynamodb(client, { name }), close: () => client.destroy() };
   },

@@ -3,9 +3,9 @@
  * was asked for.
  */
 import type * as Adapter from "../../../src/backends/etcd.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 export const etcdKind: Kind = {
   name: "etcd",

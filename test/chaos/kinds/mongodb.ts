@@ -1,8 +1,8 @@
 /** MongoDB through its driver. */
 import type * as Adapter from "../../../src/backends/mongodb.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 export const mongodbKind: Kind = {
   name: "mongodb",

@@ -1,8 +1,8 @@
 /** MariaDB through mysql2. */
 import type * as Adapter from "../../../src/backends/mysql.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 export const mysqlKind: Kind = {
   name: "mysql",

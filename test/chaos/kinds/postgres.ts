@@ -1,9 +1,9 @@
 /** PostgreSQL through pg. */
 import pg from "pg";
 import type * as Adapter from "../../../src/backends/postgres.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 export const postgresKind: Kind = {
   name: "postgres",

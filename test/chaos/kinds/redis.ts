@@ -9,10 +9,10 @@ import { Redis } from "ioredis";
 import { resolveServer } from "../../../scripts/servers.mjs";
 import { faketimeEnv, setClock, sweepFaketime } from "../../../scripts/servers/faketime.mjs";
 import type * as Adapter from "../../../src/backends/redis.js";
-import { startRedis } from "../../tools/servers/redis-server.ts";
-import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
-import type { ChaosServer, Kind } from "../kind.ts";
-import { library } from "../library.ts";
+import { startRedis } from "../../tools/servers/redis-server.js";
+import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.js";
+import type { ChaosServer, Kind } from "../kind.js";
+import { library } from "../library.js";
 
 function redisKind(name: string, durable: boolean): Kind {
   return {

@@ -1,9 +1,9 @@
 /** ZooKeeper through node-zookeeper-client, one server. */
 import { createRequire } from "node:module";
 import type * as Adapter from "../../../src/backends/zookeeper.js";
-import type { Kind } from "../kind.ts";
-import { library } from "../library.ts";
-import { started } from "./server.ts";
+import type { Kind } from "../kind.js";
+import { library } from "../library.js";
+import { started } from "./server.js";
 
 const { createClient } = createRequire(import.meta.url)("node-zookeeper-client") as {
   createClient(address: string): Adapter.ZooKeeperLike;

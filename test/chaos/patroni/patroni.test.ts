@@ -3,21 +3,21 @@ import { mkdirSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { describe, expect } from "vitest";
 import { DEFAULTS } from "../../../src/options/limits.js";
-import { figure, test as kitTest } from "../../tools/kit.ts";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
+import { figure, test as kitTest } from "../../tools/kit.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
 import {
   PATRONI_SERVERS,
   startPatroniCluster,
   type PatroniCluster,
   type Replication,
-} from "../../tools/servers/patroni-cluster.ts";
-import { addToSummary } from "../../tools/summary.ts";
+} from "../../tools/servers/patroni-cluster.js";
+import { addToSummary } from "../../tools/summary.js";
 import { checkLock } from "../checkers/linearizability.js";
 import { checkScheduledRuns } from "../checkers/recipes.js";
 import type { Violation } from "../history.js";
-import { bringPorcupine } from "../porcupine.ts";
-import { startSqlWriter } from "./sql-writer.ts";
-import { longestGapMs, startWorkload, UNRENEWED, type Outcome, type Workload } from "./workload.ts";
+import { bringPorcupine } from "../porcupine.js";
+import { startSqlWriter } from "./sql-writer.js";
+import { longestGapMs, startWorkload, UNRENEWED, type Outcome, type Workload } from "./workload.js";
 
 interface Setup {
   readonly replication: Replication;

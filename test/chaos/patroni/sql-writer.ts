@@ -1,10 +1,10 @@
 /** A plain SQL client, which measures the database's own outages. */
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import type { Kit } from "../../tools/kit.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { STEP_MS } from "./host.ts";
-import { WAITING } from "./workload.ts";
+import type { Kit } from "../../tools/kit.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { STEP_MS } from "./host.js";
+import { WAITING } from "./workload.js";
 
 /** Writes as often as a host locks, and reconnects after each error. Resolves to the growing list of commit times. */
 export async function startSqlWriter(url: string, after: Kit["after"]): Promise<readonly number[]> {

@@ -1,11 +1,11 @@
 /** Three hosts that lock keys and run jobs on one backend. The tests in ../clusters use them too. */
 import type { AcquireOptions } from "../../../src/index.js";
 import { DEFAULTS } from "../../../src/options/limits.js";
-import type { Kit } from "../../tools/kit.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import type { Kit } from "../../tools/kit.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 import { readHistory, type History } from "../history.js";
-import { writePhase } from "../porcupine.ts";
-import { BUSY_KEY, FREE_KEY_PREFIX, RUN_EVERY_MS, startHost, STEP_MS, type Host } from "./host.ts";
+import { writePhase } from "../porcupine.js";
+import { BUSY_KEY, FREE_KEY_PREFIX, RUN_EVERY_MS, startHost, STEP_MS, type Host } from "./host.js";
 
 export interface WorkloadOptions {
   /** The backend's URL, for the host with this index. */

@@ -1,9 +1,9 @@
 // `quorum-lock demo`.
 import { existsSync } from "node:fs";
 import { expect } from "vitest";
-import { root } from "../../docs/package/installed.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { test } from "../running-cli.ts";
+import { root } from "../../docs/package/installed.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { test } from "../running-cli.js";
 
 const NODE_OPTIONS = `--import=${new URL("../virtual-time.mjs", import.meta.url).href}`;
 

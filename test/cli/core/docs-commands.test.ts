@@ -3,10 +3,10 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { COMMANDS } from "../../../src/cli/command-table.ts";
-import { readCommonOptions } from "../../../src/cli/common-options.ts";
-import { parseArguments } from "../../../src/cli/parse-arguments.ts";
-import { readRunSettings } from "../../../src/cli/run/settings.ts";
+import { COMMANDS } from "../../../src/cli/command-table.js";
+import { readCommonOptions } from "../../../src/cli/common-options.js";
+import { parseArguments } from "../../../src/cli/parse-arguments.js";
+import { readRunSettings } from "../../../src/cli/run/settings.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 

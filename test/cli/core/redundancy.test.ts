@@ -1,17 +1,17 @@
 // The reports of `run` about failed and recovered backends.
 import { EventEmitter } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/errors/errors.ts";
-import type { Locker } from "../../../src/api/locker.ts";
-import type { LockerEvents } from "../../../src/locker/report/events.ts";
-import type { BackendStatus } from "../../../src/locker/report/status.ts";
-import type { ResolvedOptions } from "../../../src/options/locker.ts";
-import { Redundancy } from "../../../src/cli/run/redundancy.ts";
+import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/errors/errors.js";
+import type { Locker } from "../../../src/api/locker.js";
+import type { LockerEvents } from "../../../src/locker/report/events.js";
+import type { BackendStatus } from "../../../src/locker/report/status.js";
+import type { ResolvedOptions } from "../../../src/options/locker.js";
+import { Redundancy } from "../../../src/cli/run/redundancy.js";
 
 const reported = vi.hoisted(() => [] as string[]);
-vi.mock("../../../src/cli/output/terminal.ts", () => ({ printError: (line: string) => reported.push(line) }));
+vi.mock("../../../src/cli/output/terminal.js", () => ({ printError: (line: string) => reported.push(line) }));
 const conditionsOf = vi.hoisted(() => vi.fn<() => readonly object[]>());
-vi.mock("../../../src/summary/outage.ts", () => ({ conditionsOf }));
+vi.mock("../../../src/summary/outage.js", () => ({ conditionsOf }));
 
 /** Two polls. */
 const SETTLED_MS = 600;

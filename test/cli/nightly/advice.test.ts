@@ -1,3 +1,3 @@
-import { describeAdvice } from "../advice.cases.ts";
+import { describeAdvice } from "../advice.cases.js";
 
 await describeAdvice("mysql-8.4");

@@ -1,15 +1,15 @@
 /** Crosses the common causes of an outage with the places that report them. The first line names the cause. */
 import { once } from "node:events";
 import { expect } from "vitest";
-import { openLocker } from "../../../src/config/index.ts";
-import type { Locker } from "../../../src/index.ts";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import type { RunningCli } from "../running-cli.ts";
-import { NEVER, startDashboard } from "../running-dashboard.ts";
-import { askPostgres, test } from "../with-servers.ts";
+import { openLocker } from "../../../src/config/index.js";
+import type { Locker } from "../../../src/index.js";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import type { RunningCli } from "../running-cli.js";
+import { NEVER, startDashboard } from "../running-dashboard.js";
+import { askPostgres, test } from "../with-servers.js";
 
 const PASSWORD = "hunter2-secret";
 

@@ -2,12 +2,12 @@
 import { Etcd3 } from "etcd3";
 import zookeeper from "node-zookeeper-client";
 import { expect } from "vitest";
-import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { eventually } from "../../tools/kit.ts";
-import type { RunningCli } from "../running-cli.ts";
-import { test } from "../with-servers.ts";
-import { addToSummary } from "../../tools/summary.ts";
+import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { eventually } from "../../tools/kit.js";
+import type { RunningCli } from "../running-cli.js";
+import { test } from "../with-servers.js";
+import { addToSummary } from "../../tools/summary.js";
 
 type Cli = (args: readonly string[]) => RunningCli;
 

@@ -5,11 +5,11 @@ import type { AddressInfo } from "node:net";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { launchChromium } from "../../../scripts/chromium.mjs";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { test, type RunningCli } from "../running-cli.ts";
-import { NEVER, scheduleAndFail, startDashboard, startHost } from "../running-dashboard.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { test, type RunningCli } from "../running-cli.js";
+import { NEVER, scheduleAndFail, startDashboard, startHost } from "../running-dashboard.js";
 
 const PHONE = { viewport: { width: 360, height: 740 } };
 const WITHIN_MS = 60_000;

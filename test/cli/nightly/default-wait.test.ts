@@ -1,8 +1,8 @@
 // `quorum-lock run` right after a restart of its only server.
 import { expect, onTestFinished } from "vitest";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedises } from "../../tools/servers/redis-server.ts";
-import { backendsOf, test } from "../running-cli.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedises } from "../../tools/servers/redis-server.js";
+import { backendsOf, test } from "../running-cli.js";
 
 await describeWithServer("redis-7", "quorum-lock run", (server) => {
   test("waits out a quarantine, unless --wait is given", { timeout: 90_000 }, async ({ cli }) => {

@@ -4,15 +4,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { initServers } from "../../tools/init-servers.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { allStores } from "../../stores/every/store.ts";
-import { test, type RunningCli } from "../running-cli.ts";
-import { test as guarded } from "../with-servers.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startServer } from "../../tools/servers/start-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { allStores } from "../../stores/every/store.js";
+import { test, type RunningCli } from "../running-cli.js";
+import { test as guarded } from "../with-servers.js";
 
 /** The server of each kind that has one. */
 const SERVER_OF = new Map<string, ServerName>();

@@ -1,8 +1,8 @@
 /** An application that names its jobs after its customers has a great many job records. */
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { askPostgres, test } from "../with-servers.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { askPostgres, test } from "../with-servers.js";
 
 const JOBS = 100_000;
 const TABLE = "quorum_lock.quorum_lock";

@@ -1,7 +1,7 @@
 /** The README's backup, on a server that also stores the locks. */
 import { expect } from "vitest";
-import { describeWithServers } from "../../tools/servers/needs.ts";
-import { askMysql, test } from "../with-servers.ts";
+import { describeWithServers } from "../../tools/servers/needs.js";
+import { askMysql, test } from "../with-servers.js";
 
 /** What mysqldump sends before it reads the tables. Our servers come without their client programs. */
 const DEFAULT = `const [tables] = await db.query({ sql: "SHOW TABLES", rowsAsArray: true });

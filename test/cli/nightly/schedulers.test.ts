@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { parse } from "yaml";
-import { block, createHosts, ROOT, type Hosts } from "../schedulers/hosts.ts";
+import { block, createHosts, ROOT, type Hosts } from "../schedulers/hosts.js";
 
 const CLOCK = join(ROOT, "test/cli/schedulers/clock.mjs");
 

@@ -6,13 +6,13 @@ import express, { type Express } from "express";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { launchChromium } from "../../../scripts/chromium.mjs";
-import { createDashboard, type DashboardUser } from "../../../src/dashboard/index.ts";
-import type { Locker } from "../../../src/index.ts";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
-import { startReverseProxy } from "../../tools/servers/start-haproxy.ts";
-import { test } from "../running-cli.ts";
-import { scheduleAndFail, startHost } from "../running-dashboard.ts";
+import { createDashboard, type DashboardUser } from "../../../src/dashboard/index.js";
+import type { Locker } from "../../../src/index.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
+import { startReverseProxy } from "../../tools/servers/start-haproxy.js";
+import { test } from "../running-cli.js";
+import { scheduleAndFail, startHost } from "../running-dashboard.js";
 
 const TRANSPARENT = { mountPath: "/locks", rules: [] as readonly string[] };
 const REWRITING = {

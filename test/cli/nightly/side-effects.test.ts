@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 import { postgresSchema } from "../../../src/backends/postgres.js";
-import { eventually } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { askPostgres, test as serversTest } from "../with-servers.ts";
+import { eventually } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { askPostgres, test as serversTest } from "../with-servers.js";
 
 interface Finding {
   readonly level: string;

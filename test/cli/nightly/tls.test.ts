@@ -3,12 +3,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { initServers } from "../../tools/init-servers.ts";
-import { certificate as pem, requirePostgresTls, startTlsProxy } from "../../tools/servers/certificates.ts";
-import { describeWithServer, describeWithServers } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import type { RunningCli } from "../running-cli.ts";
-import { test as plainTest } from "../with-servers.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { certificate as pem, requirePostgresTls, startTlsProxy } from "../../tools/servers/certificates.js";
+import { describeWithServer, describeWithServers } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import type { RunningCli } from "../running-cli.js";
+import { test as plainTest } from "../with-servers.js";
 
 interface Tools {
   /** Starts a TLS proxy that requires a client certificate, and resolves to its port. */

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { block, createHosts, ROOT, type Hosts } from "./hosts.ts";
+import { block, createHosts, ROOT, type Hosts } from "./hosts.js";
 
 const HOSTS = 3;
 const RUNS = 3;

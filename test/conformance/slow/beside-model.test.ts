@@ -1,10 +1,10 @@
 /** Proof that the comparison with the model finds a difference. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { expectAnswersOfModel } from "../beside-model.js";
 import { brokenBackend, FAULTS } from "../broken-backends.js";
 import { virtualSetup } from "../virtual-context.js";
 
-it.each([
+test.each([
   "lengthens the lock for a duplicate",
   "raises any grant of its owner",
   "ignores the token of an extension",

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { conformanceCases, missingNeeds } from "../../../src/testing/conformance.js";
 import { brokenBackend, FAULTS } from "../broken-backends.js";
 import { virtualSetup, type MakeBackend } from "../virtual-context.js";
@@ -17,17 +17,17 @@ async function failures(make: MakeBackend): Promise<readonly string[]> {
 
 const caught = new Set<string>();
 
-it.each(Object.entries(FAULTS))("the conformance list sees a backend that %s", async (_what, fault) => {
+test.each(Object.entries(FAULTS))("the conformance list sees a backend that %s", async (_what, fault) => {
   const failed = await failures(brokenBackend(fault));
   expect(failed).not.toEqual([]);
   // A backend that fails nearly everything proves little about a single case.
   if (failed.length < conformanceCases.length / 3) for (const name of failed) caught.add(name);
 });
 
-it("the conformance list has no case that cannot fail", () => {
+test("the conformance list has no case that cannot fail", () => {
   expect(conformanceCases.map(({ name }) => name).filter((name) => !caught.has(name))).toEqual([]);
 });
 
-it("the conformance list has a name of its own for every case", () => {
+test("the conformance list has a name of its own for every case", () => {
   expect(new Set(conformanceCases.map(({ name }) => name)).size).toBe(conformanceCases.length);
 });

@@ -1,5 +1,5 @@
 /** `runConformance`, as the author of an adapter uses it. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import type { Backend } from "../../../src/index.js";
 import { conformanceCases } from "../../../src/testing/conformance.js";
@@ -13,7 +13,7 @@ function withSwap(swap: () => Promise<"written">): Backend {
   return { ...backend, open: (deployment) => changed(backend.open(deployment), { swap }) };
 }
 
-it("passes every case for a correct backend, and closes each one", { timeout: 120_000 }, async () => {
+test("passes every case for a correct backend, and closes each one", { timeout: 120_000 }, async () => {
   let open = 0;
   const make = () => {
     const backend = memory();
@@ -31,24 +31,24 @@ it("passes every case for a correct backend, and closes each one", { timeout: 12
   expect(open).toBe(0);
 });
 
-it("rejects with the cases that a backend fails", async () => {
+test("rejects with the cases that a backend fails", async () => {
   await expect(runConformance(() => withSwap(async () => "written"), { only })).rejects.toThrow(
     /^1 of 1 conformance cases failed:\n {2}of several swaps.*: 8 of 8 swaps/,
   );
 });
 
-it("fails a case that hangs", async () => {
+test("fails a case that hangs", async () => {
   const hanging = (): Backend => withSwap(() => new Promise(() => undefined));
   await expect(runConformance(hanging, { only, timeoutMs: 50 })).rejects.toThrow("did not finish in 50 ms");
 });
 
-it("doesn't pass if no case matches", async () => {
+test("doesn't pass if no case matches", async () => {
   await expect(runConformance(() => memory(), { only: "no such case" })).rejects.toMatchObject({
     option: "only",
   });
 });
 
-it("doesn't expect a store without a wall clock to clamp proposals", async () => {
+test("doesn't expect a store without a wall clock to clamp proposals", async () => {
   const make = () => ({ backend: memory(), hasWallClock: false });
   expect(await runConformance(make, { only: "is clamped" })).toMatchObject({
     passed: [],

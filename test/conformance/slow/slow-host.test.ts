@@ -1,5 +1,5 @@
 /** On a slow host, the conformance suite neither blames a correct backend nor excuses a broken one. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import type { BackendSession, JobTexts } from "../../../src/store/backend.js";
 import { conformanceCases, missingNeeds, type ConformanceCase } from "../../../src/testing/conformance.js";
@@ -54,7 +54,7 @@ const applicable = conformanceCases.filter(
   (each) => missingNeeds(each, virtualSetup(correct).context).length === 0,
 );
 
-it.each(applicable)("a correct backend passes whichever request stalls: $name", async (each) => {
+test.each(applicable)("a correct backend passes whichever request stalls: $name", async (each) => {
   const { requests } = await runDelayed(each, correct, () => 0);
   for (let stalled = 0; stalled < Math.min(requests, MAX_REQUESTS); stalled++) {
     const { failure } = await runDelayed(each, correct, (n) => (n === stalled ? STALL_MS : 0));
@@ -62,7 +62,7 @@ it.each(applicable)("a correct backend passes whichever request stalls: $name", 
   }
 });
 
-it("an occasional double grant fails without a repeat, however slow the host is", async () => {
+test("an occasional double grant fails without a repeat, however slow the host is", async () => {
   const broken = brokenBackend(FAULTS["grants every fifth key twice"] ?? expect.fail("no such fault"));
   expect(await runDelayed(caseWith("each of many races"), broken, () => 1_000)).toMatchObject({
     failure: expect.stringContaining("the number of grants"),
@@ -70,7 +70,7 @@ it("an occasional double grant fails without a repeat, however slow the host is"
   });
 });
 
-it("a check that fails within its time limit is not repeated", async () => {
+test("a check that fails within its time limit is not repeated", async () => {
   const broken = brokenBackend(FAULTS["grants a lock that another has"] ?? expect.fail("no such fault"));
   expect(await runDelayed(caseWith("recreates a missing lock"), broken, () => 10)).toMatchObject({
     failure: expect.stringMatching(/^the reply to another is "granted"/),
@@ -78,7 +78,7 @@ it("a check that fails within its time limit is not repeated", async () => {
   });
 });
 
-it("a case that never meets its time limit reports each repeat, and then fails", async () => {
+test("a case that never meets its time limit reports each repeat, and then fails", async () => {
   expect(await runDelayed(caseWith("recreates a missing lock"), correct, () => 200)).toMatchObject({
     failure: expect.stringMatching(/^a check that is valid for \d+ ms/),
     repeats: 9,

@@ -9,12 +9,12 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import pg from "pg";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
-import { postgresMarksSchema } from "../../../src/guard/postgres.ts";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { docsPages, install, root, type Installed } from "../package/installed.ts";
+import { postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { docsPages, install, root, type Installed } from "../package/installed.js";
 
 const read = (file: string): string => readFileSync(join(root, file), "utf8");
 

@@ -9,11 +9,11 @@ import { json } from "node:stream/consumers";
 import { promisify } from "node:util";
 import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { root } from "../package/installed.ts";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { root } from "../package/installed.js";
 
 const PROGRAM = readFileSync(join(root, "examples/billing.mjs"), "utf8");
 const PAGE = readFileSync(join(root, "docs/a-job-that-must-happen.md"), "utf8");

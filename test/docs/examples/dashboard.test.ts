@@ -2,10 +2,10 @@
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { NEVER, startHost } from "../../cli/running-dashboard.ts";
-import { formIn, OWN_FORM, pageWith, send, urlWith } from "../../tools/dashboard-client.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { install, root, type Installed } from "../package/installed.ts";
+import { NEVER, startHost } from "../../cli/running-dashboard.js";
+import { formIn, OWN_FORM, pageWith, send, urlWith } from "../../tools/dashboard-client.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { install, root, type Installed } from "../package/installed.js";
 
 function example(title: string): string {
   const [, section = ""] = readFileSync(`${root}docs/dashboard.md`, "utf8").split(`## ${title}\n`);

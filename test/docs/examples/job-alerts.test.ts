@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { resolveServer } from "../../../scripts/servers.mjs";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
 
 const ALERTS = fileURLToPath(new URL("../../../examples/prometheus-alerts.yaml", import.meta.url));
 const FAR = 1_000_000;

@@ -14,9 +14,9 @@ import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import { createMetricsExporter, type MetricsExporter } from "../../../src/prometheus.js";
 import { faulty } from "../../../src/testing/index.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startPrometheus, type RunningPrometheus } from "../../tools/servers/start-prometheus.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startPrometheus, type RunningPrometheus } from "../../tools/servers/start-prometheus.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 
 const EXAMPLES = fileURLToPath(new URL("../../../examples/", import.meta.url));
 const ALERTS = join(EXAMPLES, "prometheus-alerts.yaml");

@@ -10,7 +10,7 @@ import ts from "typescript-6";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import * as library from "../../../src/index.js";
-import { root } from "../package/installed.ts";
+import { root } from "../package/installed.js";
 
 type Framework = "Express" | "Fastify";
 

@@ -5,10 +5,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { install, root, type Installed } from "../package/installed.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
+import { install, root, type Installed } from "../package/installed.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
 
 const PAGE =
   readFileSync(join(root, "docs/recipes.md"), "utf8")

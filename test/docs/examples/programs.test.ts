@@ -9,11 +9,11 @@ import { fileURLToPath } from "node:url";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { parse } from "yaml";
-import { readEnvironment } from "../../../src/config/environment.ts";
-import { readConfig } from "../../../src/config/read-config.ts";
-import { postgresMarksSchema } from "../../../src/guard/postgres.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
+import { readEnvironment } from "../../../src/config/environment.js";
+import { readConfig } from "../../../src/config/read-config.js";
+import { postgresMarksSchema } from "../../../src/guard/postgres.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startServer } from "../../tools/servers/start-server.js";
 
 const EXAMPLES = fileURLToPath(new URL("../../../examples/", import.meta.url));
 

@@ -7,13 +7,13 @@ import { Queue } from "bullmq";
 import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedis } from "../../tools/servers/redis-server.ts";
-import { respCall } from "../../tools/servers/resp-call.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { install, root, type Installed } from "../package/installed.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedis } from "../../tools/servers/redis-server.js";
+import { respCall } from "../../tools/servers/resp-call.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { install, root, type Installed } from "../package/installed.js";
 
 const DEADLINE_MS = 30_000;
 

@@ -6,11 +6,11 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Redis } from "ioredis";
 import { redis } from "../../../src/backends/redis.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { docsPages, install, root, type Installed } from "../package/installed.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import { docsPages, install, root, type Installed } from "../package/installed.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 
 const page = readFileSync(`${root}docs/shutting-down.md`, "utf8");
 const programs = [...page.matchAll(/^## (\w+)\n\n```mjs\n([\s\S]*?)^```$/gm)].map(

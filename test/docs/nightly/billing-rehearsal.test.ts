@@ -6,10 +6,10 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { install, root } from "../package/installed.ts";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { install, root } from "../package/installed.js";
 
 const PAGE = readFileSync(join(root, "docs/a-job-that-must-happen.md"), "utf8");
 

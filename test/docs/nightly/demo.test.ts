@@ -17,9 +17,9 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { coreServers } from "../../../scripts/servers/recipes.mjs";
 import { signal } from "../../tools/servers/guarded-process.mjs";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import { root } from "../package/installed.ts";
-import { newcomer } from "../package/newcomer.ts";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { root } from "../package/installed.js";
+import { newcomer } from "../package/newcomer.js";
 
 const SOON = { timeout: 120_000, interval: 10 };
 const AT_ONCE = { timeout: 10_000 };

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { createPool } from "mysql2/promise";
 import { expect, onTestFinished, test } from "vitest";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
-import { root } from "../package/installed.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startServer } from "../../tools/servers/start-server.js";
+import { root } from "../package/installed.js";
 
 const DUE = new Date(new Date().setMilliseconds(0)).toISOString();
 

@@ -1,7 +1,7 @@
 /** Each way to install the package from a fresh clone. */
 import { expect, test } from "vitest";
 import manifest from "../../../package.json" with { type: "json" };
-import { newcomer } from "../package/newcomer.ts";
+import { newcomer } from "../package/newcomer.js";
 
 const LOCK = `
 import { createLocker } from "quorum-lock";

@@ -5,10 +5,10 @@ import pg from "pg";
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { test } from "../../stores/postgres/replication.ts";
-import { eventually, type Kit } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { root } from "../package/installed.ts";
+import { test } from "../../stores/postgres/replication.js";
+import { eventually, type Kit } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { root } from "../package/installed.js";
 
 type Job = (token: number, signal?: AbortSignal) => unknown;
 /** Resolves to false if the key is held. */

@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished } from "vitest";
-import { askMysql, askPostgres, test } from "../../cli/with-servers.ts";
-import { hasPrograms } from "../../tools/servers/has-programs.ts";
-import { describeWithServers } from "../../tools/servers/needs.ts";
-import { install, root } from "../package/installed.ts";
+import { askMysql, askPostgres, test } from "../../cli/with-servers.js";
+import { hasPrograms } from "../../tools/servers/has-programs.js";
+import { describeWithServers } from "../../tools/servers/needs.js";
+import { install, root } from "../package/installed.js";
 
 const FLYWAY = "13.13.0";
 const DEPENDENCIES = [

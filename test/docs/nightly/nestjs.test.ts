@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { npmInstall, root, type Installed } from "../package/installed.ts";
+import { npmInstall, root, type Installed } from "../package/installed.js";
 
 const page = readFileSync(join(root, "docs/nestjs.md"), "utf8");
 const blocks = [...page.matchAll(/^```typescript\n([\s\S]*?)^```$/gm)].map(([, code = ""]) => code);

@@ -3,8 +3,8 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
-import { MAX_NPM_INSTALL_MS, npmInstall, root } from "../package/installed.ts";
-import { CONFIG, SAID, SERVICE } from "../package/service.ts";
+import { MAX_NPM_INSTALL_MS, npmInstall, root } from "../package/installed.js";
+import { CONFIG, SAID, SERVICE } from "../package/service.js";
 
 test.runIf(isCi())(
   "Next.js takes all of the package into a page",
@@ -29,7 +29,7 @@ test.runIf(isCi())(
     const [, recipe = ""] = /## Next\.js.*?```ts\n(.*?)```/s.exec(recipes) ?? [];
     await site.write("locker.ts", recipe);
     const route = `export const POST = async () => (await getLocker()).withLock("pay", () => new Response("paid"));`;
-    await site.write("app/pay/route.js", `import { getLocker } from "../../locker.ts";\n${route}`);
+    await site.write("app/pay/route.js", `import { getLocker } from "../../locker.js";\n${route}`);
     await site.run("node_modules/.bin/next", ["build"], {
       NEXT_TELEMETRY_DISABLED: "1",
       NODE_ENV: "production",

@@ -1,10 +1,10 @@
 /** The example of docs/internals/writing-an-adapter.md: the conformance list, and a quorum of it. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { openSession } from "../../../src/store/session.js";
 import { createLocker } from "../../../src/api/create-locker.js";
-import { objectStore } from "../examples/object-store.ts";
-import { itConforms } from "../../stores/every/conformance.ts";
-import { startTinyObjectStore } from "../examples/tiny-object-store.ts";
+import { objectStore } from "../examples/object-store.js";
+import { itConforms } from "../../stores/every/conformance.js";
+import { startTinyObjectStore } from "../examples/tiny-object-store.js";
 
 const DEPLOYMENT = {
   backends: 3,
@@ -30,7 +30,7 @@ describe("object-store: conformance", () => {
 });
 
 describe("the example adapter over object stores", () => {
-  it("makes a quorum of three, of which one is gone", async () => {
+  test("makes a quorum of three, of which one is gone", async () => {
     const servers = await Promise.all([1, 2, 3].map(() => startTinyObjectStore()));
     const locker = createLocker({
       backends: servers.map(({ url }, i) => objectStore(url, { name: `s${i}` })),
@@ -46,7 +46,7 @@ describe("the example adapter over object stores", () => {
     }
   });
 
-  it("grants nothing by a write that was decided under another metadata record", async () => {
+  test("grants nothing by a write that was decided under another metadata record", async () => {
     const server = await startTinyObjectStore();
     try {
       const backend = objectStore(server.url);
@@ -62,7 +62,7 @@ describe("the example adapter over object stores", () => {
     }
   });
 
-  it("says what is wrong with a store that is none", async () => {
+  test("says what is wrong with a store that is none", async () => {
     const server = await startTinyObjectStore();
     await server.close();
     const session = openSession(objectStore(server.url), DEPLOYMENT);

@@ -1,6 +1,6 @@
 /** With real releases from the registry. `../package/old-peers.test.ts` covers every peer with stand-ins. */
 import { expect, onTestFinished, test } from "vitest";
-import { npmInstall } from "../package/installed.ts";
+import { npmInstall } from "../package/installed.js";
 
 test.for(["9.1.0", "10.0.1"])(
   "the package installs beside croner %s, yaml 1 and ioredis 4, and only needs the application's ioredis",

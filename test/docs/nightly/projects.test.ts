@@ -4,8 +4,8 @@
  * without which its entry point makes no sense.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
-import { CONFIG, REQUIRING, SAID, SERVICE, START } from "../package/service.ts";
+import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
+import { CONFIG, REQUIRING, SAID, SERVICE, START } from "../package/service.js";
 
 let project: Installed;
 beforeAll(async () => {

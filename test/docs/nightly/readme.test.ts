@@ -3,10 +3,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { resolveServer } from "../../../scripts/servers.mjs";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { root } from "../package/installed.ts";
-import { newcomer } from "../package/newcomer.ts";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { root } from "../package/installed.js";
+import { newcomer } from "../package/newcomer.js";
 
 await describeWithServer("redis-7", "the README", () => {
   test("leads from a fresh clone to a guarded write under a quorum, and to jobs that run once", async () => {

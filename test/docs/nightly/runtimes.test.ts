@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { rolldown } from "rolldown";
 import { runtime } from "../../../scripts/runtimes.mjs";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { install, type Installed } from "../package/installed.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { install, type Installed } from "../package/installed.js";
 
 /** The job lasts until the lock was extended. */
 const locked = (backend: string): string => `

@@ -5,9 +5,9 @@ import knex from "knex";
 import { expect, onTestFinished, test } from "vitest";
 import { mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
-import { describeWithServers } from "../../tools/servers/needs.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
-import { MAX_NPM_INSTALL_MS, npmInstall, root, type Installed } from "../package/installed.ts";
+import { describeWithServers } from "../../tools/servers/needs.js";
+import { startServer } from "../../tools/servers/start-server.js";
+import { MAX_NPM_INSTALL_MS, npmInstall, root, type Installed } from "../package/installed.js";
 
 const DUE = new Date(new Date().setMilliseconds(0)).toISOString();
 

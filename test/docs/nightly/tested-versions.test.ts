@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { isCi, resolveServer, type ServerName } from "../../../scripts/servers.mjs";
-import { allStores } from "../../stores/every/store.ts";
+import { allStores } from "../../stores/every/store.js";
 
 /** The name of each product in the tables, by the first word of its server name. */
 const PRODUCTS: Readonly<Record<string, string>> = {

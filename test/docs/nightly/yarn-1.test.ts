@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
+import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
 
 const RUN = ["run", "--backend", "sqlite:locks.db", "--key", "backup", "--"];
 

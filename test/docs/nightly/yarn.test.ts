@@ -4,10 +4,10 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
-import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startServer } from "../../tools/servers/start-server.js";
+import { MAX_NPM_INSTALL_MS, npmInstall, type Installed } from "../package/installed.js";
 
 const run = promisify(execFile);
 

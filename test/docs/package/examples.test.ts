@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KINDS } from "../../../src/config/kinds.js";
-import { docsPages, install, root, type Installed } from "./installed.ts";
+import { docsPages, install, root, type Installed } from "./installed.js";
 
 /** Examples with a server run in the tests of their adapter. */
 const SERVED = /\b(ioredis|etcd3|memjs|mysql2)\b|"pg"/;

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { DEPENDENCIES, install, root } from "./installed.ts";
+import { DEPENDENCIES, install, root } from "./installed.js";
 
 const { exports } = JSON.parse(readFileSync(`${root}package.json`, "utf8")) as { exports: object };
 /** These load a framework, whose effects are not ours. */

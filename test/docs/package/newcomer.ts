@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { onTestFinished } from "vitest";
-import { MAX_NPM_INSTALL_MS, root } from "./installed.ts";
+import { MAX_NPM_INSTALL_MS, root } from "./installed.js";
 
 const run = promisify(execFile);
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { root } from "./installed.ts";
+import { root } from "./installed.js";
 
 const SCRIPT = "scripts/release-notes.mjs";
 const CHANGELOG = `# Changelog

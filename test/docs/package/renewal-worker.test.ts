@@ -4,7 +4,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { install, type Installed } from "./installed.ts";
+import { install, type Installed } from "./installed.js";
 
 const SERVICE = `
 import { once } from "node:events";

@@ -1,7 +1,7 @@
 /** A service that imports every entry point of the package. Of the optional clients it needs only ioredis. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "./installed.ts";
+import { root } from "./installed.js";
 
 const { exports: entries } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
   exports: Record<string, unknown>;

@@ -4,7 +4,7 @@
  * module is shared.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import * as memoryAdapter from "../../../src/backends/memory.js";
 import type * as errors from "../../../src/errors/errors.js";
 import * as guard from "../../../src/guard/http.js";
@@ -55,7 +55,7 @@ const MADE = [
   new theirErrors.RunRequestError("job", "busy", "is running"),
 ];
 
-it("an error is an instance of its class in every copy, and of no other class", () => {
+test("an error is an instance of its class in every copy, and of no other class", () => {
   const classes = Object.entries(ours).filter(([name]) => name.endsWith("Error")) as [string, never][];
   expect(classes).toHaveLength(MADE.length + 1);
   for (const error of MADE) {
@@ -65,7 +65,7 @@ it("an error is an instance of its class in every copy, and of no other class", 
   }
 });
 
-it("another library's error is not one of ours, whatever its code", () => {
+test("another library's error is not one of ours, whatever its code", () => {
   const foreign = Object.assign(new Error("closed"), { code: "CLOSED" });
   expect(foreign).not.toBeInstanceOf(ours.ClosedError);
   expect(foreign).not.toBeInstanceOf(ours.QuorumLockError);
@@ -74,7 +74,7 @@ it("another library's error is not one of ours, whatever its code", () => {
   expect(new OfTheUser()).toBeInstanceOf(ours.ClosedError);
 });
 
-it("the code of a fault reaches the locker from a backend of another copy", async () => {
+test("the code of a fault reaches the locker from a backend of another copy", async () => {
   const full = (name: string): ours.Backend => {
     const backend = theirMemory({ name });
     const fault = new theirErrors.BackendError("BACKEND_OUT_OF_MEMORY", { backend: name, detail: "full" });
@@ -91,7 +91,7 @@ it("the code of a fault reaches the locker from a backend of another copy", asyn
   expect(refusal).toMatchObject({ code: "NO_QUORUM", votes });
 });
 
-it("lockers of two copies exclude each other", async () => {
+test("lockers of two copies exclude each other", async () => {
   const backends = [memory({ name: "a" }), theirMemory({ name: "b" }), theirMemory({ name: "c" })];
   const one = ours.createLocker({ backends });
   const two = theirs.createLocker({ backends });
@@ -102,7 +102,7 @@ it("lockers of two copies exclude each other", async () => {
   await Promise.all([one.close(), two.close()]);
 });
 
-it("a handler finds the lease that a guard of another copy let through, and answers its refusals", () => {
+test("a handler finds the lease that a guard of another copy let through, and answers its refusals", () => {
   const headers = { "fencing-key": "account", "fencing-token": "7" };
   const request = { headers } as unknown as IncomingMessage;
   const { middleware } = theirGuard.guardHttp({ marks: theirGuard.memoryMarks() });
@@ -114,7 +114,7 @@ it("a handler finds the lease that a guard of another copy let through, and answ
   });
 });
 
-it("a guard refuses with the metadata records of another copy", () => {
+test("a guard refuses with the metadata records of another copy", () => {
   const marks = theirGuard.memoryMarks();
   marks.advance({ key: "account", token: 8 });
   const answered: number[] = [];

@@ -1,7 +1,7 @@
 /** The package isn't on npm, and its site isn't deployed. The release checklist says when to delete this file. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { expect, test } from "vitest";
-import { docsPages, root } from "./installed.ts";
+import { docsPages, root } from "./installed.js";
 
 /** A runner or an installer, any options or other packages, and then our name instead of a path. */
 const FETCHES_OUR_NAME =

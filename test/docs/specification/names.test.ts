@@ -1,7 +1,7 @@
 /** The operators of the specification name the functions for which they stand. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { CONFIGURATIONS } from "../../../spec/configurations.mjs";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -42,7 +42,7 @@ describe.each(MODULES)("%s", (file) => {
   const operators = operatorsOf(text);
   const named = mustName(file, text);
 
-  it("says of each rule and step which function it stands for, or that it is the world", () => {
+  test("says of each rule and step which function it stands for, or that it is the world", () => {
     expect(named.size).toBeGreaterThan(2);
     const silent = operators.filter(
       ({ name, above }) => named.has(name) && !/^\\\* (src\/\S+ \w+|World: .*)$/.test(above),
@@ -50,7 +50,7 @@ describe.each(MODULES)("%s", (file) => {
     expect(silent.map(({ name }) => name)).toEqual([]);
   });
 
-  it("names functions that are in the code", () => {
+  test("names functions that are in the code", () => {
     const missing = operators.flatMap(({ above }) => {
       const [, path, name] = /^\\\* (src\/\S+) (\w+)$/.exec(above) ?? [];
       if (path === undefined) return [];

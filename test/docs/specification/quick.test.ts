@@ -1,6 +1,6 @@
 /** The part of the specification that is checked with every change. `npm run spec` checks all of it. */
 import { expect, test } from "vitest";
-import { describeWithTlc, spec } from "./run-spec.ts";
+import { describeWithTlc, spec } from "./run-spec.js";
 
 await describeWithTlc("the specification", () => {
   test("gives the answers of the code, and keeps its promises in small worlds", async () => {

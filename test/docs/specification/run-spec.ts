@@ -4,7 +4,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { describe, test } from "vitest";
 import { isCi } from "../../../scripts/servers.mjs";
 import { bringTlc } from "../../../scripts/servers/tlc.mjs";
-import { addToSummary } from "../../tools/summary.ts";
+import { addToSummary } from "../../tools/summary.js";
 
 export const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url));
 

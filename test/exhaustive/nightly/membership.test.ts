@@ -1,8 +1,8 @@
 /** Larger worlds than those of `../membership.test.ts`. */
 import { expect, test } from "vitest";
-import { EXHAUSTIVE_BUGS } from "../../planted/membership-bugs.ts";
-import { failedWith } from "../../tools/vitest/run-planted.ts";
-import { itKeepsThePromises } from "../promises.ts";
+import { EXHAUSTIVE_BUGS } from "../../planted/membership-bugs.js";
+import { failedWith } from "../../tools/vitest/run-planted.js";
+import { itKeepsThePromises } from "../promises.js";
 
 itKeepsThePromises([
   { servers: "AB", lists: ["AB", "ab"], q: "cron", restarts: 3 },

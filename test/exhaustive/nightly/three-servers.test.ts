@@ -1,5 +1,5 @@
 /** The larger worlds with three servers. In a file of their own, they run beside those of `membership.test.ts`. */
-import { itKeepsThePromises } from "../promises.ts";
+import { itKeepsThePromises } from "../promises.js";
 
 itKeepsThePromises([
   { servers: "ABC", lists: ["AB", "ab"], q: "cron", restarts: 2, steps: 8 },

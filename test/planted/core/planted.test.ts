@@ -1,28 +1,28 @@
-import { describe, expect, it } from "vitest";
-import { applyEdit } from "../edit.ts";
-import { problemsOf } from "../stale-bugs.ts";
+import { describe, expect, test } from "vitest";
+import { applyEdit } from "../edit.js";
+import { problemsOf } from "../stale-bugs.js";
 
 describe("an edit", () => {
   const edit = { file: "example", find: "if (isDue(run, now)) start();", put: "start();" };
 
-  it("matches whatever the whitespace, comments and trailing commas", () => {
+  test("matches whatever the whitespace, comments and trailing commas", () => {
     const source =
       "before();\nif (\n  isDue(\n    run, // The next one.\n    now,\n  )\n)\n  start();\nafter();";
     expect(applyEdit(source, edit)).toBe("before();\nstart();\nafter();");
   });
 
-  it("matches neither a comment nor part of a name", () => {
+  test("matches neither a comment nor part of a name", () => {
     expect(() => applyEdit(`// ${edit.find}`, edit)).toThrow("0 times");
     expect(() => applyEdit("overdue > 0", { ...edit, find: "due > 0" })).toThrow("0 times");
   });
 
-  it("can match inside string literals, as often as it says", () => {
+  test("can match inside string literals, as often as it says", () => {
     const inLua = { file: "example", find: "if isDue then", put: "if true then", inStrings: 1 };
     expect(applyEdit('"if isDue then start() end"', inLua)).toBe('"if true then start() end"');
     expect(() => applyEdit(inLua.find.repeat(2), inLua)).toThrow("2 times");
   });
 
-  it("must not be ambiguous", () => {
+  test("must not be ambiguous", () => {
     expect(() => applyEdit(edit.find.repeat(2), edit)).toThrow("2 times");
   });
 });
@@ -31,11 +31,11 @@ describe("the check of planted bugs", () => {
   const problemsWith = (find: string, put: string): readonly string[] =>
     problemsOf({ name: "example", edits: [{ file: "src/protocol/quorum", find, put }] });
 
-  it("accepts a bug that applies", () => {
+  test("accepts a bug that applies", () => {
     expect(problemsWith("quorum >= majority(n)", "quorum >= Math.min(1, n)")).toEqual([]);
   });
 
-  it.each([
+  test.each([
     ["whose code is gone", "quorum >= minority(n)", "true", "0 times"],
     ["that uses a name which was renamed", "quorum >= majority(n)", "votes >= 1", "doesn't declare votes"],
     ["that breaks the syntax", "quorum >= majority(n)", "quorum >= (", "doesn't parse"],

@@ -4,8 +4,8 @@
  * and its history must fail.
  */
 import { expect, test } from "vitest";
-import { MEMBERSHIP_BUGS } from "../membership-bugs.ts";
-import { failedWith } from "../../tools/vitest/run-planted.ts";
+import { MEMBERSHIP_BUGS } from "../membership-bugs.js";
+import { failedWith } from "../../tools/vitest/run-planted.js";
 
 const FILES = [
   "admin/slow/change-servers.test.ts",

@@ -1,9 +1,9 @@
 /** Plants each bug, and expects a test of CI to report the property that it violates. */
 import { expect, test } from "vitest";
-import { PROPERTIES } from "../../properties/properties.ts";
-import { RANDOM_SEEDS } from "../../tools/fast-check.ts";
-import { failuresWith } from "../../tools/vitest/run-planted.ts";
-import { PROPERTY_BUGS } from "../property-bugs.ts";
+import { PROPERTIES } from "../../properties/properties.js";
+import { RANDOM_SEEDS } from "../../tools/fast-check.js";
+import { failuresWith } from "../../tools/vitest/run-planted.js";
+import { PROPERTY_BUGS } from "../property-bugs.js";
 
 test.each(Object.entries(PROPERTY_BUGS))("a property fails if %s", async (_, bug) => {
   const [file, name = bug.violates] = bug.foundBy;

@@ -1,5 +1,5 @@
 import { describe } from "vitest";
-import { FAILURES, itSurvivesEachFailedRequest, LONG_OPERATIONS, OPERATIONS } from "../each-request.cases.ts";
+import { FAILURES, itSurvivesEachFailedRequest, LONG_OPERATIONS, OPERATIONS } from "../each-request.cases.js";
 
 const failures = Object.keys(FAILURES) as (keyof typeof FAILURES)[];
 

@@ -1,3 +1,3 @@
-import { itHoldsInRandomScenarios } from "../random.cases.ts";
+import { itHoldsInRandomScenarios } from "../random.cases.js";
 
 itHoldsInRandomScenarios("jobs", 2_000);

@@ -1,4 +1,4 @@
-import { itSurvivesEachFailedRequest, OPERATIONS } from "../each-request.cases.ts";
+import { itSurvivesEachFailedRequest, OPERATIONS } from "../each-request.cases.js";
 
 itSurvivesEachFailedRequest(OPERATIONS, {
   failures: [

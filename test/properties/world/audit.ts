@@ -2,11 +2,11 @@
  * Looks at the servers behind the hosts' backs. A bug rarely gives a lock two holders, because that also takes a silent
  * holder and a rival that asks the right servers at the right time. The audit assumes the worst of both.
  */
-import { ownerHash } from "../../../src/locker/report/events.ts";
-import type { BackendSession, Deployment } from "../../../src/store/backend.ts";
-import { holdText, isCalm, type Hold } from "../history.ts";
-import { majority } from "../scenario.ts";
-import { CONNECTION_MS, timeText, type World } from "./world.ts";
+import { ownerHash } from "../../../src/locker/report/events.js";
+import type { BackendSession, Deployment } from "../../../src/store/backend.js";
+import { holdText, isCalm, type Hold } from "../history.js";
+import { majority } from "../scenario.js";
+import { CONNECTION_MS, timeText, type World } from "./world.js";
 
 /** How long a host may take to release its locks once nothing is in its way. */
 export const SOON_MS = 8_000;

@@ -7,14 +7,14 @@ import {
   type ReadLease,
   type ScheduledJob,
   type ScheduledRun,
-} from "../../../src/index.ts";
-import { START_MS } from "../../simulation/process.ts";
-import { holdText, type Attempt, type CallRecord, type Hold } from "../history.ts";
-import { PERIOD_MS, PERMITS, type Step } from "../scenario.ts";
-import type { Audit } from "./audit.ts";
-import type { Faults } from "./faults.ts";
-import type { Resource } from "./resource.ts";
-import { BEGIN_MS, timeText, type Host, type World } from "./world.ts";
+} from "../../../src/index.js";
+import { START_MS } from "../../simulation/process.js";
+import { holdText, type Attempt, type CallRecord, type Hold } from "../history.js";
+import { PERIOD_MS, PERMITS, type Step } from "../scenario.js";
+import type { Audit } from "./audit.js";
+import type { Faults } from "./faults.js";
+import type { Resource } from "./resource.js";
+import { BEGIN_MS, timeText, type Host, type World } from "./world.js";
 
 export const ONCE_JOB = "invoices";
 export const SCHEDULED_JOB = "report";

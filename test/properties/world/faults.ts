@@ -1,8 +1,8 @@
 /** Makes the faults of a scenario happen. */
-import type { Loss } from "../../simulation/network.ts";
-import type { StruckFault } from "../history.ts";
-import { HOST_FAULTS, type Fault, type Moment, type Step } from "../scenario.ts";
-import type { Host, Request, World } from "./world.ts";
+import type { Loss } from "../../simulation/network.js";
+import type { StruckFault } from "../history.js";
+import { HOST_FAULTS, type Fault, type Moment, type Step } from "../scenario.js";
+import type { Host, Request, World } from "./world.js";
 
 /** Loses some of a host's requests, or their replies. */
 interface Leak extends StruckFault {

@@ -1,15 +1,15 @@
 /** Plays a scenario in virtual time. When its faults are over, further calls probe whether the deployment has recovered. */
-import { parseCron } from "../../../src/jobs/run/cron.ts";
-import { drive, type Running } from "../../simulation/drain.ts";
-import { found } from "../../simulation/found.ts";
-import { trackAsyncStorages } from "../../tools/vitest/async-storages.ts";
-import { isCalm, type CallRecord, type History } from "../history.ts";
-import { majority, PERIOD_MS, type Scenario, type Step } from "../scenario.ts";
-import { Audit, SOON_MS } from "./audit.ts";
-import { RunningCall, SCHEDULED_JOB, type Surroundings } from "./calls.ts";
-import { exit, Faults } from "./faults.ts";
-import { createResource } from "./resource.ts";
-import { BEGIN_MS, World, type Host } from "./world.ts";
+import { parseCron } from "../../../src/jobs/run/cron.js";
+import { drive, type Running } from "../../simulation/drain.js";
+import { found } from "../../simulation/found.js";
+import { trackAsyncStorages } from "../../tools/vitest/async-storages.js";
+import { isCalm, type CallRecord, type History } from "../history.js";
+import { majority, PERIOD_MS, type Scenario, type Step } from "../scenario.js";
+import { Audit, SOON_MS } from "./audit.js";
+import { RunningCall, SCHEDULED_JOB, type Surroundings } from "./calls.js";
+import { exit, Faults } from "./faults.js";
+import { createResource } from "./resource.js";
+import { BEGIN_MS, World, type Host } from "./world.js";
 
 /** A call that takes longer than this hangs. */
 const HANG_MS = 1_200_000;

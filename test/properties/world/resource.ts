@@ -1,10 +1,10 @@
 /** What the holders write to, behind one of the production guards. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { fencingHeaders, guardHttp, type HttpGuardOptions } from "../../../src/guard/http.ts";
-import { guardInProcess, memoryMarks } from "../../../src/guard/in-process.ts";
-import { StaleTokenError } from "../../../src/index.ts";
-import type { History } from "../history.ts";
-import type { Guard } from "../scenario.ts";
+import { fencingHeaders, guardHttp, type HttpGuardOptions } from "../../../src/guard/http.js";
+import { guardInProcess, memoryMarks } from "../../../src/guard/in-process.js";
+import { StaleTokenError } from "../../../src/index.js";
+import type { History } from "../history.js";
+import type { Guard } from "../scenario.js";
 
 export type Resource = (lease: { readonly key: string; readonly token: number }) => void;
 

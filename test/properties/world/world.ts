@@ -1,13 +1,13 @@
 /** The servers and hosts of one scenario: production lockers and memory backends, on the simulator's clocks and network. */
-import { createLocker, type Locker } from "../../../src/index.ts";
-import { resolveOptions } from "../../../src/options/locker.ts";
-import type { Deployment } from "../../../src/store/backend.ts";
-import { createKernel, type Dice, type Kernel } from "../../simulation/kernel.ts";
-import { createPath, type Loss, type Path } from "../../simulation/network.ts";
-import { createSimProcess, LABEL, type SimProcess } from "../../simulation/process.ts";
-import { createServer, type Server } from "../../simulation/server.ts";
-import { emptyHistory, type History, type HostRecord } from "../history.ts";
-import type { Scenario, ServerPlan } from "../scenario.ts";
+import { createLocker, type Locker } from "../../../src/index.js";
+import { resolveOptions } from "../../../src/options/locker.js";
+import type { Deployment } from "../../../src/store/backend.js";
+import { createKernel, type Dice, type Kernel } from "../../simulation/kernel.js";
+import { createPath, type Loss, type Path } from "../../simulation/network.js";
+import { createSimProcess, LABEL, type SimProcess } from "../../simulation/process.js";
+import { createServer, type Server } from "../../simulation/server.js";
+import { emptyHistory, type History, type HostRecord } from "../history.js";
+import type { Scenario, ServerPlan } from "../scenario.js";
 
 /** Lockers have the default settings, and clocks are as wrong as those allow. */
 export const DRIFT_PPM = 5_000;

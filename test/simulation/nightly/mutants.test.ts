@@ -4,7 +4,7 @@
  */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { CHECKERS } from "../checkers/all.js";
 import { MUTANTS } from "../mutants.js";
 import { PROFILES } from "../profiles.js";
@@ -55,7 +55,7 @@ const ONLY_SEEN_BY: Readonly<Record<string, string>> = {
 };
 
 describe("the simulation", () => {
-  it("has at least 25 mutants, each with a name, a profile and a budget of its own", () => {
+  test("has at least 25 mutants, each with a name, a profile and a budget of its own", () => {
     expect(MUTANTS.length).toBeGreaterThanOrEqual(25);
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
     for (const { seenBy, profile, worlds } of MUTANTS) {
@@ -65,7 +65,7 @@ describe("the simulation", () => {
     }
   });
 
-  it("has a recorded finding for each mutant within its budget", () => {
+  test("has a recorded finding for each mutant within its budget", () => {
     const findings = readFindings(new URL("../mutant-findings.json", import.meta.url));
     expect(findings.map(({ name }) => name)).toEqual(MUTANTS.map(({ name }) => name));
     for (const { name, world, checker } of findings) {
@@ -75,7 +75,7 @@ describe("the simulation", () => {
     }
   });
 
-  it(
+  test(
     "sees every mutant within its budget",
     async () => {
       const { code, text } = await sim(["--mutants"]);
@@ -89,7 +89,7 @@ describe("the simulation", () => {
     LIMIT_MS,
   );
 
-  it("has a mutant for each checker that no other checker sees", () => {
+  test("has a mutant for each checker that no other checker sees", () => {
     expect(Object.keys(ONLY_SEEN_BY).sort()).toEqual(Object.keys(CHECKERS).sort());
     for (const [checker, name] of Object.entries(ONLY_SEEN_BY)) {
       expect(MUTANTS.find((mutant) => mutant.name === name)?.seenBy).toEqual([checker]);

@@ -1,7 +1,7 @@
 /** Every kind of lock under random arrivals, beside an ideal queue. */
-import { describe, it } from "vitest";
-import { expectToKeepUp, type Network } from "../traffic/keeps-up.ts";
-import { WORKLOADS } from "../traffic/workloads.ts";
+import { describe, test } from "vitest";
+import { expectToKeepUp, type Network } from "../traffic/keeps-up.js";
+import { WORKLOADS } from "../traffic/workloads.js";
 
 const NETWORKS: readonly Network[] = [
   { hosts: 3, servers: 1, roundTripMs: 1, isPolled: false },
@@ -12,7 +12,7 @@ const NETWORKS: readonly Network[] = [
 
 describe.each(Object.entries(WORKLOADS))("%s", (_, workload) => {
   describe.each([0.3, 0.6, 0.85, "peak"] as const)("at a load of %s", (load) => {
-    it.each(NETWORKS)("keeps up with an ideal queue: %j", (network) =>
+    test.each(NETWORKS)("keeps up with an ideal queue: %j", (network) =>
       expectToKeepUp(workload, load, network, 1 + NETWORKS.indexOf(network)),
     );
   });

@@ -1,9 +1,9 @@
 /** A sample of `nightly/traffic.test.ts`. */
-import { it } from "vitest";
-import { expectToKeepUp } from "../traffic/keeps-up.ts";
-import { WORKLOADS } from "../traffic/workloads.ts";
+import { test } from "vitest";
+import { expectToKeepUp } from "../traffic/keeps-up.js";
+import { WORKLOADS } from "../traffic/workloads.js";
 
-it.each([
+test.each([
   ["one key", 3],
   ["8 permits with brief holds", 12],
   ["50 permits", 3],

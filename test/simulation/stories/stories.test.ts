@@ -15,7 +15,7 @@ import { labelOf } from "../../../src/protocol/owner.js";
 import { parseMembership } from "../../../src/protocol/membership.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 const SERVERS = ["red", "blue", "white"];
 /** For the last command of a paragraph, unless a `wait` or a `show` ends it. */

@@ -1,5 +1,5 @@
 /** A queue in one process that knows everything. Whenever something changes, it starts the calls that fit, oldest first. */
-import type { Call, Workload } from "./workloads.ts";
+import type { Call, Workload } from "./workloads.js";
 
 /** How long each call has waited, in milliseconds. A refused call has no entry. */
 export type Waits = ReadonlyMap<Call, number>;

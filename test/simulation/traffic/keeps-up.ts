@@ -4,9 +4,9 @@
  */
 import { expect } from "vitest";
 import { LockHeldError } from "../../../src/index.js";
-import { createStage, startedClient, type Client } from "../../unit/locker/stage.ts";
-import { fits, idealQueue, type Waits } from "./ideal-queue.ts";
-import { arrivals, type Call, type Load, type Workload } from "./workloads.ts";
+import { createStage, startedClient, type Client } from "../../unit/locker/stage.js";
+import { fits, idealQueue, type Waits } from "./ideal-queue.js";
+import { arrivals, type Call, type Load, type Workload } from "./workloads.js";
 
 export interface Network {
   readonly hosts: number;

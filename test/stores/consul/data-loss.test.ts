@@ -1,9 +1,9 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
-import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { ask, backendOn, keysOn, test } from "./kit.ts";
+import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { ask, backendOn, keysOn, test } from "./kit.js";
 
 await describeWithServer("consul", "what is stored in Consul", () => {
   test("foreign values are refused and not changed", async ({ place, session }) => {

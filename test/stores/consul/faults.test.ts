@@ -7,11 +7,11 @@ import { readFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
 import { createConsulBackend } from "../../../src/backends/consul/create-backend.js";
-import { acquire, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { certificate } from "../../tools/servers/certificates.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { ask, backendOn, test } from "./kit.ts";
+import { acquire, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
+import { certificate } from "../../tools/servers/certificates.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { ask, backendOn, test } from "./kit.js";
 
 const PAGE = new URL("../../../docs/adapters/consul.md", import.meta.url);
 const MASTER = "11111111-2222-3333-4444-555555555555";

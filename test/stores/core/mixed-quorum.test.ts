@@ -6,10 +6,10 @@ import { describe, expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import { postgresMarksSchema } from "../../../src/guard/postgres.js";
 import type { Locker } from "../../../src/index.js";
-import { test } from "../../tools/kit.ts";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import { startServer, type RunningServer } from "../../tools/servers/start-server.ts";
-import type { After } from "../every/store.ts";
+import { test } from "../../tools/kit.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
+import type { After } from "../every/store.js";
 
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 

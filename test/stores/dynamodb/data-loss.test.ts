@@ -3,10 +3,10 @@ import type { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { expect } from "vitest";
 import { LOCK_MARKER } from "../../../src/backends/shared/record-text.js";
 import { NO_JOB, type JobRecord } from "../../../src/jobs/rules/job-record.js";
-import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
 import { Replica } from "../../../src/jobs/records/replica.js";
-import { backendOn, test, type Place } from "./kit.ts";
+import { backendOn, test, type Place } from "./kit.js";
 
 await describeWithServer("dynamodb", "between a request's read and its write", () => {
   test("every read is strongly consistent", async ({ place, meddled, session }) => {

@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 import { createLocker } from "../../../src/api/create-locker.js";
-import { acquire, ALICE, BOB, grant, proposal, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { backendOn, test } from "./kit.ts";
-import type { Meddle } from "./meddler.ts";
+import { acquire, ALICE, BOB, grant, proposal, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { backendOn, test } from "./kit.js";
+import type { Meddle } from "./meddler.js";
 
 const PAGE = readFileSync(new URL("../../../docs/adapters/dynamodb.md", import.meta.url), "utf8");
 const DETAILS = readFileSync(

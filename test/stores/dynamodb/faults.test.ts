@@ -4,11 +4,11 @@ import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { expect, vi } from "vitest";
 import { dynamodb } from "../../../src/backends/dynamodb.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { backendOn, test } from "./kit.ts";
-import { refusal, type Meddle, type Reply } from "./meddler.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { backendOn, test } from "./kit.js";
+import { refusal, type Meddle, type Reply } from "./meddler.js";
 
 interface Switch {
   readonly meddle: Meddle;

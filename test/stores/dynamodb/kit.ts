@@ -2,11 +2,11 @@
 import type { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { dynamodb, type DynamoBackendOptions, type DynamoLike } from "../../../src/backends/dynamodb.js";
 import type { Backend } from "../../../src/store/backend.js";
-import { placeOn, starting, test as plainTest } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { clientOf, createTable, startDynamodb } from "../../tools/servers/start-dynamodb.ts";
-import type { StartOptions } from "../../tools/servers/start-options.ts";
-import { startMeddler, type Meddle } from "./meddler.ts";
+import { placeOn, starting, test as plainTest } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { clientOf, createTable, startDynamodb } from "../../tools/servers/start-dynamodb.js";
+import type { StartOptions } from "../../tools/servers/start-options.js";
+import { startMeddler, type Meddle } from "./meddler.js";
 
 export interface DynamoKit {
   readonly dynamoServer: (options?: StartOptions) => Promise<RunningServer>;

@@ -3,11 +3,11 @@ import type { Etcd3 } from "etcd3";
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import type { AcquireReply, BackendSession } from "../../../src/store/backend.js";
-import { acquire, ALICE, BOB, expectFault, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { EtcdName } from "../../tools/servers/start-etcd.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { adaptersClient, test as etcdTest, TTL_MS } from "./kit.ts";
+import { acquire, ALICE, BOB, expectFault, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { EtcdName } from "../../tools/servers/start-etcd.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { adaptersClient, test as etcdTest, TTL_MS } from "./kit.js";
 
 interface Sent {
   /** Transactions that only read, and others. */

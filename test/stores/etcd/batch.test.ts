@@ -1,3 +1,3 @@
-import { describeBatches } from "./batch.cases.ts";
+import { describeBatches } from "./batch.cases.js";
 
 await describeBatches("etcd-3.5");

@@ -5,9 +5,9 @@ import dns from "node:dns";
 import { expect, vi } from "vitest";
 import { KVClient } from "etcd3";
 import { etcd } from "../../../src/backends/etcd.js";
-import { acquire, ALICE, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { adaptersClient, keysOf, leasesOf, test, TTL_MS } from "./kit.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { adaptersClient, keysOf, leasesOf, test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 const SHORT = { ttlMs: 5_000, maxValidityMs: 6_000, clockSkewMs: 500, waitMs: 20_000 };

@@ -1,9 +1,9 @@
 /** After an election, the remaining time that an etcd lease shows can't be trusted. So no extension relies on it. */
 import { expect } from "vitest";
-import { ALICE, eventually, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { EtcdName } from "../../tools/servers/start-etcd.ts";
-import { test } from "./kit.ts";
+import { ALICE, eventually, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { EtcdName } from "../../tools/servers/start-etcd.js";
+import { test } from "./kit.js";
 
 export async function describeExtensions(name: EtcdName): Promise<void> {
   await describeWithServer(name, "an extension", () => {

@@ -1,3 +1,3 @@
-import { describeExtensions } from "./extension.cases.ts";
+import { describeExtensions } from "./extension.cases.js";
 
 await describeExtensions("etcd-3.5");

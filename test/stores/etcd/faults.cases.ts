@@ -1,10 +1,10 @@
 /** What a real etcd refuses when it is full. */
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
-import { acquire, ALICE, eventually, expectFault, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { EtcdName } from "../../tools/servers/start-etcd.ts";
-import { looking, test, TTL_MS } from "./kit.ts";
+import { acquire, ALICE, eventually, expectFault, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { EtcdName } from "../../tools/servers/start-etcd.js";
+import { looking, test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 

@@ -4,10 +4,10 @@ import { etcd } from "../../../src/backends/etcd.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import type { BackendErrorCode } from "../../../src/errors/errors.js";
 import { fieldOf } from "../../../src/backends/shared/field-of.js";
-import { acquire, ALICE, eventualFault, eventually, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { describeFaults } from "./faults.cases.ts";
-import { adaptersClient, looking, test, TTL_MS } from "./kit.ts";
+import { acquire, ALICE, eventualFault, eventually, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { describeFaults } from "./faults.cases.js";
+import { adaptersClient, looking, test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 

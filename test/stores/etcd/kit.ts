@@ -2,10 +2,10 @@
 import { Etcd3, type IOptions } from "etcd3";
 import { etcd, type EtcdBackendOptions } from "../../../src/backends/etcd.js";
 import type { BackendSession, Deployment } from "../../../src/store/backend.js";
-import { deploymentOf, putInService, starting, test as plainTest } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startEtcd, type EtcdName } from "../../tools/servers/start-etcd.ts";
-import type { StartOptions } from "../../tools/servers/start-options.ts";
+import { deploymentOf, putInService, starting, test as plainTest } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startEtcd, type EtcdName } from "../../tools/servers/start-etcd.js";
+import type { StartOptions } from "../../tools/servers/start-options.js";
 
 /** The tests' locks last 5 s, so that none expires by accident. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 10_000, clockSkewMs: 500 });

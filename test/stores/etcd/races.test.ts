@@ -4,10 +4,10 @@ import { expect, vi } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import { LockLeases } from "../../../src/backends/etcd/lock-leases.js";
 import { parseMetadata } from "../../../src/protocol/metadata.js";
-import { acquire, ALICE, expectFault, grant, placeOn, proposal, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startEtcd } from "../../tools/servers/start-etcd.ts";
-import { adaptersClient, DEPLOYMENT, keysOf, test, TTL_MS } from "./kit.ts";
+import { acquire, ALICE, expectFault, grant, placeOn, proposal, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startEtcd } from "../../tools/servers/start-etcd.js";
+import { adaptersClient, DEPLOYMENT, keysOf, test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 const READ = { mayLockForMs: undefined };
@@ -127,7 +127,7 @@ await describeWithServer("etcd-3.5", "between a read and its write", () => {
 });
 
 await describeWithServer("etcd-3.5", "on one etcd", () => {
-  const it = test
+  const worldTest = test
     .extend<{ place: { port: number; prefix: string } }>({
       place: placeOn(
         () => startEtcd("etcd-3.5"),
@@ -141,27 +141,34 @@ await describeWithServer("etcd-3.5", "on one etcd", () => {
       return { prefix, store, admin: client(place), opened: await inService(place, { prefix }) };
     });
 
-  it("a lock whose counter was deleted can be released", async ({ world: { prefix, admin, opened } }) => {
-    await grant(opened, "k", { ttlMs: 60_000 });
-    await admin.delete().key(`${prefix}/f/k`);
-    expect(await opened.release("k", ALICE)).toBe("released");
-  });
+  worldTest(
+    "a lock whose counter was deleted can be released",
+    async ({ world: { prefix, admin, opened } }) => {
+      await grant(opened, "k", { ttlMs: 60_000 });
+      await admin.delete().key(`${prefix}/f/k`);
+      expect(await opened.release("k", ALICE)).toBe("released");
+    },
+  );
 
-  it("a quarantine without a lease never ends by itself", async ({ world: { prefix, admin, store } }) => {
-    await admin.put(`${prefix}/quarantine`).value("");
-    const { metadata } = await store.read(undefined, READ);
-    expect(parseMetadata(metadata?.value ?? "")?.quarantinedUntil).toBe(Number.MAX_SAFE_INTEGER);
-  });
+  worldTest(
+    "a quarantine without a lease never ends by itself",
+    async ({ world: { prefix, admin, store } }) => {
+      await admin.put(`${prefix}/quarantine`).value("");
+      const { metadata } = await store.read(undefined, READ);
+      expect(parseMetadata(metadata?.value ?? "")?.quarantinedUntil).toBe(Number.MAX_SAFE_INTEGER);
+    },
+  );
 
-  it("a metadata record of an unknown format is kept as it is, and refused", async ({
-    world: { store, opened },
-  }) => {
-    const { metadata, origin } = await store.read(undefined, READ);
-    await store.swapMetadata("foreign data", metadata?.version, origin);
-    await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format: .foreign data/);
-  });
+  worldTest(
+    "a metadata record of an unknown format is kept as it is, and refused",
+    async ({ world: { store, opened } }) => {
+      const { metadata, origin } = await store.read(undefined, READ);
+      await store.swapMetadata("foreign data", metadata?.version, origin);
+      await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format: .foreign data/);
+    },
+  );
 
-  it("a batch whose reply is malformed is not sent again", async ({ world: { store } }) => {
+  worldTest("a batch whose reply is malformed is not sent again", async ({ world: { store } }) => {
     await store.read(undefined, READ);
     const txn = vi.spyOn(adaptersClient().kv, "txn").mockResolvedValue({} as never);
     const reads = await Promise.allSettled(["a", "b"].map((key) => store.read(key, READ)));
@@ -169,18 +176,18 @@ await describeWithServer("etcd-3.5", "on one etcd", () => {
     expect(txn).toHaveBeenCalledOnce();
   });
 
-  it("no more than 1024 keys are remembered as not worth preparing a lease for", async ({
-    world: { store },
-    after,
-  }) => {
-    const lasting = vi.spyOn(LockLeases.prototype, "lasting").mockResolvedValue("1");
-    after(() => lasting.mockRestore());
-    const refuse = async (key: string) =>
-      store.discard?.(await store.read(key, { mayLockForMs: TTL_MS }), key);
-    await refuse("first");
-    await Promise.all(Array.from({ length: 1_024 }, (_, i) => refuse(`k${i}`)));
-    lasting.mockClear();
-    await refuse("first");
-    expect(lasting).toHaveBeenCalledOnce();
-  });
+  worldTest(
+    "no more than 1024 keys are remembered as not worth preparing a lease for",
+    async ({ world: { store }, after }) => {
+      const lasting = vi.spyOn(LockLeases.prototype, "lasting").mockResolvedValue("1");
+      after(() => lasting.mockRestore());
+      const refuse = async (key: string) =>
+        store.discard?.(await store.read(key, { mayLockForMs: TTL_MS }), key);
+      await refuse("first");
+      await Promise.all(Array.from({ length: 1_024 }, (_, i) => refuse(`k${i}`)));
+      lasting.mockClear();
+      await refuse("first");
+      expect(lasting).toHaveBeenCalledOnce();
+    },
+  );
 });

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
-import { ALICE, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { EtcdName } from "../../tools/servers/start-etcd.ts";
-import { looking, test, TTL_MS } from "./kit.ts";
+import { ALICE, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { EtcdName } from "../../tools/servers/start-etcd.js";
+import { looking, test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 

@@ -1,3 +1,3 @@
-import { describeTokens } from "./tokens.cases.ts";
+import { describeTokens } from "./tokens.cases.js";
 
 await describeTokens("etcd-3.5");

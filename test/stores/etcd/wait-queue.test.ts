@@ -4,13 +4,13 @@ import { afterAll, beforeAll, expect, vi } from "vitest";
 import type { Locker } from "../../../src/api/locker.js";
 import { etcd } from "../../../src/backends/etcd.js";
 import { TICKET_LEASE_MS } from "../../../src/backends/etcd/ticket-lease.js";
-import { ALICE, BOB, eventually, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startEtcd } from "../../tools/servers/start-etcd.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { freshPlace } from "../every/store.ts";
-import { adaptersClient, keysOf, test as etcdTest } from "./kit.ts";
+import { ALICE, BOB, eventually, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startEtcd } from "../../tools/servers/start-etcd.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { freshPlace } from "../every/store.js";
+import { adaptersClient, keysOf, test as etcdTest } from "./kit.js";
 
 /** A poll, the reservations of the tickets ahead, and some slack for a busy machine. */
 const FEW_SECONDS_MS = 5_000;

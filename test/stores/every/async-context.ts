@@ -1,10 +1,10 @@
 /** A locker's timers and connections outlive the requests that happen to create them. */
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { test } from "../../tools/kit.ts";
-import { trackRequests } from "../../tools/track-requests.ts";
-import { start, type Store } from "./store.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { test } from "../../tools/kit.js";
+import { trackRequests } from "../../tools/track-requests.js";
+import { start, type Store } from "./store.js";
 
 export function itKeepsNoRequestAlive(store: Store): void {
   test("an open locker keeps no finished request's async context alive", async ({ after }) => {

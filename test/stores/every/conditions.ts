@@ -17,8 +17,8 @@ import {
   putInService,
   test as plainTest,
   type Kit,
-} from "../../tools/kit.ts";
-import { freshPlace, type Running, type StoreOfKind } from "./store.ts";
+} from "../../tools/kit.js";
+import { freshPlace, type Running, type StoreOfKind } from "./store.js";
 
 const TTL_MS = 10_000;
 const RETENTION_MS = 600_000;

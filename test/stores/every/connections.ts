@@ -1,12 +1,12 @@
 /** Connections that break, as behind load balancers and firewalls. */
 import { expect, type TestAPI } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, eventually, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { signsOfLife } from "../../tools/servers/signs-of-life.ts";
-import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.ts";
-import type { Kit } from "./kit.ts";
-import type { Store } from "./store.ts";
+import { acquire, eventually, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { signsOfLife } from "../../tools/servers/signs-of-life.js";
+import { attempt, expectClean, freshKey, recovers, unavailable } from "./kit.js";
+import type { Kit } from "./kit.js";
+import type { Store } from "./store.js";
 
 /** Lost connections are noticed before the next request, while it is sent, or after it. */
 const NOTICED_AFTER_MS = [0, 1, 30];

@@ -2,9 +2,9 @@
 import { expect } from "vitest";
 import { loadConfig } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { test, type Kit } from "../../tools/kit.ts";
-import { start, type Store } from "./store.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { test, type Kit } from "../../tools/kit.js";
+import { start, type Store } from "./store.js";
 
 /** A locker as the CLI makes it. */
 async function configured(url: string, { after, locker }: Pick<Kit, "after" | "locker">): Promise<Locker> {

@@ -1,6 +1,6 @@
 /** One host locks a key, and another releases it. */
 import { expect } from "vitest";
-import type { RecipeCase } from "./recipe-case.ts";
+import type { RecipeCase } from "./recipe-case.js";
 
 const TTL_MS = 3_600_000;
 

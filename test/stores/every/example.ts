@@ -1,13 +1,13 @@
 /** Runs the first example on an adapter's page in a new project, with only its addresses changed. */
 import { readFileSync } from "node:fs";
-import { expect, it } from "vitest";
-import { install, root } from "../../docs/package/installed.ts";
-import { start, type StoreOfKind } from "./store.ts";
-import { initServers } from "../../tools/init-servers.ts";
+import { expect, test } from "vitest";
+import { install, root } from "../../docs/package/installed.js";
+import { start, type StoreOfKind } from "./store.js";
+import { initServers } from "../../tools/init-servers.js";
 
 export function itsExampleRuns(store: StoreOfKind): void {
   const { example, kind } = store;
-  it.skipIf(example === undefined)(
+  test.skipIf(example === undefined)(
     "the example on its page runs, also with the permissions that the page lists",
     async () => {
       if (example === undefined) return;

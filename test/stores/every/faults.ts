@@ -1,12 +1,12 @@
 /** The faults that every store must survive. Each must cause a timely error that names the cause. */
 import { describe } from "vitest";
-import { itSurvivesBrokenConnections } from "./connections.ts";
-import { LOCKER_PLACE, testOf } from "./kit.ts";
-import { itIsSafeInTheMiddle } from "./moments.ts";
-import { itSurvivesOutages } from "./outages.ts";
-import { itReportsWrongSettings } from "./settings.ts";
-import { itLocksOverSlowNetworks } from "./slow-networks.ts";
-import { type Store } from "./store.ts";
+import { itSurvivesBrokenConnections } from "./connections.js";
+import { LOCKER_PLACE, testOf } from "./kit.js";
+import { itIsSafeInTheMiddle } from "./moments.js";
+import { itSurvivesOutages } from "./outages.js";
+import { itReportsWrongSettings } from "./settings.js";
+import { itLocksOverSlowNetworks } from "./slow-networks.js";
+import { type Store } from "./store.js";
 
 /** The tests share one server, so only those that leave it alone run together. */
 export function itSurvivesFaults(store: Store): void {

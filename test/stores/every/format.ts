@@ -11,9 +11,9 @@ import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { resolveAddressIds } from "../../../src/locker/endpoint/address-ids.js";
 import { formatMembership, initialMembership } from "../../../src/protocol/membership.js";
 import { openSession } from "../../../src/store/session.js";
-import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.ts";
-import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./sample.ts";
-import { start, type After, type StoreOfKind } from "./store.ts";
+import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.js";
+import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./sample.js";
+import { start, type After, type StoreOfKind } from "./store.js";
 
 const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
 const OWNER = "5ec2e7~3600000:web-1";

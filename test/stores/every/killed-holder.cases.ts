@@ -1,7 +1,7 @@
 /** A process that holds a lock of every kind is killed. */
 import { expect } from "vitest";
-import type { RecipeCase } from "./recipe-case.ts";
-import { tryPermitWithDetails, tryWithDetails } from "../../tools/try-with-details.ts";
+import type { RecipeCase } from "./recipe-case.js";
+import { tryPermitWithDetails, tryWithDetails } from "../../tools/try-with-details.js";
 
 const HELD = { acquired: false, reason: "held" };
 /** Longer than the TTL of the holder, which renews its locks. */

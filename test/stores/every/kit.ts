@@ -14,10 +14,10 @@ import {
   test as plainTest,
   timed,
   type Kit as PlainKit,
-} from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { start, type Store } from "./store.ts";
-import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.ts";
+} from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { start, type Store } from "./store.js";
+import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 export const PLACE = "faults";
 /** More than any request needs. */

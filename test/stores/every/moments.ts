@@ -4,11 +4,11 @@
  */
 import { expect, type TestAPI } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, ALICE, BOB, grant, proposal, putInService, timed } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, recovers, unavailable, type Kit } from "./kit.ts";
-import type { Store } from "./store.ts";
+import { acquire, ALICE, BOB, grant, proposal, putInService, timed } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { MAX_ANSWERS, FIRST_PLACES, freshKey, PLACE, ready, recovers, unavailable, type Kit } from "./kit.js";
+import type { Store } from "./store.js";
 
 /** How long to wait for a reply after the cut, since the server may already have the whole request. */
 const LAST_ANSWER_MS = 50;

@@ -1,7 +1,7 @@
 /** Describes what each option of an adapter does to a client that sets it, for `options.ts`. */
 import type { Backend } from "../../../src/store/backend.js";
-import { certificate } from "../../tools/servers/certificates.ts";
-import type { After, Running } from "./store.ts";
+import { certificate } from "../../tools/servers/certificates.js";
+import type { After, Running } from "./store.js";
 
 /**
  * The parameters to add to the server's URL, in which DIR stands for its folder. Or a function that returns a whole URL,

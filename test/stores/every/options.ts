@@ -12,9 +12,9 @@ import { InvalidOptionError } from "../../../src/errors/errors.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import type { Backend } from "../../../src/store/backend.js";
 import { faulty } from "../../../src/testing/index.js";
-import { eventually, putInService, test, timed, type Kit } from "../../tools/kit.ts";
-import { start, type After, type Running, type StoreOfKind } from "./store.ts";
-import type { OptionTable, Trial, Variant } from "./option-table.ts";
+import { eventually, putInService, test, timed, type Kit } from "../../tools/kit.js";
+import { start, type After, type Running, type StoreOfKind } from "./store.js";
+import type { OptionTable, Trial, Variant } from "./option-table.js";
 
 const SETTINGS = { maxValidityMs: 20_000, clockSkewMs: 500, maxBlockMs: 0, fanOut: "all" } as const;
 

@@ -1,9 +1,9 @@
 /** Servers that hang, crash or lose data. */
 import { expect, type TestAPI } from "vitest";
-import { acquire, ALICE, BOB, eventually, grant, IN_TIME_MS, timed } from "../../tools/kit.ts";
-import { attempt, expectClean, expectWakeUp, freshKey, ready, recovers } from "./kit.ts";
-import { unavailable, type Kit } from "./kit.ts";
-import type { Store } from "./store.ts";
+import { acquire, ALICE, BOB, eventually, grant, IN_TIME_MS, timed } from "../../tools/kit.js";
+import { attempt, expectClean, expectWakeUp, freshKey, ready, recovers } from "./kit.js";
+import { unavailable, type Kit } from "./kit.js";
+import type { Store } from "./store.js";
 
 const LONG = { ttlMs: 60_000 };
 const CRASH_ROUNDS = 3;

@@ -1,8 +1,8 @@
 import { expect } from "vitest";
 import type { Backend } from "../../../src/store/backend.js";
 import type { Swap } from "../../../src/store/store.js";
-import { DEPLOYMENT } from "../../tools/kit.ts";
-import type { After } from "./store.ts";
+import { DEPLOYMENT } from "../../tools/kit.js";
+import type { After } from "./store.js";
 
 /** Reads the keys "a" and "b" now, and returns writes that are based on those reads. They set a key's counter to 1. */
 export async function pendingWrites(backend: Backend, after: After) {

@@ -2,16 +2,16 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, it } from "vitest";
+import { afterAll, beforeAll, test } from "vitest";
 import { loadConfig } from "../../../src/config/index.js";
 import { createLocker } from "../../../src/index.js";
-import { detachCases } from "./detach.cases.ts";
-import { killedHolderCases } from "./killed-holder.cases.ts";
-import type { Holder, Hosts, RecipeCase } from "./recipe-case.ts";
-import { severalKeysCases } from "./several-keys.cases.ts";
-import { sharingCases } from "./sharing.cases.ts";
-import { start, type Running, type StoreOfKind } from "./store.ts";
-import { initServers } from "../../tools/init-servers.ts";
+import { detachCases } from "./detach.cases.js";
+import { killedHolderCases } from "./killed-holder.cases.js";
+import type { Holder, Hosts, RecipeCase } from "./recipe-case.js";
+import { severalKeysCases } from "./several-keys.cases.js";
+import { sharingCases } from "./sharing.cases.js";
+import { start, type Running, type StoreOfKind } from "./store.js";
+import { initServers } from "../../tools/init-servers.js";
 
 const CASES: readonly RecipeCase[] = [
   ...severalKeysCases,
@@ -34,7 +34,7 @@ export function itRunsRecipesOn(quorum: readonly StoreOfKind[]): void {
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
   for (const [i, { name, run }] of CASES.entries()) {
-    it(name, async () => {
+    test(name, async () => {
       const urls = servers.map(({ url }) => url);
       const { hosts, close } = open(urls, `case-${i}:`);
       try {

@@ -1,8 +1,8 @@
 /** How many round trips a lock and its release take. */
 import { expect, onTestFinished, vi } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { ALICE, grant, putInService } from "../../tools/kit.ts";
-import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { ALICE, grant, putInService } from "../../tools/kit.js";
+import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 /** Keeps a reply from overtaking the requests that the client is still sending side by side. */
 const DELAY_MS = 50;

@@ -9,7 +9,7 @@
  */
 import { hash } from "node:crypto";
 import type { CheckedLease } from "../../../src/guard/lease.js";
-import type { After, Running } from "./store.ts";
+import type { After, Running } from "./store.js";
 
 /** By key, path or table. */
 export type Data<Value = unknown> = Readonly<Record<string, Value>>;

@@ -5,10 +5,10 @@ import { inspect } from "node:util";
 import { expect, type TestAPI } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { BackendError } from "../../../src/errors/errors.js";
-import { acquire, eventualFault, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.ts";
-import { PASSWORDS, type Store } from "./store.ts";
+import { acquire, eventualFault, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.js";
+import { PASSWORDS, type Store } from "./store.js";
 
 export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
   test("with an unknown host name gets an error that says so", async ({ running, open, after }) => {

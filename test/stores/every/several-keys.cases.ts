@@ -1,8 +1,8 @@
 /** Several keys at once and reentrant calls, on every store. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import type { RecipeCase } from "./recipe-case.ts";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import type { RecipeCase } from "./recipe-case.js";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 const ROUNDS = 4;
 const JOB_MS = 5;

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import type { Locker } from "../../../src/index.js";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import type { Hosts, RecipeCase } from "./recipe-case.ts";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import type { Hosts, RecipeCase } from "./recipe-case.js";
 
 const HOSTS = 4;
 const ROUNDS = 3;

@@ -2,13 +2,13 @@
 import { expect, type TestAPI } from "vitest";
 import type { Locker } from "../../../src/api/locker.js";
 import type { Backend } from "../../../src/store/backend.js";
-import { initBackends } from "../../tools/init-servers.ts";
-import { eventually, IN_TIME_MS, timed, type Kit } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { freshKey } from "./kit.ts";
-import type { Address } from "./store.ts";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { initBackends } from "../../tools/init-servers.js";
+import { eventually, IN_TIME_MS, timed, type Kit } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { freshKey } from "./kit.js";
+import type { Address } from "./store.js";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 export interface SlowSetup {
   readonly running: RunningServer;

@@ -7,11 +7,11 @@ import type { ServerName } from "../../../scripts/servers.mjs";
 import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
 import type { Backend } from "../../../src/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
-import type { Expiries, RecordKind } from "../../conformance/expiries.ts";
-import type { Kit } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
+import type { Expiries, RecordKind } from "../../conformance/expiries.js";
+import type { Kit } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startServer } from "../../tools/servers/start-server.js";
 
 export type After = Kit["after"];
 /** What the suites need to know about a server. A file-based store only has a directory. */

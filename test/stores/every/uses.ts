@@ -1,5 +1,5 @@
 import type { BackendSession } from "../../../src/store/backend.js";
-import { ALICE, grant } from "../../tools/kit.ts";
+import { ALICE, grant } from "../../tools/kit.js";
 
 /** The ways in which a key can come back into use between a scan for expired rows and their deletion. Each leaves a counter. */
 export const USES: Readonly<Record<string, (session: BackendSession, key: string) => Promise<unknown>>> = {

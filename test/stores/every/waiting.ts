@@ -12,13 +12,13 @@ import {
   proposal,
   putInService,
   test as plainTest,
-} from "../../tools/kit.ts";
+} from "../../tools/kit.js";
 import { processSystem } from "../../../src/locker/time/system.js";
 import { DEFAULTS } from "../../../src/options/limits.js";
-import { initBackends } from "../../tools/init-servers.ts";
-import { changed } from "../../tools/vitest/changed.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { freshPlace, start, type Running, type StoreOfKind } from "./store.ts";
+import { initBackends } from "../../tools/init-servers.js";
+import { changed } from "../../tools/vitest/changed.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { freshPlace, start, type Running, type StoreOfKind } from "./store.js";
 
 interface Place {
   readonly port: number;

@@ -1,4 +1,4 @@
-import type { OpenRaw } from "../every/sample.ts";
+import type { OpenRaw } from "../every/sample.js";
 
 export const openRaw: OpenRaw<string> = async ({ port }) => {
   const kv = `http://127.0.0.1:${port}/v1/kv/`;

@@ -1,6 +1,6 @@
 import type { AttributeValue } from "@aws-sdk/client-dynamodb";
-import { clientOf } from "../../tools/servers/start-dynamodb.ts";
-import type { Data, OpenRaw } from "../every/sample.ts";
+import { clientOf } from "../../tools/servers/start-dynamodb.js";
+import type { Data, OpenRaw } from "../every/sample.js";
 
 /** The operator creates it. */
 const TableName = "quorum-lock";

@@ -1,5 +1,5 @@
 import { Etcd3 } from "etcd3";
-import type { OpenRaw } from "../every/sample.ts";
+import type { OpenRaw } from "../every/sample.js";
 
 interface Entry {
   readonly value: string;

@@ -1,5 +1,5 @@
-import { textCall } from "../../tools/servers/text-call.ts";
-import type { OpenRaw } from "../every/sample.ts";
+import { textCall } from "../../tools/servers/text-call.js";
+import type { OpenRaw } from "../every/sample.js";
 
 interface Item {
   readonly value: string;

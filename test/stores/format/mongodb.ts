@@ -1,6 +1,6 @@
 import { BSON, MongoClient, type Document } from "mongodb";
 import { guardMongodb } from "../../../src/guard/mongodb.js";
-import type { OpenRaw } from "../every/sample.ts";
+import type { OpenRaw } from "../every/sample.js";
 
 /** The documents are in Extended JSON, which shows their types. */
 const CANONICAL = { relaxed: false };

@@ -1,6 +1,6 @@
 import mysql2 from "mysql2/promise";
 import { mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
-import { mapValues, type Data, type OpenRaw, type Table } from "../every/sample.ts";
+import { mapValues, type Data, type OpenRaw, type Table } from "../every/sample.js";
 
 /** Without the display width that MariaDB adds to a type. */
 const COLUMNS = `SELECT CONCAT(table_schema, '.', table_name) AS name, CONCAT_WS(' ', column_name, REPLACE(column_type, 'int(20)', 'int'),

@@ -1,6 +1,6 @@
 import pg from "pg";
 import { postgresMarks, postgresMarksSchema } from "../../../src/guard/postgres.js";
-import type { Data, OpenRaw, Table } from "../every/sample.ts";
+import type { Data, OpenRaw, Table } from "../every/sample.js";
 
 const ORIGIN = "SELECT system_identifier || '.00000001' AS origin FROM pg_control_system()";
 const COLUMNS = `SELECT table_schema || '.' || table_name AS name,

@@ -1,6 +1,6 @@
 import { Redis } from "ioredis";
 import { redisMarks } from "../../../src/guard/redis.js";
-import { HOUR_MS, type OpenRaw } from "../every/sample.ts";
+import { HOUR_MS, type OpenRaw } from "../every/sample.js";
 
 interface Entry {
   /** A string, or the only member of a sorted set and its score. */

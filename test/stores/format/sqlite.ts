@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import Database from "libsql";
-import { mapValues, type Data, type OpenRaw, type Table } from "../every/sample.ts";
+import { mapValues, type Data, type OpenRaw, type Table } from "../every/sample.js";
 
 const COLUMNS = `SELECT t.name, c.name || ' ' || c.type || iif(c."notnull", ' NOT NULL', '') || iif(c.pk, ' PRIMARY KEY', '') AS definition
   FROM sqlite_schema t, pragma_table_info(t.name) c ORDER BY c.cid`;

@@ -1,5 +1,5 @@
-import type { Data, OpenRaw } from "../every/sample.ts";
-import { childrenOf, connected, textOf } from "../zookeeper/kit.ts";
+import type { Data, OpenRaw } from "../every/sample.js";
+import { childrenOf, connected, textOf } from "../zookeeper/kit.js";
 
 export const openRaw: OpenRaw<string> = async ({ port }, after) => {
   const client = await connected(`127.0.0.1:${port}`);

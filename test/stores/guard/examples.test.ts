@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { install, root, type Installed } from "../../docs/package/installed.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedis } from "../../tools/servers/redis-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
+import { install, root, type Installed } from "../../docs/package/installed.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedis } from "../../tools/servers/redis-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
 
 /** The blocks under a heading of the page. */
 function blocksOf(heading: string): readonly string[] {

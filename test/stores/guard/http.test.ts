@@ -20,9 +20,9 @@ import {
   type MarkStore,
 } from "../../../src/guard/http.js";
 import { redisMarks } from "../../../src/guard/redis.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { ODD_KEYS } from "./holders.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { ODD_KEYS } from "./holders.js";
 
 /** Handles a request that passed the guard. */
 type Handler = (lease: CheckedLease | undefined, request: IncomingMessage) => Promise<string>;

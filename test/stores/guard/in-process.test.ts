@@ -1,7 +1,7 @@
 /** The in-process guard with eight paused holders. */
 import { expect, test } from "vitest";
 import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
-import { HOLDER_COUNT, planOf, runHolders, type Resource, type Write } from "./holders.ts";
+import { HOLDER_COUNT, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
 /** The writes of a `Map`, guarded by `guard` in the same turn or not. */
 function resource(write: (log: number[], lease: { key: string; token: number }) => void): Resource {

@@ -2,8 +2,8 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 import { guardRedisGet, guardRedisScript, type RedisGuardClient } from "../../../src/guard/redis.js";
-import { eventually } from "../../tools/kit.ts";
-import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { eventually } from "../../tools/kit.js";
+import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 interface Clients {
   readonly direct: RedisGuardClient;

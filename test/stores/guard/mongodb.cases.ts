@@ -9,10 +9,10 @@ import {
   type MongodbGuardCollection,
   type MongodbGuardOptions,
 } from "../../../src/guard/mongodb.js";
-import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { HOLDER_COUNT, planOf, runHolders, type Write } from "./holders.ts";
+import { adminCommand, startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { HOLDER_COUNT, planOf, runHolders, type Write } from "./holders.js";
 
 interface Account {
   _id: string;

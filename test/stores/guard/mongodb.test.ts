@@ -1,7 +1,7 @@
 import { Mongoose } from "mongoose";
 import { expect, test, vi } from "vitest";
 import { guardMongodb } from "../../../src/guard/mongodb.js";
-import { describeMongodbGuard } from "./mongodb.cases.ts";
+import { describeMongodbGuard } from "./mongodb.cases.js";
 
 await describeMongodbGuard("9", async () => Mongoose);
 

@@ -4,11 +4,11 @@ import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { NoTransactionError } from "../../../src/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
-import { DATA_TABLES, settled, testSqlGuard } from "./sql.ts";
-import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { isMariadb, startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
+import { DATA_TABLES, settled, testSqlGuard } from "./sql.js";
+import { mysqlDriver, testGuardedTransaction } from "./transaction.cases.js";
 
 const LEVELS = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 /** After a deadlock or a change since the snapshot the transaction has to run again. */

@@ -1,4 +1,4 @@
-import { describeMysqlGuard } from "./mysql.cases.ts";
+import { describeMysqlGuard } from "./mysql.cases.js";
 
 await describeMysqlGuard("mariadb");
 await describeMysqlGuard("mysql-8.4");

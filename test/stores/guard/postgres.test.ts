@@ -10,12 +10,12 @@ import {
 } from "../../../src/guard/postgres.js";
 import { guardHttp, memoryMarks } from "../../../src/guard/http.js";
 import { guardRedis } from "../../../src/guard/redis.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { planOf, runHolders } from "./holders.ts";
-import { DATA_TABLES, settled, testSqlGuard } from "./sql.ts";
-import { postgresDriver, testGuardedTransaction } from "./transaction.cases.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { planOf, runHolders } from "./holders.js";
+import { DATA_TABLES, settled, testSqlGuard } from "./sql.js";
+import { postgresDriver, testGuardedTransaction } from "./transaction.cases.js";
 
 const LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 const LOW_LEVEL = "READ COMMITTED";

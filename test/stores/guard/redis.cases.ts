@@ -17,12 +17,12 @@ import {
   type GuardedLease,
   type RedisGuardClient,
 } from "../../../src/guard/redis.js";
-import { figure, test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { testLostReply } from "./lost-reply.ts";
-import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.ts";
+import { figure, test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedis, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { testLostReply } from "./lost-reply.js";
+import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
 /** SET with a log of the writes, in one script. */
 const WRITE = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])";

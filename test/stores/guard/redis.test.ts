@@ -3,10 +3,10 @@ import { createCluster } from "redis";
 import { afterAll, beforeAll, expect } from "vitest";
 import { StaleTokenError } from "../../../src/errors/errors.js";
 import { guardRedis } from "../../../src/guard/redis.js";
-import { test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startCluster, type RunningCluster } from "../../tools/servers/redis-server.ts";
-import { describeRedisGuards } from "./redis.cases.ts";
+import { test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startCluster, type RunningCluster } from "../../tools/servers/redis-server.js";
+import { describeRedisGuards } from "./redis.cases.js";
 
 await describeRedisGuards("redis-7", { writesPerHolder: 3_000 });
 

@@ -3,8 +3,8 @@ import { MarkTableMissingError, StaleTokenError } from "../../../src/errors/erro
 import { MAX_KEY_BYTES } from "../../../src/keys.js";
 import type { CheckedLease, postgresMarks } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/options/limits.js";
-import { figure } from "../../tools/kit.ts";
-import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.ts";
+import { figure } from "../../tools/kit.js";
+import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
 
 export const DATA_TABLES = [
   "CREATE TABLE data (id int PRIMARY KEY, n bigint NOT NULL, token bigint NOT NULL)",

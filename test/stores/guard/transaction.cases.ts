@@ -12,9 +12,9 @@ import {
   type GuardedLease,
   type GuardedTransactionOptions,
 } from "../../../src/guard/postgres.js";
-import { eventually } from "../../tools/kit.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { settled } from "./sql.ts";
+import { eventually } from "../../tools/kit.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { settled } from "./sql.js";
 
 type Tx = { query(sql: string, values?: unknown[]): Promise<unknown> };
 type Callback = (tx: Tx) => unknown;

@@ -1,9 +1,9 @@
 /** DynamoDB, on the emulator dynalite. */
 import { dynamodb } from "../../../src/backends/dynamodb.js";
-import { msUntil } from "../../conformance/expiries.ts";
-import { clientOf, createTable, emptyTable, startDynamodb } from "../../tools/servers/start-dynamodb.ts";
-import type { Running, Store } from "../every/store.ts";
-import { LOGIN_TRIALS, NAME_TRIALS, other, refused, same, type OptionTable } from "../every/option-table.ts";
+import { msUntil } from "../../conformance/expiries.js";
+import { clientOf, createTable, emptyTable, startDynamodb } from "../../tools/servers/start-dynamodb.js";
+import type { Running, Store } from "../every/store.js";
+import { LOGIN_TRIALS, NAME_TRIALS, other, refused, same, type OptionTable } from "../every/option-table.js";
 
 async function withClient(server: Running, use: (client: ReturnType<typeof clientOf>) => Promise<void>) {
   const client = clientOf(server);

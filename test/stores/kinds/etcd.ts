@@ -1,8 +1,8 @@
 /** etcd, in every supported version. */
 import { Etcd3, type IOptions } from "etcd3";
 import { etcd } from "../../../src/backends/etcd.js";
-import { startEtcd } from "../../tools/servers/start-etcd.ts";
-import { PASSWORDS, type Store } from "../every/store.ts";
+import { startEtcd } from "../../tools/servers/start-etcd.js";
+import { PASSWORDS, type Store } from "../every/store.js";
 import {
   access,
   LOGIN_TRIALS,
@@ -11,7 +11,7 @@ import {
   same,
   TLS_TRIALS,
   type OptionTable,
-} from "../every/option-table.ts";
+} from "../every/option-table.js";
 
 const newest: Store = {
   server: "etcd-3.5",

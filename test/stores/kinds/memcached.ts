@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 import { Client } from "memjs";
 import { memcached } from "../../../src/backends/memcached.js";
 import { itemKeyOf } from "../../../src/backends/memcached/store.js";
-import { textCall } from "../../tools/servers/text-call.ts";
-import type { Running, Store } from "../every/store.ts";
-import { LOGIN_TRIALS, NAME_TRIALS, other, same, type OptionTable } from "../every/option-table.ts";
+import { textCall } from "../../tools/servers/text-call.js";
+import type { Running, Store } from "../every/store.js";
+import { LOGIN_TRIALS, NAME_TRIALS, other, same, type OptionTable } from "../every/option-table.js";
 
 const PAGE = "x".repeat(200_000);
 

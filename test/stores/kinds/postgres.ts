@@ -4,10 +4,10 @@ import { join } from "node:path";
 import pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
 import { jobRowKey } from "../../../src/backends/shared/sql-server.js";
-import { msUntil } from "../../conformance/expiries.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
-import { PASSWORDS, type After, type Running, type Store } from "../every/store.ts";
+import { msUntil } from "../../conformance/expiries.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
+import { PASSWORDS, type After, type Running, type Store } from "../every/store.js";
 import {
   alias,
   LOGIN_TRIALS,
@@ -16,7 +16,7 @@ import {
   same,
   TLS_TRIALS,
   type OptionTable,
-} from "../every/option-table.ts";
+} from "../every/option-table.js";
 
 /** Each case has connections of its own. */
 const MANY_CONNECTIONS = ["-c", "max_connections=200"];

@@ -1,11 +1,11 @@
 /** Redis and Valkey, with every client. */
 import { Redis } from "ioredis";
 import { redis, type RedisBackendOptions } from "../../../src/backends/redis.js";
-import { startOneSentinel } from "../../tools/servers/redis-groups.ts";
-import { respCall } from "../../tools/servers/resp-call.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { PASSWORDS, type Running, type Store } from "../every/store.ts";
-import { EVERY_CLIENT } from "../redis/every-client.ts";
+import { startOneSentinel } from "../../tools/servers/redis-groups.js";
+import { respCall } from "../../tools/servers/resp-call.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { PASSWORDS, type Running, type Store } from "../every/store.js";
+import { EVERY_CLIENT } from "../redis/every-client.js";
 import { createClient } from "redis";
 import {
   alias,
@@ -17,7 +17,7 @@ import {
   TLS_TRIALS,
   type OptionTable,
   type Variant,
-} from "../every/option-table.ts";
+} from "../every/option-table.js";
 
 type ClientName = keyof typeof EVERY_CLIENT;
 

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import Database from "libsql";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { jobRowKey } from "../../../src/backends/shared/sql-server.js";
-import { msUntil } from "../../conformance/expiries.ts";
-import type { Running, Store } from "../every/store.ts";
-import { other, same, type OptionTable } from "../every/option-table.ts";
+import { msUntil } from "../../conformance/expiries.js";
+import type { Running, Store } from "../every/store.js";
+import { other, same, type OptionTable } from "../every/option-table.js";
 
 async function startFolder(): Promise<Running> {
   const dir = await mkdtemp(join(tmpdir(), "quorum-lock-sqlite-"));

@@ -3,12 +3,12 @@
  * is the real service, so they can't reveal a restriction that the documentation omits.
  */
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { askMysql, askPostgres } from "../../cli/with-servers.ts";
-import type { Kit } from "../../tools/kit.ts";
-import { startCluster, startRedis } from "../../tools/servers/redis-server.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
-import { startMysql, startPostgres } from "../../tools/servers/start-sql.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { askMysql, askPostgres } from "../../cli/with-servers.js";
+import type { Kit } from "../../tools/kit.js";
+import { startCluster, startRedis } from "../../tools/servers/redis-server.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
+import { startMysql, startPostgres } from "../../tools/servers/start-sql.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 
 export interface Imitation {
   /** In the form that "Choosing backends" gives for the service. */

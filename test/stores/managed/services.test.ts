@@ -1,8 +1,8 @@
 /** The imitations that run in CI, and the table that describes all of them. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { PROFILES } from "./profiles.ts";
-import { describeProfile } from "./works-on.ts";
+import { PROFILES } from "./profiles.js";
+import { describeProfile } from "./works-on.js";
 
 for (const profile of PROFILES) if (profile.runsInCi === true) await describeProfile(profile);
 

@@ -4,11 +4,11 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { MAIN } from "../../cli/running-cli.ts";
-import { eventually, test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { Profile } from "./profiles.ts";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { MAIN } from "../../cli/running-cli.js";
+import { eventually, test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { Profile } from "./profiles.js";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 /** Rejects unless the exit code is 0. */
 const run = promisify(execFile);

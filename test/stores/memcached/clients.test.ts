@@ -7,11 +7,11 @@ import { Client, Server } from "memjs";
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
 import { SameBackendError } from "../../../src/errors/errors.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { textCall } from "../../tools/servers/text-call.ts";
-import { test, TTL_MS } from "./kit.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { textCall } from "../../tools/servers/text-call.js";
+import { test, TTL_MS } from "./kit.js";
 
 const NAME = "memcached-1.6.38";
 const MORE = { ttlMs: TTL_MS };

@@ -4,9 +4,9 @@ import { connect, createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, BOB, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { test } from "./kit.ts";
+import { acquire, BOB, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { test } from "./kit.js";
 
 const HEADER_BYTES = 24;
 const BODY_LENGTH_OFFSET = 8;

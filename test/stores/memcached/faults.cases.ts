@@ -10,11 +10,11 @@ import {
   expectFault,
   grant,
   timed,
-} from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { MemcachedName } from "../../tools/servers/start-memcached.ts";
-import { textCall } from "../../tools/servers/text-call.ts";
-import { test, TTL_MS } from "./kit.ts";
+} from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { MemcachedName } from "../../tools/servers/start-memcached.js";
+import { textCall } from "../../tools/servers/text-call.js";
+import { test, TTL_MS } from "./kit.js";
 
 const MORE = { ttlMs: TTL_MS };
 

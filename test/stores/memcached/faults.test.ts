@@ -8,11 +8,11 @@ import { afterEach, expect, vi } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
 import type { OneConnection } from "../../../src/backends/memcached/client.js";
 import { OPCODES, STATUS } from "../../../src/backends/memcached/protocol.js";
-import { acquire, expectFault, grant, putInService, timed } from "../../tools/kit.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { describeFaults } from "./faults.cases.ts";
-import { test } from "./kit.ts";
+import { acquire, expectFault, grant, putInService, timed } from "../../tools/kit.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { describeFaults } from "./faults.cases.js";
+import { test } from "./kit.js";
 
 await describeFaults("memcached-1.6.38");
 

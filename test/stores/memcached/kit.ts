@@ -2,10 +2,10 @@
 import { Client, type ClientOptions, type ServerOptions } from "memjs";
 import { memcached, type MemcachedBackendOptions } from "../../../src/backends/memcached.js";
 import type { BackendSession, Deployment } from "../../../src/store/backend.js";
-import { deploymentOf, putInService, starting, test as plainTest } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startMemcached, type MemcachedName } from "../../tools/servers/start-memcached.ts";
-import type { StartOptions } from "../../tools/servers/start-options.ts";
+import { deploymentOf, putInService, starting, test as plainTest } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startMemcached, type MemcachedName } from "../../tools/servers/start-memcached.js";
+import type { StartOptions } from "../../tools/servers/start-options.js";
 
 /** The tests' locks last 5 s, so that none expires by accident. */
 export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 10_000, clockSkewMs: 500 });

@@ -1,5 +1,5 @@
 /** The clock, the expiration and the keys of items. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { readingOf } from "../../../src/backends/memcached/clock.js";
 import { expirationIn } from "../../../src/backends/memcached/protocol.js";
 import { itemKeyOf } from "../../../src/backends/memcached/store.js";
@@ -11,7 +11,7 @@ describe("the clock of a memcached", () => {
     answeredAt: at + 1,
   });
 
-  it("may be two seconds ahead of what it shows", () => {
+  test("may be two seconds ahead of what it shows", () => {
     expect(readingOf(shown(100, 5_000), undefined)).toEqual({ atLeastMs: 100_000, atMostMs: 102_000 });
     expect(readingOf(shown(100, 5_900), shown(100, 5_000))).toEqual({
       atLeastMs: 100_000,
@@ -23,7 +23,7 @@ describe("the clock of a memcached", () => {
     });
   });
 
-  it("is taken to be ahead of what it shows after its process stood still", () => {
+  test("is taken to be ahead of what it shows after its process stood still", () => {
     const { atLeastMs, atMostMs } = readingOf(shown(100, 15_000), shown(100, 5_000));
     expect(atLeastMs, "what it shows is true at least").toBe(100_000);
     expect(atMostMs, "ten seconds have passed since").toBeGreaterThanOrEqual(112_000);
@@ -31,18 +31,18 @@ describe("the clock of a memcached", () => {
 });
 
 describe("the expiration of an item", () => {
-  it("is relative up to 30 days, and a date beyond", () => {
+  test("is relative up to 30 days, and a date beyond", () => {
     expect(expirationIn(2_592_000, 1_700_000_000)).toBe(2_592_000);
     expect(expirationIn(2_592_001, 1_700_000_000)).toBe(1_702_592_001);
   });
 
-  it("is never where a date would not fit", () => {
+  test("is never where a date would not fit", () => {
     expect(expirationIn(3_000_000_000, 1_700_000_000)).toBe(0);
   });
 });
 
 describe("the key of an item", () => {
-  it("is the key itself where memcached accepts it, else a hash", () => {
+  test("is the key itself where memcached accepts it, else a hash", () => {
     expect(itemKeyOf("ql", "a/b:c")).toBe("ql:k:a/b:c");
     expect(itemKeyOf("ql", "x".repeat(245))).toBe(`ql:k:${"x".repeat(245)}`);
     for (const key of ["x".repeat(246), "a b", "é", "a\n", ""]) {

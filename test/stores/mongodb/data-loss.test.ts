@@ -2,10 +2,10 @@
 import { expect } from "vitest";
 import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
-import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { backendOn, test, type Document } from "./kit.ts";
+import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { backendOn, test, type Document } from "./kit.js";
 
 await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
   test("foreign documents are refused and not changed", async ({ place, client, session }) => {

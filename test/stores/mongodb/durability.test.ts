@@ -1,8 +1,8 @@
 /** What `check` says about a replica set's journal. */
 import { expect } from "vitest";
-import { adminCommand } from "../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { backendOn, test } from "./kit.ts";
+import { adminCommand } from "../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { backendOn, test } from "./kit.js";
 
 await describeWithServer("mongodb-8", "check", () => {
   test("warns if a majority need not journal a write", async ({ replicaSet, client, session }) => {

@@ -4,10 +4,10 @@ import { expect, vi } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { faultOf, notConnected } from "../../../src/backends/mongodb/faults.js";
 import { describeError } from "../../../src/errors/format.js";
-import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { backendOn, recordingClient, test } from "./kit.ts";
+import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { backendOn, recordingClient, test } from "./kit.js";
 
 await describeWithServer("mongodb-8", "the caller's client", () => {
   test("works with any settings, and is neither closed nor listened to", async ({

@@ -2,11 +2,11 @@
 import { MongoClient, type CommandStartedEvent, type MongoClientOptions } from "mongodb";
 import { mongodb, type MongoBackendOptions, type MongoLike } from "../../../src/backends/mongodb.js";
 import type { Backend } from "../../../src/store/backend.js";
-import { placeOn, starting, test as plainTest } from "../../tools/kit.ts";
-import { startReplicaSet } from "../../tools/servers/mongodb-replica-set.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startMongodb, type MongodbServerName } from "../../tools/servers/start-mongodb.ts";
-import type { StartOptions } from "../../tools/servers/start-options.ts";
+import { placeOn, starting, test as plainTest } from "../../tools/kit.js";
+import { startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startMongodb, type MongodbServerName } from "../../tools/servers/start-mongodb.js";
+import type { StartOptions } from "../../tools/servers/start-options.js";
 
 export interface MongoKit {
   readonly mongoServer: (version: MongodbServerName, options?: StartOptions) => Promise<RunningServer>;

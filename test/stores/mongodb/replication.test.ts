@@ -2,10 +2,10 @@
 import { MongoClient } from "mongodb";
 import { afterAll, beforeAll, expect } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
-import { acquire, DEPLOYMENT, eventually, putInService, timed } from "../../tools/kit.ts";
-import { adminCommand, startReplicaSet, type ReplicaSet } from "../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { test } from "./kit.ts";
+import { acquire, DEPLOYMENT, eventually, putInService, timed } from "../../tools/kit.js";
+import { adminCommand, startReplicaSet, type ReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { test } from "./kit.js";
 
 const PRIMARY_ONLY = { writeConcern: { w: 1, j: true } } as const;
 

@@ -2,10 +2,10 @@
 import { createConnection } from "mysql2";
 import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
-import { ALICE, expectFault, grant, IN_TIME_MS, placeOn, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startMysql } from "../../tools/servers/start-sql.ts";
-import { test as plainTest } from "./kit.ts";
+import { ALICE, expectFault, grant, IN_TIME_MS, placeOn, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startMysql } from "../../tools/servers/start-sql.js";
+import { test as plainTest } from "./kit.js";
 
 const test = plainTest.extend<{ readonly place: { readonly url: string; readonly table: string } }>({
   place: placeOn(

@@ -3,11 +3,11 @@ import { raise } from "../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
 import { mysql, mysqlSchema } from "../../../src/backends/mysql.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { type MysqlServerName } from "../../tools/servers/start-sql.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { as, test } from "./kit.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { type MysqlServerName } from "../../tools/servers/start-sql.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { as, test } from "./kit.js";
 
 function extend(session: BackendSession, key: string, mayHeal = false): ReturnType<BackendSession["extend"]> {
   return session.extend({ key, owner: ALICE, ttlMs: 1_500, token: proposal(), mayHeal });

@@ -1,4 +1,4 @@
-import { describeFailover } from "./failover.cases.ts";
+import { describeFailover } from "./failover.cases.js";
 
 await describeFailover("mariadb");
 await describeFailover("mysql-8.4");

@@ -11,10 +11,10 @@ import {
   grant,
   IN_TIME_MS,
   timed,
-} from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { isMariadb, type MysqlServerName } from "../../tools/servers/start-sql.ts";
-import { as, test } from "./kit.ts";
+} from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { isMariadb, type MysqlServerName } from "../../tools/servers/start-sql.js";
+import { as, test } from "./kit.js";
 
 export async function describeRefusals(product: MysqlServerName): Promise<void> {
   await describeWithServer(product, "what a server refuses", () => {

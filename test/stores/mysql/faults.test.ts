@@ -1,4 +1,4 @@
-import { describeRefusals } from "./faults.cases.ts";
+import { describeRefusals } from "./faults.cases.js";
 
 await describeRefusals("mariadb");
 await describeRefusals("mysql-8.4");

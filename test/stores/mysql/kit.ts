@@ -2,9 +2,9 @@
 import mysql2, { type Pool, type PoolOptions } from "mysql2/promise";
 import { mysql, type MysqlBackendOptions } from "../../../src/backends/mysql.js";
 import type { BackendSession, Deployment } from "../../../src/store/backend.js";
-import { putInService, starting, test as plainTest, type Kit as PlainKit } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
+import { putInService, starting, test as plainTest, type Kit as PlainKit } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
 
 export interface Kit extends PlainKit {
   readonly mysqlServer: (product: MysqlServerName, args?: readonly string[]) => Promise<RunningServer>;

@@ -4,12 +4,12 @@ import { mysql } from "../../../src/backends/mysql.js";
 import { purge } from "../../../src/backends/mysql/statements.js";
 import type { BackendError } from "../../../src/errors/errors.js";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
-import { DEPLOYMENT, grant, placeOn } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { USES } from "../every/uses.ts";
-import { test as plainTest } from "./kit.ts";
+import { DEPLOYMENT, grant, placeOn } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { USES } from "../every/uses.js";
+import { test as plainTest } from "./kit.js";
 
 export async function describeRaces(product: MysqlServerName): Promise<void> {
   await describeWithServer(product, "between a read and its write", () => {

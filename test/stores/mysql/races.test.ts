@@ -1,4 +1,4 @@
-import { describeRaces } from "./races.cases.ts";
+import { describeRaces } from "./races.cases.js";
 
 await describeRaces("mariadb");
 await describeRaces("mysql-8.4");

@@ -3,11 +3,11 @@ import { expect } from "vitest";
 import { mysql, type MysqlBackendOptions } from "../../../src/backends/mysql.js";
 import type { Locker } from "../../../src/index.js";
 import type { Finding } from "../../../src/store/backend.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { type MysqlServerName } from "../../tools/servers/start-sql.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { test } from "./kit.ts";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { type MysqlServerName } from "../../tools/servers/start-sql.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { test } from "./kit.js";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 export async function describeTwoDatabases(product: MysqlServerName): Promise<void> {
   await describeWithServer(product, "two databases of one server", () => {

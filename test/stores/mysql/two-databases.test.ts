@@ -1,3 +1,3 @@
-import { describeTwoDatabases } from "./two-databases.cases.ts";
+import { describeTwoDatabases } from "./two-databases.cases.js";
 
 await describeTwoDatabases("mariadb");

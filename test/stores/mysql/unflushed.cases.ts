@@ -1,9 +1,9 @@
 /** A server that acknowledges commits before they are on disk. */
 import { expect } from "vitest";
-import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { type MysqlServerName } from "../../tools/servers/start-sql.ts";
-import { as, test } from "./kit.ts";
+import { acquire, ALICE, BOB, eventually, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { type MysqlServerName } from "../../tools/servers/start-sql.js";
+import { as, test } from "./kit.js";
 
 export async function describeUnflushedCommits(product: MysqlServerName): Promise<void> {
   await describeWithServer(product, "a crash", () => {

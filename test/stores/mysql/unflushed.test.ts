@@ -1,4 +1,4 @@
-import { describeUnflushedCommits } from "./unflushed.cases.ts";
+import { describeUnflushedCommits } from "./unflushed.cases.js";
 
 await describeUnflushedCommits("mariadb");
 await describeUnflushedCommits("mysql-8.4");

@@ -2,8 +2,16 @@
 import { expect, vi } from "vitest";
 import type { Backend, ListPage } from "../../../src/store/backend.js";
 import type { Store } from "../../../src/store/store.js";
-import { ALICE, DEPLOYMENT, eventually, grant, proposal, putInService, test } from "../../tools/kit.ts";
-import { allStores, describeStore, start } from "../every/store.ts";
+import {
+  ALICE,
+  DEPLOYMENT,
+  eventually,
+  grant,
+  proposal,
+  putInService,
+  test as baseTest,
+} from "../../tools/kit.js";
+import { allStores, describeStore, start } from "../every/store.js";
 
 const INTENT = { mayLockForMs: undefined };
 const RECORDS = 3_000;
@@ -20,7 +28,7 @@ for (const described of await allStores()) {
   const { kind } = described;
   if (![...SWEPT, ...FILTERING].includes(kind)) continue;
 
-  const it = test.extend<{ served: { backend: Backend; bytesReceived: () => number } }>({
+  const test = baseTest.extend<{ served: { backend: Backend; bytesReceived: () => number } }>({
     async served({ after, proxyTo }, use) {
       const server = await start(described, ["cleanup"]);
       after(() => server.stop());
@@ -34,7 +42,7 @@ for (const described of await allStores()) {
   await describeStore(described, "deployment", () => {
     // Consul and ZooKeeper purge one of 256 folders at a time, so it takes 64,000 keys to get around once.
     const cases = [...(SQL.includes(kind) ? ["counter"] : []), ...(SWEPT.includes(kind) ? ["job"] : [])];
-    it.for(cases)(
+    test.for(cases)(
       "purges an expired %s record for each new one, at 1,000 keys a second",
       async (what, { served: { backend }, session, after }) => {
         // The adapter's clock advances only with the traffic, so the result doesn't depend on the machine's speed.
@@ -73,7 +81,7 @@ for (const described of await allStores()) {
       },
     );
 
-    it("lists locks and jobs among released records, which stay on the server if it can filter", async ({
+    test("lists locks and jobs among released records, which stay on the server if it can filter", async ({
       served: { backend, bytesReceived },
       session,
     }) => {

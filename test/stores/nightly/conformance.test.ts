@@ -1,5 +1,5 @@
-import { itConforms } from "../every/conformance.ts";
-import { describeStore, nightlyStores } from "../every/store.ts";
+import { itConforms } from "../every/conformance.js";
+import { describeStore, nightlyStores } from "../every/store.js";
 
 for (const store of await nightlyStores("conformance")) {
   await describeStore(store, "conformance", () => itConforms(store));

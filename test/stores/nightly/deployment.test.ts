@@ -1,6 +1,6 @@
-import { itKeepsNoRequestAlive } from "../every/async-context.ts";
-import { itSharesLocksWithTheCli } from "../every/deployment.ts";
-import { describeStore, nightlyStores } from "../every/store.ts";
+import { itKeepsNoRequestAlive } from "../every/async-context.js";
+import { itSharesLocksWithTheCli } from "../every/deployment.js";
+import { describeStore, nightlyStores } from "../every/store.js";
 
 for (const store of await nightlyStores("deployment")) {
   await describeStore(store, "deployment", () => {

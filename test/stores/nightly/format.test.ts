@@ -1,5 +1,5 @@
-import { itKeepsItsFormat } from "../every/format.ts";
-import { describeStore, nightlyStores } from "../every/store.ts";
+import { itKeepsItsFormat } from "../every/format.js";
+import { describeStore, nightlyStores } from "../every/store.js";
 
 for (const store of await nightlyStores("deployment")) {
   await describeStore(store, "deployment", () => itKeepsItsFormat(store));

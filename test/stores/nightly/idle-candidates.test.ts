@@ -1,10 +1,10 @@
 /** What a leader candidate costs each store while another host leads. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import { initBackends } from "../../tools/init-servers.ts";
-import { figure, test } from "../../tools/kit.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { allStores, describeStore, start } from "../every/store.ts";
+import { initBackends } from "../../tools/init-servers.js";
+import { figure, test } from "../../tools/kit.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { allStores, describeStore, start } from "../every/store.js";
 
 const CANDIDATES = 12;
 const SECONDS = 15;

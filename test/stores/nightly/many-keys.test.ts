@@ -2,8 +2,8 @@
 import { expect } from "vitest";
 import type { Backend } from "../../../src/store/backend.js";
 import { loadConfig } from "../../../src/config/index.js";
-import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../tools/kit.ts";
-import { allStores, describeStore, start } from "../every/store.ts";
+import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../tools/kit.js";
+import { allStores, describeStore, start } from "../every/store.js";
 
 const KEYS = 100_000;
 /** Filling every store takes ten minutes, so those whose quarantine is a single write get fewer keys by default. */

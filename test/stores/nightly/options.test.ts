@@ -1,5 +1,5 @@
-import { itSurvivesOneDifferingOption, loadOptionTable } from "../every/options.ts";
-import { describeStore, nightlyStores } from "../every/store.ts";
+import { itSurvivesOneDifferingOption, loadOptionTable } from "../every/options.js";
+import { describeStore, nightlyStores } from "../every/store.js";
 
 for (const store of await nightlyStores("deployment")) {
   const table = await loadOptionTable(store);

@@ -18,8 +18,8 @@ import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import type { Backend } from "../../../src/store/backend.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startServer, type RunningServer } from "../../tools/servers/start-server.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
 
 type Adapter = (client: never) => Backend;
 

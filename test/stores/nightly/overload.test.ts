@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { startThrottle } from "../../../bench/fleet/throttle.mjs";
-import { initBackends } from "../../tools/init-servers.ts";
-import { figure, test } from "../../tools/kit.ts";
-import { allStores, describeStore, start } from "../every/store.ts";
+import { initBackends } from "../../tools/init-servers.js";
+import { figure, test } from "../../tools/kit.js";
+import { allStores, describeStore, start } from "../every/store.js";
 
 const HOSTS = 4;
 const CALLS_PER_SECOND = 200;

@@ -1,5 +1,5 @@
-import { itRunsRecipes } from "../every/recipes.ts";
-import { describeStore, nightlyStores } from "../every/store.ts";
+import { itRunsRecipes } from "../every/recipes.js";
+import { describeStore, nightlyStores } from "../every/store.js";
 
 for (const store of await nightlyStores("recipes")) {
   await describeStore(store, "recipes", () => itRunsRecipes(store));

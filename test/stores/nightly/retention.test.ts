@@ -1,10 +1,10 @@
 /** Every store deletes the job records that may expire, and no others. */
 import { expect } from "vitest";
 import type { Store } from "../../../src/store/store.js";
-import { ALICE, DEPLOYMENT, grant, putInService, test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { allStores, start } from "../every/store.ts";
+import { ALICE, DEPLOYMENT, grant, putInService, test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { allStores, start } from "../every/store.js";
 
 const INTENT = { mayLockForMs: undefined };
 const SHORT_MS = 3_000;

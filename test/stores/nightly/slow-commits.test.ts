@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { STORES } from "../../../bench/weather/catalog.mjs";
 import { measureOnSlowDisk } from "../../../bench/weather/on-slow-disk.mjs";
-import { hasPrograms } from "../../tools/servers/has-programs.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { hasPrograms } from "../../tools/servers/has-programs.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
 
 const OTHER_CONDITIONS: Readonly<Record<string, string>> = {
   // It stops serving while it flushes each deletion. With commits of 1.5 s, no lock works on it for long.

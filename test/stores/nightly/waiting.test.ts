@@ -1,5 +1,5 @@
-import { itHandsOver } from "../every/waiting.ts";
-import { describeStore, nightlyStores } from "../every/store.ts";
+import { itHandsOver } from "../every/waiting.js";
+import { describeStore, nightlyStores } from "../every/store.js";
 
 for (const store of await nightlyStores("waiting")) {
   await describeStore(store, "waiting", () => itHandsOver(store));

@@ -1,7 +1,7 @@
 /** What `check` says about the settings that a session can't override. */
 import { expect } from "vitest";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { test } from "./kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { test } from "./kit.js";
 
 await describeWithServer("postgres", "check", () => {
   test.for([

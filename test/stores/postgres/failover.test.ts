@@ -1,8 +1,8 @@
 /** A server that is read-only for a while, as hosting providers do when its disk is full. */
 import { expect } from "vitest";
-import { acquire, ALICE, eventualFault, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { test } from "./kit.ts";
+import { acquire, ALICE, eventualFault, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { test } from "./kit.js";
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 

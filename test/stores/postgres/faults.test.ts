@@ -13,10 +13,10 @@ import {
   grant,
   IN_TIME_MS,
   timed,
-} from "../../tools/kit.ts";
-import { describeWithAllServers, describeWithServer } from "../../tools/servers/needs.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
-import { as, remedyOf, test } from "./kit.ts";
+} from "../../tools/kit.js";
+import { describeWithAllServers, describeWithServer } from "../../tools/servers/needs.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
+import { as, remedyOf, test } from "./kit.js";
 
 await describeWithAllServers(["postgres", "pgbouncer"], "a server that does not answer", () => {
   test.for(["directly", "through a pooler"])(

@@ -4,10 +4,10 @@ import { postgres } from "../../../src/backends/postgres.js";
 import { openSession } from "../../../src/store/session.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
-import { ALICE, BOB, DEPLOYMENT, grant, proposal } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { changed } from "../../tools/vitest/changed.ts";
-import { test } from "./kit.ts";
+import { ALICE, BOB, DEPLOYMENT, grant, proposal } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { changed } from "../../tools/vitest/changed.js";
+import { test as baseTest } from "./kit.js";
 
 /** Records how each insert or update would commit. Statement triggers run after the whole query, even if it changed nothing. */
 const RECORD_COMMITS = `CREATE TABLE commits (setting text);
@@ -16,7 +16,7 @@ const RECORD_COMMITS = `CREATE TABLE commits (setting text);
   END $$;
   CREATE TRIGGER record AFTER INSERT OR UPDATE ON quorum_lock FOR EACH STATEMENT EXECUTE FUNCTION record()`;
 
-const it = test.extend("observed", async ({ inUse, pool, after }) => {
+const test = baseTest.extend("observed", async ({ inUse, pool, after }) => {
   const { server, session, client } = await inUse();
   const backend = postgres(pool(server));
   const store = backend.open(DEPLOYMENT);
@@ -35,7 +35,7 @@ const it = test.extend("observed", async ({ inUse, pool, after }) => {
 });
 
 await describeWithServer("postgres", "a commit", () => {
-  it("waits for the disk if it grants a lock or writes a job record", async ({
+  test("waits for the disk if it grants a lock or writes a job record", async ({
     observed: { session, slowPath, flushes },
   }) => {
     const { jobTexts } = session;
@@ -46,7 +46,7 @@ await describeWithServer("postgres", "a commit", () => {
     expect(await flushes(() => jobTexts.swap("job", "text", seen))).toBe(true);
   });
 
-  it("doesn't wait if it only adds or removes a ticket", async ({
+  test("doesn't wait if it only adds or removes a ticket", async ({
     observed: { session, slowPath, flushes },
   }) => {
     await grant(session, "k");
@@ -58,7 +58,7 @@ await describeWithServer("postgres", "a commit", () => {
     }
   });
 
-  it("doesn't wait if it has lost its comparison, and a batch leaves such a row unlocked", async ({
+  test("doesn't wait if it has lost its comparison, and a batch leaves such a row unlocked", async ({
     observed: { session, store, client, flushes },
   }) => {
     await grant(session, "k");

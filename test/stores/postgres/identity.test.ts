@@ -4,11 +4,11 @@ import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
 import { identify } from "../../../src/backends/postgres/identity.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { eventualFault, eventually, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { askPostgres } from "../../cli/with-servers.ts";
-import { auroraInstance, auroraVolume, LIKE_AURORA, rejecting } from "../managed/profiles.ts";
-import { as, test } from "./kit.ts";
+import { eventualFault, eventually, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { askPostgres } from "../../cli/with-servers.js";
+import { auroraInstance, auroraVolume, LIKE_AURORA, rejecting } from "../managed/profiles.js";
+import { as, test } from "./kit.js";
 
 /** A request only waits a second for its connection, which a busy machine may exceed. */
 async function connected(session: BackendSession): Promise<BackendSession> {

@@ -2,9 +2,9 @@
 import pg from "pg";
 import { postgres, type PostgresBackendOptions } from "../../../src/backends/postgres.js";
 import type { BackendSession, Deployment } from "../../../src/store/backend.js";
-import { putInService, starting, test as redisTest } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
+import { putInService, starting, test as redisTest } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
 
 interface Kit {
   readonly postgresServer: (args?: readonly string[]) => Promise<RunningServer>;

@@ -2,9 +2,9 @@
 import pg from "pg";
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
-import { acquire, BOB, eventually, expectCountersDeleted, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { test } from "./kit.ts";
+import { acquire, BOB, eventually, expectCountersDeleted, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { test } from "./kit.js";
 
 await describeWithServer("postgres", "a locker over one PostgreSQL", () => {
   test("works with any defaults of the database, and leaves the caller's client alone", async ({

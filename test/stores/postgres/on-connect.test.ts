@@ -1,8 +1,8 @@
 /** A pool's `onConnect` hook prepares our connections as it does the application's. */
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { as, test } from "./kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { as, test } from "./kit.js";
 
 await describeWithServer("postgres", "a pool's onConnect hook", () => {
   test("runs before the first statement, and no lock is granted if it fails", async ({

@@ -1,14 +1,14 @@
 import { expect } from "vitest";
-import { acquire, ALICE, expectFault, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
-import { startTcpProxy } from "../../tools/servers/tcp-proxy.ts";
+import { acquire, ALICE, expectFault, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
+import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 import {
   expectOneConnection,
   expectRenewalsBesideLockedRows,
   expectStalledWriteIsKept,
-} from "../every/one-connection.ts";
-import { test } from "./kit.ts";
+} from "../every/one-connection.js";
+import { test } from "./kit.js";
 
 /** Writes wait for as long as the table has a row. */
 const STALL = `CREATE TABLE stall AS SELECT 1;

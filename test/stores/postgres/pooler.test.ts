@@ -3,13 +3,13 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
-import { acquire, ALICE, BOB, eventually, expectFault, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.ts";
-import { freshPlace } from "../every/store.ts";
-import { test } from "./kit.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.js";
+import { freshPlace } from "../every/store.js";
+import { test } from "./kit.js";
 
 await describeWithServer("pgbouncer", "a lock through a pooler", () => {
   let server: RunningServer;

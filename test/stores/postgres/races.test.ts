@@ -5,11 +5,11 @@ import { postgres } from "../../../src/backends/postgres.js";
 import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { statementsOn } from "../../../src/backends/postgres/statements.js";
-import { acquire, ALICE, BOB, DEPLOYMENT, eventually, expectFault, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { USES } from "../every/uses.ts";
-import { test } from "./kit.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, eventually, expectFault, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { USES } from "../every/uses.js";
+import { test } from "./kit.js";
 
 /** Holds up every insert while another session has the advisory lock. It polls, since our statements set `lock_timeout`. */
 const PAUSE_INSERTS = `CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN

@@ -3,10 +3,10 @@ import { execFile } from "node:child_process";
 import { appendFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { eventually } from "../../tools/kit.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import type { TcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { test as postgresTest } from "./kit.ts";
+import { eventually } from "../../tools/kit.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { test as postgresTest } from "./kit.js";
 
 export interface Pair {
   readonly primary: RunningServer;

@@ -3,11 +3,11 @@ import pg from "pg";
 import { afterAll, beforeAll, expect } from "vitest";
 import { postgres, postgresSchema } from "../../../src/backends/postgres.js";
 import { guardPostgres, postgresMarks, postgresMarksSchema } from "../../../src/guard/postgres.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.ts";
-import { as, test } from "./kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { startPgbouncer, type RunningPooler } from "../../tools/servers/start-pgbouncer.js";
+import { as, test } from "./kit.js";
 
 /** The operators of the statements. These fit exactly and come before those of pg_catalog. */
 const OPERATORS: readonly (readonly [left: string, name: string, right: string, result: string])[] = [

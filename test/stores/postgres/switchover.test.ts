@@ -2,12 +2,12 @@
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { openLocker } from "../../../src/config/index.js";
-import { acquire, BOB, DEPLOYMENT, eventualFault, eventually, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
+import { acquire, BOB, DEPLOYMENT, eventualFault, eventually, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
 import { Replica } from "../../../src/jobs/records/replica.js";
-import { as } from "./kit.ts";
-import { test } from "./replication.ts";
+import { as } from "./kit.js";
+import { test } from "./replication.js";
 
 const LOSSLESS = { losslessFailover: true };
 

@@ -3,11 +3,11 @@ import { expect } from "vitest";
 import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
 import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
-import { acquire, ALICE, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startPgbouncer } from "../../tools/servers/start-pgbouncer.ts";
+import { acquire, ALICE, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
 import { Replica } from "../../../src/jobs/records/replica.js";
-import { test } from "./replication.ts";
+import { test } from "./replication.js";
 
 const LONG = ALICE.replace(/^\w+/, "$&~120000");
 

@@ -2,9 +2,9 @@
 import { expect } from "vitest";
 import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
-import { acquire, ALICE, BOB, DEPLOYMENT, eventually, grant } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { test } from "./kit.ts";
+import { acquire, ALICE, BOB, DEPLOYMENT, eventually, grant } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { test as baseTest } from "./kit.js";
 
 /** No other transaction may flush the log, or take the next transaction id. */
 const QUIET = ["-c", "autovacuum=off"];
@@ -23,7 +23,7 @@ async function writerOf(client: pg.Client, key: string): Promise<unknown> {
 }
 
 /** A server that no longer flushes in the background, and a second client that stalls between a read and its write. */
-const it = test.extend("unflushed", async ({ postgresServer, ready, admin, pool, after }) => {
+const test = baseTest.extend("unflushed", async ({ postgresServer, ready, admin, pool, after }) => {
   const server = await postgresServer(QUIET);
   const session = await ready(server);
   const stalled = postgres(pool(server)).open(DEPLOYMENT);
@@ -56,7 +56,7 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
     expect((await session.inspect("released")).lock?.owner).toBe(ALICE);
   });
 
-  it("rejects a write that is based on the lost release, although a grant has reused its transaction id", async ({
+  test("rejects a write that is based on the lost release, although a grant has reused its transaction id", async ({
     unflushed: { server, session, stalled, before },
     admin,
   }) => {
@@ -79,7 +79,7 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
 });
 
 await describeWithServer("postgres", "a PostgreSQL that crashes just after a waiter has joined", () => {
-  it("rejects a write that is based on the lost ticket, although an extension has reused its transaction id", async ({
+  test("rejects a write that is based on the lost ticket, although an extension has reused its transaction id", async ({
     unflushed: { server, session, stalled, before },
     admin,
   }) => {

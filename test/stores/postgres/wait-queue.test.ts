@@ -1,13 +1,13 @@
 /** Waiters for a lock in a real PostgreSQL are notified. */
 import { afterAll, beforeAll, expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
-import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { freshPlace } from "../every/store.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningServer } from "../../tools/servers/running-server.ts";
-import { startPostgres } from "../../tools/servers/start-sql.ts";
-import { test } from "./kit.ts";
+import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { freshPlace } from "../every/store.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startPostgres } from "../../tools/servers/start-sql.js";
+import { test } from "./kit.js";
 
 const LISTENING = `SELECT count(*)::int AS n FROM pg_stat_activity WHERE query LIKE 'LISTEN%' OR query = 'SELECT 1'`;
 

@@ -3,8 +3,8 @@ import { raise } from "../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
 import {
   acquire,
   ALICE,
@@ -15,7 +15,7 @@ import {
   proposal,
   putInService,
   test,
-} from "../../tools/kit.ts";
+} from "../../tools/kit.js";
 
 /** How many scripts the server has run since its statistics were last reset. */
 async function scriptsRun(server: RunningRedis): Promise<number> {

@@ -1,8 +1,8 @@
 /** The operations of one turn of the event loop share script calls, and each has the same effect as it would alone. */
 import { describe, expect } from "vitest";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { acquire, ALICE, test } from "../../tools/kit.ts";
-import { describeBatches } from "./batch.cases.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { acquire, ALICE, test } from "../../tools/kit.js";
+import { describeBatches } from "./batch.cases.js";
 
 await describeBatches("redis-7");
 

@@ -1,8 +1,8 @@
 /** The tests of `change-servers.test.ts` that `nightly/versions.test.ts` repeats on other servers. */
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
-import { backendsOn, test } from "../../tools/kit.ts";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
+import { backendsOn, test } from "../../tools/kit.js";
 
 export const QUICK = { maxValidityMs: 1_000, clockSkewMs: 0 } as const;
 export const SNAPSHOTS = ["--save", "3600", "1"];

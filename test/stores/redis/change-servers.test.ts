@@ -1,9 +1,9 @@
 /** A reconfiguration on servers that write snapshots. No restart may bring back a previous membership. */
 import { describe, expect } from "vitest";
 import type { ChangeProgress } from "../../../src/admin/index.js";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
-import { backendsOn, test } from "../../tools/kit.ts";
-import { itSavesMemberships, QUICK, setOf, SNAPSHOTS } from "./change-servers.cases.ts";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
+import { backendsOn, test } from "../../tools/kit.js";
+import { itSavesMemberships, QUICK, setOf, SNAPSHOTS } from "./change-servers.cases.js";
 
 async function field(server: RunningRedis, name: string): Promise<string | undefined> {
   const info = String(await server.cli("INFO", "persistence"));

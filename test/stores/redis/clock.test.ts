@@ -1,8 +1,8 @@
 /** A Redis whose clock was wrong when its incarnation started. */
 import { describe, expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import { startWithClock, whyNoFakedClock } from "../../tools/servers/faked-clock.ts";
-import { acquire, DEPLOYMENT, eventually, test } from "../../tools/kit.ts";
+import { startWithClock, whyNoFakedClock } from "../../tools/servers/faked-clock.js";
+import { acquire, DEPLOYMENT, eventually, test } from "../../tools/kit.js";
 
 const TWO_HOURS_MS = 7_200_000;
 const why = await whyNoFakedClock();

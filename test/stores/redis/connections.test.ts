@@ -3,10 +3,10 @@ import { createServer } from "node:net";
 import { Redis } from "ioredis";
 import { describe, expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startCluster, startSentinel, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { EVERY_IOREDIS } from "./every-client.ts";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startCluster, startSentinel, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { EVERY_IOREDIS } from "./every-client.js";
 import {
   acquire,
   ALICE,
@@ -15,7 +15,7 @@ import {
   figure,
   grant,
   test as plainTest,
-} from "../../tools/kit.ts";
+} from "../../tools/kit.js";
 
 await describeWithServer("redis-7", "a Sentinel group", () => {
   plainTest.concurrent(

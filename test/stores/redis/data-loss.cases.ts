@@ -3,9 +3,9 @@ import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
 import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
-import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.ts";
+import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.js";
 import {
   acquire,
   ALICE,
@@ -17,7 +17,7 @@ import {
   proposal,
   putInService,
   test,
-} from "../../tools/kit.ts";
+} from "../../tools/kit.js";
 
 export async function describeDataLoss(name: ServerName): Promise<void> {
   await describeWithServer(name, "a single server that loses data", (serverName) => {

@@ -3,8 +3,8 @@ import { Redis } from "ioredis";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
-import { test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
 
 export async function describeDurability(name: ServerName): Promise<void> {
   await describeWithServer(name, "a durable backend", (serverName) => {

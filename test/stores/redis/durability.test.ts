@@ -1,4 +1,4 @@
 /** What `check` says about the settings behind `durable: true`. */
-import { describeDurability } from "./durability.cases.ts";
+import { describeDurability } from "./durability.cases.js";
 
 await describeDurability("redis-7");

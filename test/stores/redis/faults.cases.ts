@@ -4,8 +4,8 @@ import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startReplica } from "../../tools/servers/redis-server.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startReplica } from "../../tools/servers/redis-server.js";
 import {
   acquire,
   ALICE,
@@ -19,7 +19,7 @@ import {
   proposal,
   test,
   timed,
-} from "../../tools/kit.ts";
+} from "../../tools/kit.js";
 
 /** Records how long it takes until a durable session works again. */
 async function recovers(what: string, session: BackendSession): Promise<void> {

@@ -6,9 +6,9 @@ import { readFileSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { acquire, eventually, expectFault, grant, test } from "../../tools/kit.ts";
-import { describeMinimalAcl, describeRefusals, LEAST, QUEUE } from "./faults.cases.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { acquire, eventually, expectFault, grant, test } from "../../tools/kit.js";
+import { describeMinimalAcl, describeRefusals, LEAST, QUEUE } from "./faults.cases.js";
 
 await describeRefusals("redis-7");
 

@@ -2,10 +2,10 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
-import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.ts";
-import { acquire, ALICE, grant, test } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
+import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.js";
+import { acquire, ALICE, grant, test as baseTest } from "../../tools/kit.js";
 
 const DELAY_MS = 200;
 const MAX_IN_FLIGHT = 2;
@@ -35,7 +35,7 @@ async function scriptsRun(server: RunningRedis): Promise<number> {
 }
 
 await describeWithServer("redis-7", "a batch", (serverName) => {
-  const it = test.extend<{ redisServer: RunningRedis; via: TcpProxy }>({
+  const test = baseTest.extend<{ redisServer: RunningRedis; via: TcpProxy }>({
     redisServer: async ({ server }, use) => use(await server({ server: serverName })),
     via: async ({ redisServer }, use) => {
       const proxy = await startTcpProxy({ targetPort: redisServer.port });
@@ -44,7 +44,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     },
   });
 
-  it("collects the operations of many turns, in order", async ({ redisServer, via, inService }) => {
+  test("collects the operations of many turns, in order", async ({ redisServer, via, inService }) => {
     const session = await inService(via);
     await redisServer.cli("CONFIG", "RESETSTAT");
     await congest(session, via);
@@ -57,7 +57,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     expect(await scriptsRun(redisServer)).toBe(1 + MAX_IN_FLIGHT + 1);
   });
 
-  it("is sent even if no place becomes free", async ({ redisServer, via, inService }) => {
+  test("is sent even if no place becomes free", async ({ redisServer, via, inService }) => {
     const session = await inService(via);
     await congest(session, via);
 
@@ -65,7 +65,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     await expect.poll(() => redisServer.cli("KEYS", "*held-0}:l"), { timeout: 5_000 }).toHaveLength(1);
   });
 
-  it("is not sent on the next connection", async ({ via, inService }) => {
+  test("is not sent on the next connection", async ({ via, inService }) => {
     const session = await inService(via);
     await congest(session, via);
 
@@ -77,7 +77,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     await expect.poll(() => session.inspect("held-0"), { timeout: 5_000 }).toMatchObject({ counter: 0n });
   });
 
-  it("is not sent on a challenger that replaces its connection", async ({ via, inService }) => {
+  test("is not sent on a challenger that replaces its connection", async ({ via, inService }) => {
     const session = await inService(via);
     await congest(session, via);
     via.blackhole();
@@ -95,7 +95,7 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     expect((await Promise.all(replies)).filter((reply) => !(reply instanceof Error))).toEqual([]);
   });
 
-  it("is not held back if the server is only far away", async ({ redisServer, via, inService }) => {
+  test("is not held back if the server is only far away", async ({ redisServer, via, inService }) => {
     await inService(redisServer);
     via.delayMs = DELAY_MS;
     const session = await inService(via);

@@ -2,8 +2,8 @@
 import { Redis } from "ioredis";
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import { DEPLOYMENT, test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { DEPLOYMENT, test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
 
 await describeWithServer("redis-7", "the metadata record", (name) => {
   test("is only written to the server that was read", async ({ server, after }) => {

@@ -8,11 +8,11 @@ import { redis, type NodeRedisLike } from "../../../src/backends/redis.js";
 import type { Backend, BackendSession } from "../../../src/store/backend.js";
 import { InvalidOptionError, SameBackendError } from "../../../src/errors/errors.js";
 import { createLocker } from "../../../src/api/create-locker.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
-import { acquire, ALICE, BOB, eventually, grant, putInService, test } from "../../tools/kit.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
+import { acquire, ALICE, BOB, eventually, grant, putInService, test } from "../../tools/kit.js";
 
 interface Settings {
   readonly port: number;

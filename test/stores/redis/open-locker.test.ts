@@ -2,8 +2,8 @@
 import { expect } from "vitest";
 import { openLocker, type OpenLockerOptions } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { eventually, IN_TIME_MS, test, timed, type Kit } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { eventually, IN_TIME_MS, test, timed, type Kit } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
 
 async function open(
   urls: readonly string[],

@@ -6,10 +6,10 @@ import { health, whyUnsupported, type Observed } from "../../../src/backends/red
 import { openLocker } from "../../../src/config/index.js";
 import { remedyFor } from "../../../src/errors/remedies.js";
 import { faultOf, replyError } from "../../../src/backends/redis/faults.js";
-import { acquire, ALICE, DEPLOYMENT, eventually, expectFault, test } from "../../tools/kit.ts";
-import { describeWithServer, describeWithServers } from "../../tools/servers/needs.ts";
-import { without } from "../managed/profiles.ts";
-import { startCluster } from "../../tools/servers/redis-server.ts";
+import { acquire, ALICE, DEPLOYMENT, eventually, expectFault, test } from "../../tools/kit.js";
+import { describeWithServer, describeWithServers } from "../../tools/servers/needs.js";
+import { without } from "../managed/profiles.js";
+import { startCluster } from "../../tools/servers/redis-server.js";
 
 await describeWithServer("redis-7", "a Cluster", () => {
   test("is reached by its own URL, which the error for a plain URL gives", async ({ after }) => {

@@ -1,11 +1,11 @@
 /** Applications that share a server are kept apart by their prefixes. */
-import { fc } from "../../tools/fast-check.ts";
-import { expect, it } from "vitest";
+import { fc } from "../../tools/fast-check.js";
+import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { keyStart, lockKey } from "../../../src/backends/redis/keys.js";
 import { openLocker } from "../../../src/config/index.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { ALICE, BOB, grant, putInService, test } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { ALICE, BOB, grant, putInService, test } from "../../tools/kit.js";
 
 const PLACES: readonly (readonly [prefix: string, key: string])[] = [
   ["a", "b:c"],
@@ -14,7 +14,7 @@ const PLACES: readonly (readonly [prefix: string, key: string])[] = [
   ["a:", "b:c"],
 ];
 
-it("two prefixes never share a name on the server, whatever colons and braces they have", () => {
+test("two prefixes never share a name on the server, whatever colons and braces they have", () => {
   const prefix = fc.stringMatching(/^[ab:]{1,6}$/);
   const key = fc.stringMatching(/^[ab:{}]{1,8}$/);
   const namesOf = ([prefixOf, keyOf]: readonly [string, string]): readonly string[] => [

@@ -1,11 +1,11 @@
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { install, root, type Installed } from "../../docs/package/installed.ts";
-import { block } from "../../cli/schedulers/hosts.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import { install, root, type Installed } from "../../docs/package/installed.js";
+import { block } from "../../cli/schedulers/hosts.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 
 const REPORTS = 4;
 

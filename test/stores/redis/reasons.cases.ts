@@ -4,9 +4,9 @@ import { connect, type AddressInfo, type Socket } from "node:net";
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import type { NoQuorumError } from "../../../src/index.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { EVERY_CLIENT } from "./every-client.ts";
-import { test } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { EVERY_CLIENT } from "./every-client.js";
+import { test } from "../../tools/kit.js";
 
 export const isNewest = (client: string): boolean => client.endsWith(" 6");
 

@@ -1,3 +1,3 @@
-import { describeReasons, isNewest } from "./reasons.cases.ts";
+import { describeReasons, isNewest } from "./reasons.cases.js";
 
 await describeReasons(isNewest);

@@ -3,10 +3,10 @@ import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import type { AcquireReply } from "../../../src/store/backend.js";
 import { LUA } from "../../../src/backends/redis/lua.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { BOB, acquire, eventually, expectFault, grant, test } from "../../tools/kit.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { BOB, acquire, eventually, expectFault, grant, test } from "../../tools/kit.js";
 
 await describeWithServer("redis-7", "after a review", () => {
   test("close() waits for a release whose script one server does not know yet", async ({

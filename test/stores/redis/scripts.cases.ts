@@ -3,8 +3,8 @@ import { raise as confirm } from "../../../src/testing/conformance/stage.js";
 import { describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { acquire, ALICE, BOB, grant, proposal, test } from "../../tools/kit.ts";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { acquire, ALICE, BOB, grant, proposal, test } from "../../tools/kit.js";
 
 export async function describeScripts(name: ServerName): Promise<void> {
   await describeWithServer(name, "the scripts", (serverName) => {

@@ -14,12 +14,12 @@ import {
   putInService,
   starting,
   test as plainTest,
-} from "../../tools/kit.ts";
-import { certificate } from "../../tools/servers/certificates.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startOneSentinel } from "../../tools/servers/redis-groups.ts";
-import type { RunningRedis } from "../../tools/servers/redis-server.ts";
+} from "../../tools/kit.js";
+import { certificate } from "../../tools/servers/certificates.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startOneSentinel } from "../../tools/servers/redis-groups.js";
+import type { RunningRedis } from "../../tools/servers/redis-server.js";
 
 const test = plainTest.extend<{
   sentinel: typeof startOneSentinel;

@@ -3,11 +3,11 @@ import { Cluster, Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { createLocker } from "../../../src/index.js";
-import { test as plainTest } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { startCluster, startSentinel } from "../../tools/servers/redis-server.ts";
-import { itLocksOverSlowNetworks, type Connect, type SlowSetup } from "../every/slow-networks.ts";
+import { test as plainTest } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { startCluster, startSentinel } from "../../tools/servers/redis-server.js";
+import { itLocksOverSlowNetworks, type Connect, type SlowSetup } from "../every/slow-networks.js";
 
 function describeGroup<Group extends { stop(): Promise<void> }>(
   title: string,

@@ -3,11 +3,11 @@ import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import type { Locker } from "../../../src/index.js";
 import { Snapshot } from "../../../src/backends/redis/snapshot.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { eventually, test } from "../../tools/kit.ts";
-import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { eventually, test } from "../../tools/kit.js";
+import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.js";
 
 await describeWithServer("redis-7", "a restart from a snapshot", () => {
   test("with the stock configuration, brings back a released lock that blocks nobody and revokes no lease", async ({

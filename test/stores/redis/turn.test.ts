@@ -6,8 +6,8 @@ import { Redis } from "ioredis";
 import { expect, onTestFinished } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { test } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
+import { test } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
 
 async function lockerOn(port: number): Promise<Locker> {
   const client = new Redis(port, "127.0.0.1").on("error", () => undefined);

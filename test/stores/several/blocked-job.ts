@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
 import { loadConfig } from "../../../src/config/index.js";
 import { createLocker } from "../../../src/index.js";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 
 export const SCRIPT = fileURLToPath(new URL("blocked-process.mjs", import.meta.url));
 /** Long enough for a busy machine to load the clients in another thread. */

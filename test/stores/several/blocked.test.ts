@@ -1,13 +1,13 @@
 /** Jobs that block the event loop for longer than their locks last, in processes of their own. */
 import { readdirSync } from "node:fs";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { loadConfig } from "../../../src/config/index.js";
 import { createLocker } from "../../../src/index.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startServer, type RunningServer } from "../../tools/servers/start-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
-import { expectKept, play } from "./blocked-job.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { expectKept, play } from "./blocked-job.js";
 
 await describeWithServer("redis-7", "a job that blocks the event loop", (name) => {
   let servers: readonly RunningServer[];
@@ -18,16 +18,16 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
-  it("keeps its lock", async () => {
+  test("keeps its lock", async () => {
     expectKept(await play({ urls: one() }));
   });
 
-  it("does not lead any longer than the TTL", async () => {
+  test("does not lead any longer than the TTL", async () => {
     const { said } = await play({ urls: one(), call: "runAsLeader", blockMs: 50_000, isKilled: true });
     expect(said, "the other host leads while the job still blocks").toHaveLength(1);
   });
 
-  it("loses its lock after maxBlockMs", async () => {
+  test("loses its lock after maxBlockMs", async () => {
     const { said } = await play({ urls: one(), maxBlockMs: 1, blockMs: 11_000 });
     expect(said[1]).toMatchObject({ isHeld: false });
     expect(said[2]).toMatchObject({ code: "LEASE_LOST" });
@@ -35,7 +35,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
     expect(said[2]?.warnings?.join()).toContain("1 lock expired because it was not extended");
   });
 
-  it("needs no thread for a lock that nobody keeps, and one for all lockers", async () => {
+  test("needs no thread for a lock that nobody keeps, and one for all lockers", async () => {
     const threads = (): number => readdirSync("/proc/self/task").length;
     const config = await loadConfig({ file: false, env: {}, backends: [...one()] });
     const lockers = Array.from({ length: 20 }, () => createLocker(config.options));
@@ -63,7 +63,7 @@ await describeWithServer("postgres", "a job that blocks the event loop", (name) 
   });
   afterAll(() => server.stop());
 
-  it("loses its lock if another thread cannot ask for the password", async () => {
+  test("loses its lock if another thread cannot ask for the password", async () => {
     const { said } = await play({ urls: [server.url], client: "password" });
     expect(said[2]).toMatchObject({ code: "LEASE_LOST" });
   });

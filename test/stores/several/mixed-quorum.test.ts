@@ -2,14 +2,14 @@
 import { readFileSync } from "node:fs";
 import { Redis } from "ioredis";
 import { expect } from "vitest";
-import { test } from "../../cli/running-cli.ts";
-import { NEVER, startDashboard, startHost } from "../../cli/running-dashboard.ts";
-import { install, root } from "../../docs/package/installed.ts";
-import { pageWith } from "../../tools/dashboard-client.ts";
-import { initServers } from "../../tools/init-servers.ts";
-import { describeWithAllServers } from "../../tools/servers/needs.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
-import { waitUntil } from "../../tools/servers/wait-until.ts";
+import { test } from "../../cli/running-cli.js";
+import { NEVER, startDashboard, startHost } from "../../cli/running-dashboard.js";
+import { install, root } from "../../docs/package/installed.js";
+import { pageWith } from "../../tools/dashboard-client.js";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { startServer } from "../../tools/servers/start-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
 
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 const STOCK_PORTS = ["6379", "2379", "11211"];

@@ -3,12 +3,12 @@ import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { loadConfig } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { initServers } from "../../tools/init-servers.ts";
-import { eventually, test, type Kit } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { startReplica } from "../../tools/servers/redis-server.ts";
-import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.ts";
-import { startServer } from "../../tools/servers/start-server.ts";
+import { initServers } from "../../tools/init-servers.js";
+import { eventually, test, type Kit } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { startReplica } from "../../tools/servers/redis-server.js";
+import { STOCK_PERSISTENCE } from "../../tools/servers/start-redis.js";
+import { startServer } from "../../tools/servers/start-server.js";
 
 const SETTINGS = { maxValidityMs: 6_000, clockSkewMs: 100 } as const;
 

@@ -1,3 +1,3 @@
-import { describeRestarts } from "./restarts.cases.ts";
+import { describeRestarts } from "./restarts.cases.js";
 
 await describeRestarts("redis-7");

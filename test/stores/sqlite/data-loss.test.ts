@@ -20,9 +20,9 @@ import {
   expectFault,
   grant,
   putInService,
-} from "../../tools/kit.ts";
-import { pendingWrites } from "../every/pending-writes.ts";
-import { test } from "./kit.ts";
+} from "../../tools/kit.js";
+import { pendingWrites } from "../every/pending-writes.js";
+import { test } from "./kit.js";
 
 const HOUR_MS = 3_600_000;
 

@@ -2,12 +2,12 @@
 import { dirname } from "node:path";
 import Database from "libsql";
 import { expect, vi } from "vitest";
-import { fakeRealTime } from "../../tools/vitest/fake-real-time.ts";
+import { fakeRealTime } from "../../tools/vitest/fake-real-time.js";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
 import type { BackendSession } from "../../../src/store/backend.js";
-import { ALICE, eventually, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { test } from "./kit.ts";
+import { ALICE, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
+import { test } from "./kit.js";
 
 async function writeJob({ jobTexts }: BackendSession, job: string): Promise<unknown> {
   return jobTexts.swap(job, "{}", await jobTexts.read(job, { mayLockForMs: undefined }), undefined);

@@ -9,7 +9,7 @@ import { fileOf } from "../../../src/backends/sqlite/client.js";
 import { thisHost, type Host } from "../../../src/backends/sqlite/host.js";
 import { createSqliteStore } from "../../../src/backends/sqlite/store.js";
 import { sqlite, type SqliteBackendOptions } from "../../../src/backends/sqlite.js";
-import { DEPLOYMENT, putInService, test as redisTest } from "../../tools/kit.ts";
+import { DEPLOYMENT, putInService, test as redisTest } from "../../tools/kit.js";
 
 interface Kit {
   /** A path where no file exists. */

@@ -2,8 +2,8 @@
 import { link, mkdir, symlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
-import { ALICE, BOB, acquire, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { test } from "./kit.ts";
+import { ALICE, BOB, acquire, expectFault, grant, putInService } from "../../tools/kit.js";
+import { test } from "./kit.js";
 
 test("a file with two hard links is refused under both names", async ({ path, ready, onHost }) => {
   const before = await ready(path);

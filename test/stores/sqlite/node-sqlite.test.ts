@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { expect } from "vitest";
 import { runtime } from "../../../scripts/runtimes.mjs";
-import { test } from "./kit.ts";
+import { test } from "./kit.js";
 
 test("a locker works with node:sqlite", async ({ path }) => {
   const node = await runtime("node");

@@ -6,8 +6,8 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { LockHeldError } from "../../../src/errors/errors.js";
-import { acquire, ALICE, figure, grant, IN_TIME_MS, putInService, timed } from "../../tools/kit.ts";
-import { test } from "./kit.ts";
+import { acquire, ALICE, figure, grant, IN_TIME_MS, putInService, timed } from "../../tools/kit.js";
+import { test } from "./kit.js";
 
 const PROCESSES = 4;
 const FOR_MS = 3_000;

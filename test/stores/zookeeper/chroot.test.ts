@@ -1,9 +1,9 @@
 /** Data lie below the chroot of a client, but the server keeps its id. */
 import { expect } from "vitest";
 import { zookeeper } from "../../../src/backends/zookeeper.js";
-import { grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { createClient, test } from "./kit.ts";
+import { grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { createClient, test } from "./kit.js";
 
 await describeWithServer("zookeeper", "a chroot", () => {
   test("holds everything except the id of the server", async ({ zooServer, witness, session }) => {

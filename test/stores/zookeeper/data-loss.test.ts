@@ -1,11 +1,11 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect, onTestFinished, vi } from "vitest";
-import { ZooKeeperStore } from "../../../src/backends/zookeeper/store.ts";
-import { Calls } from "../../../src/backends/zookeeper/calls.ts";
-import { jobFileName, jobFileOf, JobRotation } from "../../../src/backends/shared/job-files.ts";
-import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.ts";
+import { ZooKeeperStore } from "../../../src/backends/zookeeper/store.js";
+import { Calls } from "../../../src/backends/zookeeper/calls.js";
+import { jobFileName, jobFileOf, JobRotation } from "../../../src/backends/shared/job-files.js";
+import { acquire, ALICE, BOB, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { backendOn, childrenOf, recordsOf, removeAll, test, textOf, type UsersClient } from "./kit.js";
 
 await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
   test("foreign values are refused and not changed", async ({ place, session, witness }) => {

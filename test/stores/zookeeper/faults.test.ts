@@ -15,10 +15,10 @@ import {
   grant,
   putInService,
   timed,
-} from "../../tools/kit.ts";
-import { freePort } from "../../tools/servers/free-port.ts";
-import { describeWithServer } from "../../tools/servers/needs.ts";
-import { ACL, backendOn, connected, createClient, recordsOf, test, textOf } from "./kit.ts";
+} from "../../tools/kit.js";
+import { freePort } from "../../tools/servers/free-port.js";
+import { describeWithServer } from "../../tools/servers/needs.js";
+import { ACL, backendOn, connected, createClient, recordsOf, test, textOf } from "./kit.js";
 
 await describeWithServer("zookeeper", "a ZooKeeper that cannot be reached", () => {
   test("the other server is used while one of two is down", async ({ place, session }) => {

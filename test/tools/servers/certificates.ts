@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import pg from "pg";
-import type { RunningServer } from "./running-server.ts";
+import type { RunningServer } from "./running-server.js";
 
 /** The path of a file such as "ca.pem". */
 export function certificate(name: string): string {

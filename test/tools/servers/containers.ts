@@ -4,8 +4,8 @@
 // port, and every fault goes through the engine: on the host, a container's pid may belong to an unrelated process.
 import { createWriteStream } from "node:fs";
 import { GenericContainer, getContainerRuntimeClient, Wait } from "testcontainers";
-import { PortTaken } from "./free-port.ts";
-import { logOf, type Controls, type Launch } from "./server-body.ts";
+import { PortTaken } from "./free-port.js";
+import { logOf, type Controls, type Launch } from "./server-body.js";
 
 class ServerContainer extends GenericContainer {
   /** Known even if the start fails. */

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isCi, resolveServer } from "../../../scripts/servers.mjs";
 import { faketimeEnv, resolveFaketime, setClock, sweepFaketime } from "../../../scripts/servers/faketime.mjs";
-import { startRedis, type RunningRedis } from "./redis-server.ts";
+import { startRedis, type RunningRedis } from "./redis-server.js";
 
 /** Why there can be none here, in one line; undefined where there can. In CI that is an error. */
 export async function whyNoFakedClock(): Promise<string | undefined> {

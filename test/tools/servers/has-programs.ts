@@ -1,7 +1,7 @@
 // Tests that need a program of another language. Without it they are skipped with a line.
 import { spawnSync } from "node:child_process";
 import { isCi } from "../../../scripts/servers.mjs";
-import { addToSummary } from "../summary.ts";
+import { addToSummary } from "../summary.js";
 
 /** In CI a test fails without them. */
 const ALWAYS_IN_CI: ReadonlySet<string> = new Set(["bash", "curl", "go", "javac", "python3"]);

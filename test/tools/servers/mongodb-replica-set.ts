@@ -1,8 +1,8 @@
 // A MongoDB replica set with default timing.
 import { MongoClient } from "mongodb";
-import type { RunningServer } from "./running-server.ts";
-import { startMongodb, type MongodbServerName } from "./start-mongodb.ts";
-import { waitUntil } from "./wait-until.ts";
+import type { RunningServer } from "./running-server.js";
+import { startMongodb, type MongodbServerName } from "./start-mongodb.js";
+import { waitUntil } from "./wait-until.js";
 
 export interface ReplicaSet {
   readonly members: readonly RunningServer[];

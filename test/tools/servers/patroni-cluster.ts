@@ -4,12 +4,12 @@ import { readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { killTree } from "./process-tree.mjs";
-import { startKind, type Seat } from "./running-server.ts";
-import { startEtcd } from "./start-etcd.ts";
-import { startHaproxy, type RunningHaproxy, type Target } from "./start-haproxy.ts";
-import { UNPRIVILEGED } from "./start-sql.ts";
-import { startTcpProxy, type TcpProxy } from "./tcp-proxy.ts";
-import { waitUntil } from "./wait-until.ts";
+import { startKind, type Seat } from "./running-server.js";
+import { startEtcd } from "./start-etcd.js";
+import { startHaproxy, type RunningHaproxy, type Target } from "./start-haproxy.js";
+import { UNPRIVILEGED } from "./start-sql.js";
+import { startTcpProxy, type TcpProxy } from "./tcp-proxy.js";
+import { waitUntil } from "./wait-until.js";
 
 export const PATRONI_SERVERS: readonly ServerName[] = ["patroni", "etcd-3.5", "haproxy"];
 

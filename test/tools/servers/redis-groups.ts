@@ -1,9 +1,9 @@
 // Several servers that know of each other: a replica, a sentinel with what it watches, a cluster.
-import { respCall } from "./resp-call.ts";
+import { respCall } from "./resp-call.js";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { quoted, startConfigured, type RunningRedis } from "./running-redis.ts";
-import { startRedis, type RedisOptions } from "./start-redis.ts";
-import { waitUntil } from "./wait-until.ts";
+import { quoted, startConfigured, type RunningRedis } from "./running-redis.js";
+import { startRedis, type RedisOptions } from "./start-redis.js";
+import { waitUntil } from "./wait-until.js";
 
 const settleTimeoutMs = 30_000;
 

@@ -2,7 +2,7 @@
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { respCall, type Reply } from "./resp-call.ts";
+import { respCall, type Reply } from "./resp-call.js";
 import {
   isInContainer,
   listenAddressOf,
@@ -10,7 +10,7 @@ import {
   type Memory,
   type RunningServer,
   type Seat,
-} from "./running-server.ts";
+} from "./running-server.js";
 
 export interface RunningRedis extends RunningServer {
   /** The `AUTH` arguments for full permissions, or `undefined` if none are needed. */

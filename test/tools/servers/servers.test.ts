@@ -8,13 +8,13 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test as plainTest, vi } from "vitest";
 import { resolveServer, type ServerName } from "../../../scripts/servers.mjs";
-import { freePort } from "./free-port.ts";
+import { freePort } from "./free-port.js";
 import { signal } from "./guarded-process.mjs";
-import { describeWithServer } from "./needs.ts";
-import { respCall, startRedis, type RedisOptions, type RunningRedis } from "./redis-server.ts";
-import { startTcpProxy, type TcpProxy } from "./tcp-proxy.ts";
-import { textCall } from "./text-call.ts";
-import { waitUntil } from "./wait-until.ts";
+import { describeWithServer } from "./needs.js";
+import { respCall, startRedis, type RedisOptions, type RunningRedis } from "./redis-server.js";
+import { startTcpProxy, type TcpProxy } from "./tcp-proxy.js";
+import { textCall } from "./text-call.js";
+import { waitUntil } from "./wait-until.js";
 
 type Stoppable = Pick<RunningRedis, "stop">;
 

@@ -1,8 +1,8 @@
 // A Consul of one server.
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { startKind, type RunningServer, type Seat } from "./running-server.ts";
-import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
+import { startKind, type RunningServer, type Seat } from "./running-server.js";
+import { probeTimeoutMs, type StartOptions } from "./start-options.js";
 
 /** Clients speak to `http://127.0.0.1:PORT`. */
 export async function startConsul(options: StartOptions = {}): Promise<RunningServer> {

@@ -2,9 +2,9 @@
 import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { startKind, type RunningServer, type Seat } from "./running-server.ts";
-import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
-import { waitUntil } from "./wait-until.ts";
+import { startKind, type RunningServer, type Seat } from "./running-server.js";
+import { probeTimeoutMs, type StartOptions } from "./start-options.js";
+import { waitUntil } from "./wait-until.js";
 
 export async function startDynamodb(options: StartOptions = {}): Promise<RunningServer> {
   const { running } = await startKind({

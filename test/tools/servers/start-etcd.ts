@@ -1,8 +1,8 @@
 // An etcd of one member.
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
-import { listenAddressOf, startKind, type RunningServer, type Seat } from "./running-server.ts";
+import { probeTimeoutMs, type StartOptions } from "./start-options.js";
+import { listenAddressOf, startKind, type RunningServer, type Seat } from "./running-server.js";
 
 export type EtcdName = "etcd-3.4" | "etcd-3.5";
 

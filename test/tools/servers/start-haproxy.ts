@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { certificate } from "./certificates.ts";
-import { startKind, type RunningServer, type Seat } from "./running-server.ts";
-import { probeTimeoutMs } from "./start-options.ts";
+import { certificate } from "./certificates.js";
+import { startKind, type RunningServer, type Seat } from "./running-server.js";
+import { probeTimeoutMs } from "./start-options.js";
 
 export interface Target {
   readonly name: string;

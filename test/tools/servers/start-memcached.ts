@@ -1,7 +1,7 @@
 // A memcached that rather refuses than evicts, unless it gets arguments.
-import { listenAddressOf, startKind, type RunningServer } from "./running-server.ts";
-import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
-import { textCall } from "./text-call.ts";
+import { listenAddressOf, startKind, type RunningServer } from "./running-server.js";
+import { probeTimeoutMs, type StartOptions } from "./start-options.js";
+import { textCall } from "./text-call.js";
 
 export type MemcachedName = "memcached-1.6.18" | "memcached-1.6.38";
 

@@ -14,10 +14,10 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { resolveServer } from "../../../scripts/servers.mjs";
-import { freePort } from "./free-port.ts";
+import { freePort } from "./free-port.js";
 import { startGuarded } from "./guarded-process.mjs";
 import { killTree } from "./process-tree.mjs";
-import { waitUntil } from "./wait-until.ts";
+import { waitUntil } from "./wait-until.js";
 
 export interface RunningPooler {
   /** As the user `postgres`. */

@@ -1,8 +1,8 @@
 // A Prometheus that reads one page every half second, and evaluates rules as often.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { startKind, type RunningServer, type Seat } from "./running-server.ts";
-import { probeTimeoutMs } from "./start-options.ts";
+import { startKind, type RunningServer, type Seat } from "./running-server.js";
+import { probeTimeoutMs } from "./start-options.js";
 
 export interface RunningPrometheus extends RunningServer {
   /** Asks its HTTP API. Rejects with what it says about a wrong query. */

@@ -1,7 +1,7 @@
 // A plain Redis or Valkey server, or several.
 import { randomBytes } from "node:crypto";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { quoted, startConfigured, type RunningRedis } from "./running-redis.ts";
+import { quoted, startConfigured, type RunningRedis } from "./running-redis.js";
 
 export interface RedisOptions {
   /** Default `redis-7`. */

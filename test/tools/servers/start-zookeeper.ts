@@ -2,9 +2,9 @@
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { ResolvedServer } from "../../../scripts/servers.mjs";
-import { startKind, type RunningServer, type Seat } from "./running-server.ts";
-import { probeTimeoutMs, type StartOptions } from "./start-options.ts";
-import { textCall } from "./text-call.ts";
+import { startKind, type RunningServer, type Seat } from "./running-server.js";
+import { probeTimeoutMs, type StartOptions } from "./start-options.js";
+import { textCall } from "./text-call.js";
 
 export async function startZookeeper(
   options: StartOptions = {},

@@ -1,6 +1,6 @@
 // A network with faults between a client and a server of the same machine.
 import { connect, createServer, type Socket } from "node:net";
-import { freePort } from "./free-port.ts";
+import { freePort } from "./free-port.js";
 
 // Captured at import, because some tests stop this clock.
 const nowMs = performance.now.bind(performance);

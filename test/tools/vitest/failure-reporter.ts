@@ -3,7 +3,7 @@ import { relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import type { TestError } from "vitest";
 import type { Reporter, TestCase, TestModule } from "vitest/node";
-import { addToSummary } from "../summary.ts";
+import { addToSummary } from "../summary.js";
 
 export default class FailureReporter implements Reporter {
   onTestCaseResult(test: TestCase): void {

@@ -3,7 +3,7 @@
  * module would reach the next file, or be missing there. Packages stay loaded.
  */
 import { beforeAll, vi } from "vitest";
-import { trackAsyncStorages } from "./async-storages.ts";
+import { trackAsyncStorages } from "./async-storages.js";
 
 vi.resetModules();
 beforeAll(trackAsyncStorages);

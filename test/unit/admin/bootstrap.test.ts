@@ -1,9 +1,9 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Locker, QuarantinedError } from "../../../src/index.js";
 import { createStage, makeVolatile, startedClient, startedStage, type Stage } from "../locker/stage.js";
 
 describe("first contact with a new deployment", () => {
-  it('takes eight round trips under "auto" and no pause', async () => {
+  test('takes eight round trips under "auto" and no pause', async () => {
     const stage = createStage();
     const { locker, links, events } = stage.client();
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -12,7 +12,7 @@ describe("first contact with a new deployment", () => {
     expect(events("backendQuarantined")).toEqual([]);
   });
 
-  it('works under "auto" for one backend, and warns once, naming the remedies', async () => {
+  test('works under "auto" for one backend, and warns once, naming the remedies', async () => {
     const stage = createStage({ n: 1 });
     makeVolatile(stage);
     const { locker, events } = stage.client({ waitMs: 10_000 });
@@ -24,7 +24,7 @@ describe("first contact with a new deployment", () => {
     );
   });
 
-  it('is refused under "strict" with an error that says for how long, and works after bootstrap()', async () => {
+  test('is refused under "strict" with an error that says for how long, and works after bootstrap()', async () => {
     const stage = createStage();
     const { locker, events } = stage.client({ restartGuard: "strict", waitMs: 100 });
     const error = (await stage.error(locker.acquire("key"))) as QuarantinedError;
@@ -42,7 +42,7 @@ describe("first contact with a new deployment", () => {
     expect(await stage.wait(locker.admin.bootstrap())).toEqual({ outcome: "in-use", initialized: [] });
   });
 
-  it('starts by itself under "strict" when the quarantine is over', async () => {
+  test('starts by itself under "strict" when the quarantine is over', async () => {
     const stage = createStage();
     const { locker } = stage.client({
       restartGuard: "strict",
@@ -55,14 +55,14 @@ describe("first contact with a new deployment", () => {
     expect(tookMs).toBeLessThan(1_500);
   });
 
-  it("is reported once per backend, also by an operator's bootstrap", async () => {
+  test("is reported once per backend, also by an operator's bootstrap", async () => {
     const stage = createStage();
     const { locker, events } = stage.client();
     await stage.wait(locker.admin.bootstrap());
     expect(events("backendBootstrapped")).toHaveLength(3);
   });
 
-  it('installs the membership at once under "off", which assumes no data loss', async () => {
+  test('installs the membership at once under "off", which assumes no data loss', async () => {
     const stage = createStage();
     const { locker, events } = stage.client({ restartGuard: "off" });
     expect(await stage.lasting(locker.acquire("key"))).toBe(0);
@@ -72,7 +72,7 @@ describe("first contact with a new deployment", () => {
     expect(second.links.map(({ calls }) => calls.acquire)).toEqual([1, 1, 1]);
   });
 
-  it("does not start a deployment of which one backend cannot be reached", async () => {
+  test("does not start a deployment of which one backend cannot be reached", async () => {
     const stage = createStage();
     const { locker, links, events } = stage.client({ waitMs: 1_000 });
     links[2]?.hang();
@@ -82,7 +82,7 @@ describe("first contact with a new deployment", () => {
     await stage.wait(locker.acquire("key"));
   });
 
-  it("sends a bootstrap again when it failed, so that no backend stays out for a whole quarantine", async () => {
+  test("sends a bootstrap again when it failed, so that no backend stays out for a whole quarantine", async () => {
     const stage = createStage();
     const { locker, links } = stage.client({ waitMs: 5_000 });
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -100,7 +100,7 @@ describe("first contact with a new deployment", () => {
     for (const i of [0, 1, 2]) expect((await stage.session(i).status()).kind).toBe("in-service");
   });
 
-  it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  test.each([1, 2, 3, 4, 5, 6, 7, 8])(
     "works for all calls at once that do not wait, of one locker and of several (seed %i)",
     async (seed) => {
       const stage = createStage({ seed });
@@ -116,7 +116,7 @@ describe("first contact with a new deployment", () => {
     },
   );
 
-  it("works for a locker that starts while another one is bootstrapping", async () => {
+  test("works for a locker that starts while another one is bootstrapping", async () => {
     const { stage } = await startedStage();
     const { locker, events } = stage.client();
     expect(await stage.lasting(locker.acquire("key"))).toBe(0);
@@ -125,7 +125,7 @@ describe("first contact with a new deployment", () => {
 });
 
 describe("bootstrap()", () => {
-  it.each([
+  test.each([
     ["hang", /b2: timed out after/],
     ["kill", /b2: connection refused/],
   ] as const)("rejects with NO_QUORUM and the cause after the %s of a backend", async (fault, words) => {
@@ -137,7 +137,7 @@ describe("bootstrap()", () => {
     expect(error.message).toMatch(words);
   });
 
-  it("rejects with NO_QUORUM when a backend did not answer the bootstrap itself", async () => {
+  test("rejects with NO_QUORUM when a backend did not answer the bootstrap itself", async () => {
     const stage = createStage();
     const { locker, links } = stage.client({ restartGuard: "strict" });
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -148,7 +148,7 @@ describe("bootstrap()", () => {
     expect((await stage.error(starting)).message).toMatch(/b2: timed out after/);
   });
 
-  it.for<[string, (stage: Stage) => unknown]>([
+  test.for<[string, (stage: Stage) => unknown]>([
     ["all vote", () => undefined],
     ["two have restarted", (stage) => [0, 1].map((i) => stage.memoryBackends[i]?.restart("lost"))],
     [
@@ -167,7 +167,7 @@ describe("bootstrap()", () => {
     expect(links.map(({ calls }) => calls.swapMetadata)).toEqual([0, 0, 0]);
   });
 
-  it("leaves the startup wait alone if it doesn't list all members", async () => {
+  test("leaves the startup wait alone if it doesn't list all members", async () => {
     const stage = createStage();
     makeVolatile(stage, { showsRestarts: true });
     for (const backend of stage.memoryBackends) backend.restart("lost");
@@ -176,7 +176,7 @@ describe("bootstrap()", () => {
     expect((await stage.session(0).status()).kind).toBe("quarantined");
   });
 
-  it("works from several processes at once, beside a waiting client", async () => {
+  test("works from several processes at once, beside a waiting client", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const stage = createStage({ seed });
       makeVolatile(stage, { showsRestarts: true });
@@ -192,7 +192,7 @@ describe("bootstrap()", () => {
     }
   });
 
-  it("rejects with CLOSED after close()", async () => {
+  test("rejects with CLOSED after close()", async () => {
     const stage = createStage();
     const { locker } = stage.client();
     await stage.wait(locker.close());
@@ -201,7 +201,7 @@ describe("bootstrap()", () => {
 });
 
 describe("a backend that restarted without its data", () => {
-  it("gets the membership installed, so that no client bootstraps it again", async () => {
+  test("gets the membership installed, so that no client bootstraps it again", async () => {
     const { stage, locker } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     await stage.wait(locker.acquire("key"));
@@ -212,7 +212,7 @@ describe("a backend that restarted without its data", () => {
     });
   });
 
-  it("is sent the membership until it acknowledges", async () => {
+  test("is sent the membership until it acknowledges", async () => {
     const { stage, locker, links } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
@@ -224,7 +224,7 @@ describe("a backend that restarted without its data", () => {
     expect(await stage.session(0).status()).toMatchObject({ identity: { membership: expect.any(String) } });
   });
 
-  it("is reported by a locker that hears of it before it hears of the others", async () => {
+  test("is reported by a locker that hears of it before it hears of the others", async () => {
     const { stage } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const late = stage.client();
@@ -234,7 +234,7 @@ describe("a backend that restarted without its data", () => {
     expect(late.events("backendQuarantined").map(({ backend }) => backend)).toEqual(["b1"]);
   });
 
-  it("is not bootstrapped by a new client during an operator's quarantine, even if all backends are quarantined", async () => {
+  test("is not bootstrapped by a new client during an operator's quarantine, even if all backends are quarantined", async () => {
     const { stage } = await startedStage();
     for (const [i, backend] of stage.memoryBackends.entries()) {
       backend.restart("lost");
@@ -245,7 +245,7 @@ describe("a backend that restarted without its data", () => {
     expect(events("backendBootstrapped")).toEqual([]);
   });
 
-  it("lets four lockers that start during its quarantine win with the other backends, without bootstrapping", async () => {
+  test("lets four lockers that start during its quarantine win with the other backends, without bootstrapping", async () => {
     const { stage } = await startedStage();
     stage.memoryBackends[1]?.restart("lost");
     const clients = [1, 2, 3, 4].map(() => stage.client());
@@ -253,7 +253,7 @@ describe("a backend that restarted without its data", () => {
     expect(clients.flatMap(({ events }) => events("backendBootstrapped"))).toEqual([]);
   });
 
-  it.for([
+  test.for([
     { apartMs: 2_000, pauses: true },
     { apartMs: 5_000, pauses: true },
     { apartMs: 10_000, pauses: true },
@@ -281,7 +281,7 @@ describe("a backend that restarted without its data", () => {
     },
   );
 
-  it("keeps the lease of a holder whose lock survived a restart", async () => {
+  test("keeps the lease of a holder whose lock survived a restart", async () => {
     const { stage, locker, events } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
     for (const backend of stage.memoryBackends) backend.restart("kept");
@@ -293,7 +293,7 @@ describe("a backend that restarted without its data", () => {
 const WAIT = { waitMs: 300 };
 const done = (): string => "done";
 
-it.each<[string, (locker: Locker) => Promise<unknown>]>([
+test.each<[string, (locker: Locker) => Promise<unknown>]>([
   ["the locks of a key", (locker) => locker.withLock("key", WAIT, done)],
   ["reads", (locker) => locker.readWriteLock("data").withRead(WAIT, done)],
   ["a write", (locker) => locker.readWriteLock("data").withWrite(WAIT, done)],
@@ -308,14 +308,14 @@ it.each<[string, (locker: Locker) => Promise<unknown>]>([
   expect(await called).toBe("done");
 });
 
-it('the start pause is no excuse for a longer wait under "strict", where nobody starts the deployment', async () => {
+test('the start pause is no excuse for a longer wait under "strict", where nobody starts the deployment', async () => {
   const stage = createStage();
   makeVolatile(stage);
   const { locker } = stage.client({ restartGuard: "strict", waitMs: 300 });
   expect(await stage.lasting(locker.acquire("key").catch(() => undefined))).toBeLessThan(500);
 });
 
-it("with force, leaves a member in quarantine, since the missing one may have a lock that it has lost", async () => {
+test("with force, leaves a member in quarantine, since the missing one may have a lock that it has lost", async () => {
   const stage = createStage();
   const holder = await startedClient(stage);
   holder.links[1]?.kill();
@@ -332,7 +332,7 @@ it("with force, leaves a member in quarantine, since the missing one may have a 
   expect(initialized).toEqual([]);
 });
 
-it("with force, still needs a majority, and doesn't claim that all backends must respond", async () => {
+test("with force, still needs a majority, and doesn't claim that all backends must respond", async () => {
   const stage = createStage();
   const { locker, links } = stage.client();
   for (const link of links.slice(1)) link.kill();
@@ -340,7 +340,7 @@ it("with force, still needs a majority, and doesn't claim that all backends must
   expect([code, message]).toEqual(["NO_QUORUM", expect.not.stringContaining("every backend must respond")]);
 });
 
-it("with force, recovers from two such commands that have each taken one server", async () => {
+test("with force, recovers from two such commands that have each taken one server", async () => {
   const stage = createStage();
   const operators = [0, 1].map((far) => {
     const { locker, links } = stage.client();

@@ -1,9 +1,9 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { startedClient, startedStage } from "../locker/stage.js";
 
 const forever = (): Promise<never> => new Promise(() => undefined);
 
-it("counts the permits in use, up to the last one", async () => {
+test("counts the permits in use, up to the last one", async () => {
   const { stage, locker } = await startedStage({ label: "web-1" });
   const semaphore = locker.semaphore("s", { permits: 100 });
   for (let i = 0; i < 100; i++) await stage.wait(semaphore.acquire());
@@ -13,7 +13,7 @@ it("counts the permits in use, up to the last one", async () => {
   expect(report.permits.at(-1)).toMatchObject({ state: "held", keys: ["s#permit-100"], label: "web-1" });
 });
 
-it("doesn't take 16 readers with the same label for a writer", async () => {
+test("doesn't take 16 readers with the same label for a writer", async () => {
   const { stage, locker } = await startedStage();
   for (let i = 0; i < 16; i++) {
     void stage.client({ label: "web!" }).locker.readWriteLock("rw").withRead(forever);
@@ -23,7 +23,7 @@ it("doesn't take 16 readers with the same label for a writer", async () => {
   expect([state, readers.length, writers]).toEqual(["held", 16, []]);
 });
 
-it.each([1_000, 120_000])("tells a waiting writer from one that writes, at ttlMs = %i", async (ttlMs) => {
+test.each([1_000, 120_000])("tells a waiting writer from one that writes, at ttlMs = %i", async (ttlMs) => {
   const { stage, locker, events } = await startedStage({ label: "web" });
   const other = await startedClient(stage, { label: "web" });
   void other.locker.readWriteLock("rw").withRead(() => stage.time.sleep(500));
@@ -44,7 +44,7 @@ it.each([1_000, 120_000])("tells a waiting writer from one that writes, at ttlMs
   });
 });
 
-it("doesn't count an orphan, but counts a permit that a silent backend may confirm", async () => {
+test("doesn't count an orphan, but counts a permit that a silent backend may confirm", async () => {
   const { stage, locker, links } = await startedStage();
   await stage.session(0).acquire({ key: "s#permit-1", owner: "other", ttlMs: 50_000, proposal: 1n });
   expect(await stage.wait(locker.admin.inspect("s"))).toMatchObject({ state: "free", permits: [] });
@@ -55,7 +55,7 @@ it("doesn't count an orphan, but counts a permit that a silent backend may confi
   });
 });
 
-it("reads only the key itself if it is too long to name a semaphore", async () => {
+test("reads only the key itself if it is too long to name a semaphore", async () => {
   const { stage, locker, links } = await startedStage();
   const reads = (): number => links[0]?.calls.read ?? NaN;
   const before = reads();

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { BackendError, InvalidOptionError } from "../../../src/index.js";
 import { type KeyListing, type KeyReport } from "../../../src/admin/index.js";
 import { createStage, startedStage } from "../locker/stage.js";
@@ -15,7 +15,7 @@ const outcomes = (listing: KeyListing): readonly string[] =>
   listing.coverage.backends.map(({ outcome }) => outcome);
 
 describe("list", () => {
-  it("reports every key with a live lock once, with the prefix, in its state", async () => {
+  test("reports every key with a live lock once, with the prefix, in its state", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(locker.acquire("a:1"));
     await stage.wait(locker.acquire("a:2"));
@@ -32,7 +32,7 @@ describe("list", () => {
     expect(summarize(await stage.wait(all(locker.admin.list())))).toHaveLength(4);
   });
 
-  it("leaves out a lock that is released while it lists", async () => {
+  test("leaves out a lock that is released while it lists", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("stays", { ttlMs: 60_000 }));
     await stage.wait(locker.acquire("goes", { ttlMs: 60_000 }));
@@ -45,7 +45,7 @@ describe("list", () => {
     expect(summarize(await stage.wait(reports))).toEqual(["stays held"]);
   });
 
-  it("doesn't count a backend that fails before it can show that it has lost no data meanwhile", async () => {
+  test("doesn't count a backend that fails before it can show that it has lost no data meanwhile", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     const listing = locker.admin.list();
@@ -56,7 +56,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
   });
 
-  it("rejects, and blames no backend, if the locker is closed while it waits for a page", async () => {
+  test("rejects, and blames no backend, if the locker is closed while it waits for a page", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [0, 0], backMs: [10, 10] });
     const listing = locker.admin.list();
@@ -66,7 +66,7 @@ describe("list", () => {
     expect(outcomes(listing)).not.toContain("fault");
   });
 
-  it("finds more keys than fit on a page, and stops at the limit and says so", async () => {
+  test("finds more keys than fit on a page, and stops at the limit and says so", async () => {
     const { stage, locker } = await startedStage();
     const keys = Array.from({ length: 1_203 }, (_, i) => `k${i}`);
     await stage.wait(Promise.all(keys.map((key) => locker.acquire(key, { ttlMs: 60_000 }))));
@@ -81,7 +81,7 @@ describe("list", () => {
     expect(cut.coverage).toMatchObject({ keys: 700, truncated: true, complete: false });
   });
 
-  it("is complete with one of three silent, and not with two; each costs one deadline, not one for every key", async () => {
+  test("is complete with one of three silent, and not with two; each costs one deadline, not one for every key", async () => {
     const { stage, locker, links } = await startedStage();
     for (let i = 0; i < 200; i++) await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000 }));
     links[0]?.hang();
@@ -100,7 +100,7 @@ describe("list", () => {
     expect(two.coverage.complete).toBe(false);
   });
 
-  it("stops asking a backend that goes silent during the listing", async () => {
+  test("stops asking a backend that goes silent during the listing", async () => {
     const { stage, locker, links } = await startedStage();
     for (let i = 0; i < 300; i++) await stage.wait(locker.acquire(`k${i}`, { ttlMs: 60_000 }));
     const listing = locker.admin.list();
@@ -114,7 +114,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(true);
   });
 
-  it("does not count a backend that cannot list, or one that may have lost data", async () => {
+  test("does not count a backend that cannot list, or one that may have lost data", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("key"));
     links[0]?.refuse(new BackendError("BACKEND_UNSUPPORTED", { backend: "b1", detail: "it cannot list" }));
@@ -125,7 +125,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
   });
 
-  it("does not count a backend that may have lost data during the listing", async () => {
+  test("does not count a backend that may have lost data during the listing", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(locker.acquire("one", { ttlMs: 60_000 }));
     await stage.wait(locker.acquire("two", { ttlMs: 60_000 }));
@@ -140,7 +140,7 @@ describe("list", () => {
     expect(listing.coverage.complete).toBe(false);
   });
 
-  it("terminates even if a backend's listing never does", async () => {
+  test("terminates even if a backend's listing never does", async () => {
     const { stage, ...client } = await startedStage();
     await stage.wait(client.locker.acquire("key"));
     const [first] = stage.memoryBackends;
@@ -159,7 +159,7 @@ describe("list", () => {
     expect(listing.coverage.backends[0]).toMatchObject({ error: { message: /does not end/ } });
   });
 
-  it.each([
+  test.each([
     { limit: 0 },
     { limit: 1.5 },
     { limit: 1_000_001 },

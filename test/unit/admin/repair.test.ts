@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   InvalidOptionError,
   LeaseLostError,
@@ -8,12 +8,12 @@ import {
 } from "../../../src/index.js";
 import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
-import { alteredAdmin, failWith } from "./altered-admin.ts";
+import { alteredAdmin, failWith } from "./altered-admin.js";
 
 const MAX = 2 ** 53 - 2;
 
 describe("forceRelease", () => {
-  it("deletes the lock everywhere, so that another one gets it, with a larger token", async () => {
+  test("deletes the lock everywhere, so that another one gets it, with a larger token", async () => {
     const { stage, locker } = await startedStage();
     const operator = await startedClient(stage);
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
@@ -27,7 +27,7 @@ describe("forceRelease", () => {
     expect(next.token).toBeGreaterThan(lease.token);
   });
 
-  it("is detected by the holder at its next extension, and the guard rejects its writes", async () => {
+  test("is detected by the holder at its next extension, and the guard rejects its writes", async () => {
     const { stage, locker, events } = await startedStage();
     const operator = await startedClient(stage);
     const marks = memoryMarks();
@@ -48,7 +48,7 @@ describe("forceRelease", () => {
     expect(await stage.wait(next.extend())).toBeGreaterThan(900);
   });
 
-  it("is detected by a renewed lease within a third of its validity, even if no one took the lock", async () => {
+  test("is detected by a renewed lease within a third of its validity, even if no one took the lock", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { keepAlive: true }));
     await stage.wait(locker.admin.forceRelease("key"));
@@ -57,7 +57,7 @@ describe("forceRelease", () => {
     expect((await stage.wait(locker.admin.inspect("key"))).state).toBe("free");
   });
 
-  it("says that nothing was there", async () => {
+  test("says that nothing was there", async () => {
     const { stage, locker } = await startedStage();
     const { released, backends } = await stage.wait(locker.admin.forceRelease("key"));
     expect(released).toBe(false);
@@ -68,7 +68,7 @@ describe("forceRelease", () => {
     ]);
   });
 
-  it("goes on with one backend dead, and rejects when fewer than a quorum confirmed, within two deadlines", async () => {
+  test("goes on with one backend dead, and rejects when fewer than a quorum confirmed, within two deadlines", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     links[0]?.kill();
@@ -83,7 +83,7 @@ describe("forceRelease", () => {
     expect(error.message).toMatch(/b3 confirmed.*retry once they respond/);
   });
 
-  it("is not confirmed by non-members", async () => {
+  test("is not confirmed by non-members", async () => {
     const { stage } = await startedStage({ n: 5, of: [0, 1, 2] });
     const { locker, links } = stage.client();
     expect((await stage.wait(locker.admin.forceRelease("key"))).released).toBe(false);
@@ -91,14 +91,14 @@ describe("forceRelease", () => {
     expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("NO_QUORUM");
   });
 
-  it("blames the settings if a backend that has other ones would complete the quorum", async () => {
+  test("blames the settings if a backend that has other ones would complete the quorum", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(stage.client({ of: [0], maxValidityMs: 50_000 }).locker.admin.quarantine("b1"));
     links[1]?.kill();
     expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("DEPLOYMENT_MISMATCH");
   });
 
-  it("does nothing for a locker that is configured otherwise, or has a server twice", async () => {
+  test("does nothing for a locker that is configured otherwise, or has a server twice", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     const other = stage.client({ of: [0, 1], maxValidityMs: 50_000 }).locker;
@@ -113,7 +113,7 @@ describe("forceRelease", () => {
 });
 
 describe("raiseToken", () => {
-  it("makes every later token larger, and leaves the current lease alone", async () => {
+  test("makes every later token larger, and leaves the current lease alone", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
     const token = lease.token + 1_000_000_000_000;
@@ -128,14 +128,14 @@ describe("raiseToken", () => {
     expect((await stage.wait(locker.acquire("key"))).token).toBe(token + 1);
   });
 
-  it("never lowers a counter, and reports its value", async () => {
+  test("never lowers a counter, and reports its value", async () => {
     const { stage, locker } = await startedStage();
     const { token } = await stage.wait(locker.acquire("key"));
     const { backends } = await stage.wait(locker.admin.raiseToken("key", 1));
     expect(backends).toMatchObject([{ counter: token }, { counter: token }, { counter: token }]);
   });
 
-  it("is enough on a quorum, and rejects below it", async () => {
+  test("is enough on a quorum, and rejects below it", async () => {
     const { stage, locker, links } = await startedStage();
     links[0]?.kill();
     await stage.wait(locker.admin.raiseToken("key", 4_000_000_000_000_000));
@@ -146,14 +146,14 @@ describe("raiseToken", () => {
     expect(await stage.error(locker.admin.raiseToken("key", 1))).toBeInstanceOf(NoQuorumError);
   });
 
-  it.each([0, -1, MAX + 1, 1.5, "five"])("refuses the token %s", async (token) => {
+  test.each([0, -1, MAX + 1, 1.5, "five"])("refuses the token %s", async (token) => {
     const { stage, locker } = await startedStage();
     expect(await stage.error(locker.admin.raiseToken("key", token))).toBeInstanceOf(InvalidOptionError);
   });
 });
 
 describe("quarantine", () => {
-  it("stops one backend from voting for as long as a data loss would", async () => {
+  test("stops one backend from voting for as long as a data loss would", async () => {
     const { stage, locker, events, links } = await startedStage({ maxValidityMs: 2_000 });
     const { backend, remainingMs } = await stage.wait(locker.admin.quarantine("b2"));
     expect(backend).toBe("b2");
@@ -165,7 +165,7 @@ describe("quarantine", () => {
     await stage.wait(locker.acquire("key"));
   });
 
-  it("waits far longer than usual for a store that has to rewrite its keys", async () => {
+  test("waits far longer than usual for a store that has to rewrite its keys", async () => {
     const stage = createStage();
     for (const each of stage.memoryBackends)
       Object.assign(each, { capabilities: { ...each.capabilities, quarantineRewritesKeys: true } });
@@ -174,7 +174,7 @@ describe("quarantine", () => {
     expect(await stage.wait(locker.admin.quarantine("b1"))).toMatchObject({ backend: "b1" });
   });
 
-  it("rejects for a name that no backend has, and with what the backend answers", async () => {
+  test("rejects for a name that no backend has, and with what the backend answers", async () => {
     const { stage, locker, links } = await startedStage();
     expect((await stage.error(locker.admin.quarantine("b9"))).message).toMatch(/"b1", "b2", "b3"/);
     links[0]?.hang();
@@ -188,7 +188,7 @@ describe("quarantine", () => {
 });
 
 describe("checkHealth", () => {
-  it("reports each backend's identity, state, latency and clock offset", async () => {
+  test("reports each backend's identity, state, latency and clock offset", async () => {
     const { stage, locker, links, process } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [4, 4], backMs: [2, 2] });
     process.jumpWall(-3_000);
@@ -210,7 +210,7 @@ describe("checkHealth", () => {
     }
   });
 
-  it("reports why a backend is unreachable or doesn't count, detects duplicates, and always resolves", async () => {
+  test("reports why a backend is unreachable or doesn't count, detects duplicates, and always resolves", async () => {
     const { stage, locker, links } = await startedStage();
     links[0]?.hang();
     links[1]?.kill();
@@ -235,7 +235,7 @@ describe("checkHealth", () => {
 });
 
 describe("checkHealth", () => {
-  it.each([
+  test.each([
     ["BACKEND_NO_PERMISSION", "BACKEND_NO_PERMISSION"],
     ["BACKEND_REFUSED", undefined],
   ] as const)("reports a write that fails with %s as the denial %s", async (code, denial) => {
@@ -246,7 +246,7 @@ describe("checkHealth", () => {
     expect(first?.writeDenial?.code).toBe(denial);
   });
 
-  it("doesn't report a timeout as the latency of a server that has answered another request", async () => {
+  test("doesn't report a timeout as the latency of a server that has answered another request", async () => {
     const { stage } = await startedStage();
     const admin = alteredAdmin(stage, (store) => ({
       checkHealth: () => stage.time.sleep(7).then(() => store.checkHealth()),
@@ -255,7 +255,7 @@ describe("checkHealth", () => {
     expect((await stage.wait(admin.checkHealth()))[0]?.latencyMs).toBeCloseTo(7);
   });
 
-  it.each([
+  test.each([
     ["durability", false],
     ["eviction", true],
   ] as const)("starts the recovery of a member whose problem is %s: %s", async (topic, recovers) => {
@@ -269,7 +269,7 @@ describe("checkHealth", () => {
     expect((await stage.session(0).peek()).kind).toBe(recovers ? "quarantined" : "unused");
   });
 
-  it.each([false, true])(
+  test.each([false, true])(
     "repairs a member that has lost its data only with startsRecovery: %s",
     async (startsRecovery) => {
       const { stage } = await startedStage();

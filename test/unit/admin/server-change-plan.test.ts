@@ -1,11 +1,11 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { openSession } from "../../../src/store/session.js";
 import { ANY_DEPLOYMENT, createStage, startedStage } from "../locker/stage.js";
-import { alteredAdmin } from "./altered-admin.ts";
+import { alteredAdmin } from "./altered-admin.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0 } as const;
 
-it("reports a pending step, even if the members already match the endpoint list", async () => {
+test("reports a pending step, even if the members already match the endpoint list", async () => {
   const stage = createStage({ n: 3 });
   const { locker } = stage.client(QUICK);
   await stage.wait(locker.withLock("job", () => undefined));
@@ -34,7 +34,7 @@ it("reports a pending step, even if the members already match the endpoint list"
   });
 });
 
-it("names a server that must answer, and an unknown option", async () => {
+test("names a server that must answer, and an unknown option", async () => {
   const stage = createStage({ n: 4 });
   await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
   const { locker, links } = stage.client(QUICK);
@@ -46,7 +46,7 @@ it("names a server that must answer, and an unknown option", async () => {
   expect((await stage.error(locker.admin.planServerChange(misspelt))).code).toBe("INVALID_OPTION");
 });
 
-it("lists the locks that a change may free, and makes the change only once that is accepted", async () => {
+test("lists the locks that a change may free, and makes the change only once that is accepted", async () => {
   const stage = createStage({ n: 3 });
   const { locker: before } = stage.client({ ...QUICK, of: [0] });
   await stage.wait((await stage.wait(before.acquire("order:42", { ttlMs: 3_600_000 }))).detach());
@@ -70,7 +70,7 @@ it("lists the locks that a change may free, and makes the change only once that 
   expect((await stage.wait(admin.changeServers({ mayFreeLongLocks: true }))).servers).toHaveLength(3);
 });
 
-it("reports that it can't tell which locks a change may free", async () => {
+test("reports that it can't tell which locks a change may free", async () => {
   const stage = createStage({ n: 3 });
   await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
   for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
@@ -81,7 +81,7 @@ it("reports that it can't tell which locks a change may free", async () => {
   expect(states).toContain("unlisted");
 });
 
-it("doesn't take a listed key for a long lock if no server has its lock any more", async () => {
+test("doesn't take a listed key for a long lock if no server has its lock any more", async () => {
   const { stage } = await startedStage();
   for (const backend of stage.memoryBackends.slice(1)) backend.restart("lost");
   const admin = alteredAdmin(stage, () => ({ list: async () => ({ keys: ["gone"], next: undefined }) }));

@@ -1,12 +1,12 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import type { Backend, CloseOptions, Locker } from "../../../src/index.js";
 import { BackendError, createLocker } from "../../../src/index.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 describe("close()", () => {
-  it("ends a backoff and an attempt in flight with CLOSED", async () => {
+  test("ends a backoff and an attempt in flight with CLOSED", async () => {
     const { stage, ...holder } = await startedStage();
     await stage.wait(holder.locker.acquire("held", { ttlMs: 60_000 }));
     const { locker, links } = await startedClient(stage);
@@ -21,7 +21,7 @@ describe("close()", () => {
     await stage.wait(closing);
   });
 
-  it("removes its waiters from the queues, so that the next release frees the key for anyone", async () => {
+  test("removes its waiters from the queues, so that the next release frees the key for anyone", async () => {
     const stage = createStage();
     const [holder, waiter, other] = [
       await startedClient(stage),
@@ -38,7 +38,7 @@ describe("close()", () => {
     expect((await stage.wait(tryWithDetails(other.locker, "k"))).acquired).toBe(true);
   });
 
-  it.each<[string, (locker: Locker, lock: string) => Promise<unknown>]>([
+  test.each<[string, (locker: Locker, lock: string) => Promise<unknown>]>([
     ["a write", (locker) => locker.readWriteLock("data").withWrite({ waitMs: 60_000 }, () => undefined)],
     ["several keys", (locker, key) => locker.acquire(["a", key], { waitMs: 60_000 })],
   ])(
@@ -65,7 +65,7 @@ describe("close()", () => {
     },
   );
 
-  it('ends leases as lost with the reason "closed", and does not release them', async () => {
+  test('ends leases as lost with the reason "closed", and does not release them', async () => {
     const { stage, locker, events } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { keepAlive: true }));
     const { signal } = lease;
@@ -78,7 +78,7 @@ describe("close()", () => {
     expect(await stage.wait(lease.release())).toBe("unknown");
   });
 
-  it("leaves no timer, whatever was going on", async () => {
+  test("leaves no timer, whatever was going on", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("kept", { keepAlive: true }));
     links[0]?.kill();
@@ -89,7 +89,7 @@ describe("close()", () => {
     expect(await stage.atRest()).toBe(true);
   });
 
-  it("may be called again, and all later calls reject with CLOSED", async () => {
+  test("may be called again, and all later calls reject with CLOSED", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(Promise.all([locker.close(), locker.close(), locker[Symbol.asyncDispose]()]));
     expect((await stage.error(locker.acquire("key"))).code).toBe("CLOSED");
@@ -97,14 +97,14 @@ describe("close()", () => {
     expect((await stage.error(locker.withLock("key", () => 1))).code).toBe("CLOSED");
   });
 
-  it("is bounded when backends hang", async () => {
+  test("is bounded when backends hang", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.hang();
     await stage.wait(tryWithDetails(locker, "key"));
     expect(await stage.lasting(locker.close())).toBeLessThanOrEqual(2_000);
   });
 
-  it("waits for releases in flight, even if other backends have decided their outcome", async () => {
+  test("waits for releases in flight, even if other backends have decided their outcome", async () => {
     const { stage, locker, links } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     links[2]?.setDelay({ toMs: [500, 500], backMs: [0, 0] });
@@ -113,7 +113,7 @@ describe("close()", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("does not blame a backend for replies that it no longer waits for", async () => {
+  test("does not blame a backend for replies that it no longer waits for", async () => {
     const { stage, locker, links, events } = await startedStage({ ttlMs: 60_000 });
     for (const link of links) link.setDelay({ toMs: [2_000, 2_000], backMs: [0, 0] });
     const acquiring = locker.acquire("key");
@@ -124,7 +124,7 @@ describe("close()", () => {
     expect(events("backendError")).toEqual([]);
   });
 
-  it.each(["CLOSED", "ABORTED"])("in the same tick as a win leaves no lock behind: %s", async (code) => {
+  test.each(["CLOSED", "ABORTED"])("in the same tick as a win leaves no lock behind: %s", async (code) => {
     const ends = new Set<string>();
     for (let turns = 0; turns < 60; turns++) {
       const stage = createStage();
@@ -153,7 +153,7 @@ describe("close()", () => {
 });
 
 describe("close({ drainMs })", () => {
-  it("lets jobs finish under extended leases, releases their locks, and then rejects new calls", async () => {
+  test("lets jobs finish under extended leases, releases their locks, and then rejects new calls", async () => {
     const { stage, locker } = await startedStage();
     const waiting = await startedClient(stage);
     // Five times the TTL of its lock.
@@ -169,7 +169,7 @@ describe("close({ drainMs })", () => {
     expect(await stage.lasting(closing)).toBe(0);
   });
 
-  it("ends waits with CLOSED, including waits for its own locks", async () => {
+  test("ends waits with CLOSED, including waits for its own locks", async () => {
     const { stage, locker } = await startedStage();
     const job = locker.withLock("key", () => stage.time.sleep(500));
     await stage.time.advance(10);
@@ -181,7 +181,7 @@ describe("close({ drainMs })", () => {
     await stage.wait(Promise.all([job, closing]));
   });
 
-  it("reports the unreleased leases, and ends them like any close", async () => {
+  test("reports the unreleased leases, and ends them like any close", async () => {
     const { stage, locker } = await startedStage({ label: "web-1" });
     const lease = await stage.wait(locker.acquire("endless", { keepAlive: true }));
     const done = await stage.wait(locker.acquire("done", { keepAlive: true }));
@@ -196,7 +196,7 @@ describe("close({ drainMs })", () => {
     expect(await stage.atRest()).toBe(true);
   });
 
-  it("is cut short by a close() without options", async () => {
+  test("is cut short by a close() without options", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(locker.acquire("endless", { keepAlive: true }));
     const closing = locker.close({ drainMs: 60_000 });
@@ -205,7 +205,7 @@ describe("close({ drainMs })", () => {
     expect((await stage.wait(closing)).unreleased).toHaveLength(1);
   });
 
-  it("frees a lock even if its release has to wait for an extension", async () => {
+  test("frees a lock even if its release has to wait for an extension", async () => {
     const { stage, locker, links } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     for (const link of links) link.setDelay({ toMs: [100, 100], backMs: [100, 100] });
@@ -215,7 +215,7 @@ describe("close({ drainMs })", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("lets a scheduled run that has its lock start and finish", async () => {
+  test("lets a scheduled run that has its lock start and finish", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
     const run = locker.runOnce("daily", { everyMs: 60_000 }, () => stage.time.sleep(500).then(() => "done"));
@@ -225,7 +225,7 @@ describe("close({ drainMs })", () => {
     expect(await stage.wait(closing)).toEqual({ unreleased: [] });
   });
 
-  it.each([{ drainMs: -1 }, { drainMs: "5s" }, { drain: 5 }])("rejects %j", async (options) => {
+  test.each([{ drainMs: -1 }, { drainMs: "5s" }, { drain: 5 }])("rejects %j", async (options) => {
     const { stage, locker } = await startedStage();
     expect((await stage.error(locker.close(options as CloseOptions))).code).toBe("INVALID_OPTION");
     await stage.wait(locker.acquire("still open"));
@@ -233,7 +233,7 @@ describe("close({ drainMs })", () => {
 });
 
 describe("createLocker", () => {
-  it("closes what it has opened if a later backend fails to open", async () => {
+  test("closes what it has opened if a later backend fails to open", async () => {
     let open = 0;
     const counting = (backend: Backend): Backend => ({
       ...backend,

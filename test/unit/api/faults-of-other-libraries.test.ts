@@ -1,10 +1,10 @@
 /** Faults that other lock libraries have or had, with their names in parentheses. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 // An even split (2 of 4, 1 of 2) never settles (redlock).
-it.each([2, 4])("an even split of %i backends ends with one winner, who has all of them", async (n) => {
+test.each([2, 4])("an even split of %i backends ends with one winner, who has all of them", async (n) => {
   const stage = createStage({ n });
   const [one, two] = [await startedClient(stage), await startedClient(stage)];
   // Each holds half of the backends.
@@ -28,7 +28,7 @@ it.each([2, 4])("an even split of %i backends ends with one winner, who has all 
 });
 
 // Two of three backends hung: acquire never settles (redlock, redis-semaphore).
-it("acquire fails after five seconds when two of three backends hang, and names each backend", async () => {
+test("acquire fails after five seconds when two of three backends hang, and names each backend", async () => {
   const { stage, locker, links } = await startedStage();
   links[0]?.hang();
   links[1]?.hang();
@@ -40,7 +40,7 @@ it("acquire fails after five seconds when two of three backends hang, and names 
 });
 
 // One hung backend of three delays acquire until its timeout, or forever (redlock-universal, redis-semaphore).
-it.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and release", async (hung) => {
+test.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and release", async (hung) => {
   const { stage, locker, links } = await startedStage();
   for (const link of links) link.setDelay({ toMs: [3, 3], backMs: [3, 3] });
   links[hung]?.hang();
@@ -48,7 +48,7 @@ it.each([0, 1, 2])("hung backend number %i of three adds 0 ms to acquire and rel
 });
 
 // Replies after the TTL: a lock that is dead already is returned (redlock, redis-semaphore).
-it("a majority that answers after the validity is not believed, and the call gets a fresh lease", async () => {
+test("a majority that answers after the validity is not believed, and the call gets a fresh lease", async () => {
   const { stage, locker, links, process, events } = await startedStage();
   for (const link of links) link.setDelay({ toMs: [5, 5], backMs: [5, 5] });
   const acquiring = locker.acquire("key", { ttlMs: 200, waitMs: 1 });
@@ -60,7 +60,7 @@ it("a majority that answers after the validity is not believed, and the call get
 });
 
 // A retry mistakes the previous attempt's key for another owner's, and blocks itself (redlock).
-it("a retry is not blocked by what the previous attempt left behind", async () => {
+test("a retry is not blocked by what the previous attempt left behind", async () => {
   const { stage, locker, links, events } = await startedStage();
   links[1]?.kill();
   links[2]?.kill();
@@ -76,7 +76,7 @@ it("a retry is not blocked by what the previous attempt left behind", async () =
 });
 
 // Release masks the routine's result or error (redlock, verrou).
-it("the result and the error of a job survive a release that fails, which is reported beside it", async () => {
+test("the result and the error of a job survive a release that fails, which is reported beside it", async () => {
   const { stage, locker, links, events } = await startedStage();
   const dying = (): void => {
     for (const link of links) link.kill();
@@ -93,7 +93,7 @@ it("the result and the error of a job survive a release that fails, which is rep
 });
 
 // Validity is counted from the reply, or without drift (redlock-universal, madelson).
-it("validity is counted from before the first send, and drift is taken off", async () => {
+test("validity is counted from before the first send, and drift is taken off", async () => {
   const { stage, locker, links } = await startedStage({ driftPpm: 10_000 });
   for (const link of links) link.setDelay({ toMs: [90, 90], backMs: [90, 90] });
   const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
@@ -101,7 +101,7 @@ it("validity is counted from before the first send, and drift is taken off", asy
 });
 
 // The renewal loop spins: 239 extends in 300 ms at ttl 1000 (redlock-universal).
-it("renewal at ttl 1000 sends at most one extend in 300 ms while all is well, and six when nothing answers", async () => {
+test("renewal at ttl 1000 sends at most one extend in 300 ms while all is well, and six when nothing answers", async () => {
   const { stage, locker, links } = await startedStage();
   await stage.wait(locker.acquire("key", { ttlMs: 1_000, keepAlive: true }));
   const before = links[0]?.calls.extend ?? 0;
@@ -113,7 +113,7 @@ it("renewal at ttl 1000 sends at most one extend in 300 ms while all is well, an
 });
 
 // One refresh error ends the process by an unhandled rejection (redis-semaphore).
-it("no failed renewal, release, abort or close leaves a rejection unhandled", async () => {
+test("no failed renewal, release, abort or close leaves a rejection unhandled", async () => {
   const { stage, locker, links, events } = await startedStage();
   await stage.wait(locker.acquire("kept", { ttlMs: 300, keepAlive: true }));
   const unawaited = await stage.wait(locker.acquire("unawaited"));
@@ -127,7 +127,7 @@ it("no failed renewal, release, abort or close leaves a rejection unhandled", as
 });
 
 // Expiry by a client's clock in the shared store (verrou SQL, redis-semaphore).
-it("a lock lasts by the backend's own clock, however wrong the wall clocks of its clients are", async () => {
+test("a lock lasts by the backend's own clock, however wrong the wall clocks of its clients are", async () => {
   const { stage, ...ahead } = await startedStage({ clock: { wallOffsetMs: 86_400_000 } });
   await stage.wait(ahead.locker.acquire("key", { ttlMs: 1_000 }));
   ahead.process.crash();
@@ -139,7 +139,7 @@ it("a lock lasts by the backend's own clock, however wrong the wall clocks of it
 });
 
 // An in-memory double differs from the real store: an expired owner frees the next owner's lock (verrou).
-it("the release of an expired lease leaves the next owner's lock alone, with memory backends too", async () => {
+test("the release of an expired lease leaves the next owner's lock alone, with memory backends too", async () => {
   const { stage, ...first } = await startedStage();
   const expired = await stage.wait(first.locker.acquire("key", { ttlMs: 100 }));
   await stage.time.advance(150);
@@ -149,7 +149,7 @@ it("the release of an expired lease leaves the next owner's lock alone, with mem
   expect(await stage.wait(theirs.extend())).toBeGreaterThan(900);
 });
 
-it("a counter is purged after its retention, and the next token is still larger", async () => {
+test("a counter is purged after its retention, and the next token is still larger", async () => {
   const stage = createStage();
   const figures = { maxValidityMs: 1_000, clockSkewMs: 100, tokenRetentionMs: 5_000 };
   const { locker } = await startedClient(stage, figures);

@@ -1,19 +1,19 @@
 /** The label of a holder, and who sees it. */
 import { hostname } from "node:os";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createLocker, LockHeldError } from "../../../src/index.js";
 import { memory } from "../../../src/backends/memory.js";
 import { startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 describe("a label", () => {
-  it("is host name and process id by default", async () => {
+  test("is host name and process id by default", async () => {
     const { stage, locker } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
     expect(lease.toJSON().label).toBe(`${hostname()}:${process.pid}`.slice(-64));
   });
 
-  it("of one lock overrides that of its locker", async () => {
+  test("of one lock overrides that of its locker", async () => {
     const { stage, locker, events } = await startedStage({ label: "web-1" });
     await stage.wait(locker.withLock("key", { label: "job 17, größer" }, () => undefined));
     await stage.wait(locker.runOnce("daily", { everyMs: 1_000, label: "job 18" }, () => undefined));
@@ -21,7 +21,7 @@ describe("a label", () => {
     expect(events("acquired").map(({ label }) => label)).toEqual(["job 17, größer", "job 18", "web-1"]);
   });
 
-  it.each([
+  test.each([
     ["nothing", ""],
     ["spaces", "  "],
     ["a number", 5 as never],
@@ -58,7 +58,7 @@ describe("a LOCK_HELD error", () => {
     return stage.wait(Promise.all(waits));
   }
 
-  it("names the holder and since when it has held the lock", async () => {
+  test("names the holder and since when it has held the lock", async () => {
     const { stage, since, other } = await heldKey();
     const [asked, behind] = await refusals(other, [500, 400], stage);
     for (const error of [asked, behind]) {
@@ -69,7 +69,7 @@ describe("a LOCK_HELD error", () => {
     }
   });
 
-  it("looks up the holder once for all waiters that give up, and never without a wait", async () => {
+  test("looks up the holder once for all waiters that give up, and never without a wait", async () => {
     const { stage, other } = await heldKey();
     const before = other.links.map(({ calls }) => calls.read);
     const inspections = (): readonly number[] =>
@@ -82,21 +82,21 @@ describe("a LOCK_HELD error", () => {
     expect(inspections()).toEqual([1, 1, 1]);
   });
 
-  it("names the holder on distant backends, however short the wait is", async () => {
+  test("names the holder on distant backends, however short the wait is", async () => {
     const { stage, other } = await heldKey();
     for (const link of other.links) link.setDelay({ toMs: [200, 200], backMs: [200, 200] });
     for (const error of await refusals(other, [500, 150], stage))
       expect(error).toMatchObject({ holder: { label: "web-1" } });
   });
 
-  it("names the holder although it is this process", async () => {
+  test("names the holder although it is this process", async () => {
     const { stage, locker } = await startedStage({ label: "web-1" });
     await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
     const refused = locker.acquire("key", { waitMs: 500 }).catch((error: unknown) => error);
     expect(await stage.wait(refused)).toMatchObject({ holder: { label: "web-1" } });
   });
 
-  it("names the writer to each reader of a process", async () => {
+  test("names the writer to each reader of a process", async () => {
     const { stage, ...writer } = await startedStage({ label: "web-1" });
     const { locker } = await startedClient(stage);
     let end!: () => void;

@@ -1,8 +1,8 @@
 /** The cost model of docs/internals/scaling.md: how many requests an operation sends, counted at every backend. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../src/index.js";
 import { startedClient, startedStage, type Client } from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 type Counts = Client["links"][number]["calls"];
 
@@ -26,7 +26,7 @@ function difference(now: Counts, before: Counts): object {
 }
 
 describe.each([1, 3, 5, 7])("with %i backends", (n) => {
-  it("every operation asks each of them once", async () => {
+  test("every operation asks each of them once", async () => {
     const { stage, ...client } = await startedStage({ n });
     const rival = await startedClient(stage);
     for (const link of [...client.links, ...rival.links]) link.setDelay({ toMs: [1, 5], backMs: [1, 5] });
@@ -52,7 +52,7 @@ describe.each([1, 3, 5, 7])("with %i backends", (n) => {
     expect(released).toEqual(all({ release: 1 }));
   });
 
-  it("a wait and its hand-over ask each of them four times, and at most three times more", async () => {
+  test("a wait and its hand-over ask each of them four times, and at most three times more", async () => {
     const { stage, ...holder } = await startedStage({ n });
     const waiter = await startedClient(stage);
     for (const link of [...holder.links, ...waiter.links]) link.setDelay({ toMs: [1, 2], backMs: [1, 2] });

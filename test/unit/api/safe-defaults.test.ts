@@ -3,7 +3,7 @@ import { inspect } from "node:util";
 import { Module } from "@nestjs/common";
 import { ModulesContainer, NestFactory } from "@nestjs/core";
 import { of } from "rxjs";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   TimeoutError,
   type AcquireOptions,
@@ -96,7 +96,7 @@ async function setUp() {
 }
 
 describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
-  it.each([
+  test.each([
     [undefined, ["LONG_HOLD"]],
     [{ keepAlive: true }, []],
     [{ keepAlive: true, ttlMs: 20_000 }, []],
@@ -110,7 +110,7 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
     expect(warnings()).toEqual(expected);
   });
 
-  it.each([{ ttlMs: 10_000 }, { keepAlive: false }])(
+  test.each([{ ttlMs: 10_000 }, { keepAlive: false }])(
     "with %j expires quietly, and warns once if it is then released",
     async (options) => {
       const { locker, wait, time, warnings, lockedKeys } = await setUp();
@@ -122,7 +122,7 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
     },
   );
 
-  it("warns if only its release finds that the lock is gone", async () => {
+  test("warns if only its release finds that the lock is gone", async () => {
     const { locker, wait, warnings, lockedKeys } = await setUp();
     const lease = await wait(acquire(locker));
     for (const key of await lockedKeys()) await wait(locker.admin.forceRelease(key));
@@ -130,7 +130,7 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
     expect(warnings()).toEqual(["LOST_BEFORE_RELEASE"]);
   });
 
-  it.each([
+  test.each([
     [1_000, []],
     [11_000, ["LOST_BEFORE_RELEASE"]],
   ])("that is released %i ms after its locker has closed warns %j", async (afterMs, expected) => {
@@ -142,7 +142,7 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
     expect(warnings()).toEqual(expected);
   });
 
-  it("lets its holder take more locks during a drain", async () => {
+  test("lets its holder take more locks during a drain", async () => {
     const { locker, wait } = await setUp();
     const lease = await wait(acquire(locker));
     const closing = locker.close({ drainMs: MINUTE_MS });
@@ -153,7 +153,7 @@ describe.each(Object.entries(MANUAL))("a lease from %s", (_, acquire) => {
 });
 
 describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function under %s", (_, kind) => {
-  it("that throws has its signal aborted while the lock is still held", async () => {
+  test("that throws has its signal aborted while the lock is still held", async () => {
     const { locker, error } = await setUp();
     const failure = new Error("one branch failed");
     const aborts: unknown[] = [];
@@ -167,7 +167,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
     expect(aborts).toEqual([["AbortError", true]]);
   });
 
-  it("that throws leaves an aborted signal for work that only reads it later", async () => {
+  test("that throws leaves an aborted signal for work that only reads it later", async () => {
     const { locker, error } = await setUp();
     let held: Held | undefined;
     const call = await kind(locker, {}, (lease) => {
@@ -178,7 +178,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
     expect(held?.signal.aborted).toBe(true);
   });
 
-  it("has its signal aborted when the lock is lost", async () => {
+  test("has its signal aborted when the lock is lost", async () => {
     const { locker, links, time } = await setUp();
     let signal: AbortSignal | undefined;
     const call = await kind(locker, {}, (lease) => new Promise(() => ({ signal } = lease)));
@@ -189,7 +189,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
     expect(signal?.reason).toMatchObject({ code: "LEASE_LOST" });
   });
 
-  it.each([
+  test.each([
     ["an array of promises", () => [undefined, Promise.resolve()]],
     [
       "a generator",
@@ -210,7 +210,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
     expect(events("warning")).toMatchObject([{ code: "UNAWAITED_WORK", key: "k" }]);
   });
 
-  it("can take every kind of lock during a drain", async () => {
+  test("can take every kind of lock during a drain", async () => {
     const { locker, wait, time, lockedKeys } = await setUp();
     let results: unknown;
     const call = await kind(locker, {}, async () => {
@@ -230,7 +230,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
 });
 
 describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_, kind) => {
-  it("that succeeds is never aborted or reported, even after its timeout has passed", async () => {
+  test("that succeeds is never aborted or reported, even after its timeout has passed", async () => {
     const { locker, wait, time, warnings, events } = await setUp();
     let signal: AbortSignal | undefined;
     const strict = new Proxy({}, { get: () => expect.fail("unknown property") });
@@ -243,7 +243,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     expect([signal?.aborted, warnings(), events("jobFailed")]).toEqual([false, [], []]);
   });
 
-  it("that stops at its timeout rejects with TIMEOUT", async () => {
+  test("that stops at its timeout rejects with TIMEOUT", async () => {
     const { locker, error, lockedKeys } = await setUp();
     const cause = new Error("aborted");
     const job: Job = ({ signal }) =>
@@ -253,7 +253,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     expect(await lockedKeys()).toEqual([]);
   });
 
-  it("that ignores its timeout keeps the lock, causes a warning, and has its result in the error", async () => {
+  test("that ignores its timeout keeps the lock, causes a warning, and has its result in the error", async () => {
     const { locker, error, time, warnings } = await setUp();
     let held: Held | undefined;
     const call = await kind(locker, { timeoutMs: 5_000 }, async (lease) => {
@@ -269,7 +269,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     expect(await error(running)).toMatchObject({ code: "TIMEOUT", returned: true, result: "late" });
   });
 
-  it("that times out and also loses its lock is told of both", async () => {
+  test("that times out and also loses its lock is told of both", async () => {
     const { locker, links, error, time } = await setUp();
     const call = await kind(locker, { timeoutMs: 5_000 }, () => {
       for (const link of links) link.kill();
@@ -278,7 +278,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     expect((await error(call())).message).toMatch(/timed out.*check for duplicate work/);
   });
 
-  it("causes a warning if only its release finds that the lock is gone", async () => {
+  test("causes a warning if only its release finds that the lock is gone", async () => {
     const { locker, wait, warnings, lockedKeys } = await setUp();
     const call = await kind(locker, {}, async () => {
       for (const key of await lockedKeys()) await locker.admin.forceRelease(key);
@@ -287,13 +287,13 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     expect(warnings()).toEqual(["LOST_BEFORE_RELEASE"]);
   });
 
-  it("needs a positive timeout", async () => {
+  test("needs a positive timeout", async () => {
     const { locker } = await setUp();
     const run = async (): Promise<unknown> => (await kind(locker, { timeoutMs: 0 }, () => undefined))();
     await expect(run()).rejects.toMatchObject({ code: "INVALID_OPTION", option: "timeoutMs" });
   });
 
-  it("is never skipped in silence during an outage", async () => {
+  test("is never skipped in silence during an outage", async () => {
     const { locker, links, wait, warnings } = await setUp();
     const call = await kind(locker, {}, () => expect.fail("it ran"));
     for (const link of links) link.kill();
@@ -311,7 +311,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
 });
 
 describe("a drain", () => {
-  it.each(Object.entries(LOCKS))(
+  test.each(Object.entries(LOCKS))(
     "ends, and breaks no job, although overlapping calls of %s keep coming",
     async (_, kind) => {
       const { locker, time, lasting } = await setUp();
@@ -336,7 +336,7 @@ describe("a drain", () => {
     },
   );
 
-  it("lets new readers share one slot, so that other hosts can still read", async () => {
+  test("lets new readers share one slot, so that other hosts can still read", async () => {
     const { locker, time } = await setUp();
     for (let second = 0; second < 20; second++) {
       void locker.readWriteLock("k").withRead(() => time.sleep(30_000));
@@ -346,7 +346,7 @@ describe("a drain", () => {
     expect(locker.status().leases).toBe(2);
   });
 
-  it.each(Object.entries({ ...RUNS, ...LEADER }))("refuses %s at once", async (_, kind) => {
+  test.each(Object.entries({ ...RUNS, ...LEADER }))("refuses %s at once", async (_, kind) => {
     const { locker, wait, error } = await setUp();
     const call = await kind(locker, {}, () => undefined);
     await wait(locker.acquire("earlier"));
@@ -356,7 +356,7 @@ describe("a drain", () => {
 });
 
 describe("a failure under a shared lease", () => {
-  it.each(["reader", "reentrant call"])("aborts the signal of that %s, and of no other", async (sharer) => {
+  test.each(["reader", "reentrant call"])("aborts the signal of that %s, and of no other", async (sharer) => {
     const { locker, wait } = await setUp();
     const run = (job: Job): Promise<unknown> =>
       sharer === "reader" ? locker.readWriteLock("k").withRead(job) : locker.withLock("k", REENTRANT, job);
@@ -375,7 +375,7 @@ describe("a failure under a shared lease", () => {
     expect(aborted()).toEqual([false, true]);
   });
 
-  it("gives a retry a new signal and a higher token", async () => {
+  test("gives a retry a new signal and a higher token", async () => {
     const { locker, wait } = await setUp();
     const runs: ScheduledRun[] = [];
     const job = (run: ScheduledRun): void => {
@@ -390,7 +390,7 @@ describe("a failure under a shared lease", () => {
   });
 });
 
-it.each([
+test.each([
   ["returns", ["UNAWAITED_WORK"]],
   ["resigns", []],
   ["is asked to stop", []],
@@ -408,7 +408,7 @@ it.each([
   expect(warnings()).toEqual(expected);
 });
 
-it.each([["k"], ["j", "k"]])("tryWithLock of %j is truthy exactly if the job ran", async (...keys) => {
+test.each([["k"], ["j", "k"]])("tryWithLock of %j is truthy exactly if the job ran", async (...keys) => {
   const { stage, locker, wait, error } = await setUp();
   expect(await wait(locker.tryWithLock(keys, () => undefined))).toStrictEqual({ result: undefined });
   await wait((await startedClient(stage)).locker.acquire("k"));
@@ -416,7 +416,7 @@ it.each([["k"], ["j", "k"]])("tryWithLock of %j is truthy exactly if the job ran
   expect((await error(locker.tryWithLock("free", () => locker.acquire(keys)))).code).toBe("LOCK_HELD");
 });
 
-it("a job's lease can be printed, serialized and destructured", async () => {
+test("a job's lease can be printed, serialized and destructured", async () => {
   const { locker, wait } = await setUp();
   const shown = await wait(locker.withLock("k", (lease) => [inspect(lease), JSON.stringify(lease)]));
   expect(shown).toEqual([expect.stringMatching(/^Lease \{/), expect.stringContaining('"state":"held"')]);

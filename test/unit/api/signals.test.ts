@@ -2,7 +2,7 @@
 import { getEventListeners } from "node:events";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Lease, Locker } from "../../../src/index.js";
 import { drain, startedClient, startedStage } from "../locker/stage.js";
 
@@ -26,7 +26,7 @@ function listenManyTimes(signal: AbortSignal): void {
   for (let i = 0; i < MANY; i++) signal.addEventListener("abort", () => undefined);
 }
 
-it("one signal for many waits has one listener; it ends all of them, and has none left behind", async () => {
+test("one signal for many waits has one listener; it ends all of them, and has none left behind", async () => {
   const { stage, locker } = await startedStage();
   const other = await startedClient(stage);
   await stage.wait(locker.acquire("taken", { keepAlive: true }));
@@ -44,14 +44,14 @@ it("one signal for many waits has one listener; it ends all of them, and has non
   expect(getEventListeners(signal, "abort")).toHaveLength(0);
 });
 
-it("a lease's signal can be passed to everything that a job awaits", async () => {
+test("a lease's signal can be passed to everything that a job awaits", async () => {
   const { stage, locker } = await startedStage();
   await stage.wait(locker.withLock("one", ({ signal }) => listenManyTimes(signal)));
 });
 
 type WithSignal = Pick<Lease, "signal">;
 
-it.each<[string, (from: Locker, to: Locker, job: (lease: WithSignal) => void) => Promise<unknown>]>([
+test.each<[string, (from: Locker, to: Locker, job: (lease: WithSignal) => void) => Promise<unknown>]>([
   ["one key", (locker, _, job) => locker.withLock("a", job)],
   ["a write", (locker, _, job) => locker.readWriteLock("data").withWrite(job)],
   ["several keys", (locker, _, job) => locker.withLock(["a", "b"], job)],

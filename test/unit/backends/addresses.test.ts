@@ -8,7 +8,7 @@ import { createPool } from "mysql2";
 import { createClient as createZooKeeper } from "node-zookeeper-client";
 import pg from "pg";
 import { createClient } from "redis";
-import { afterEach, expect, it, vi } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { consul } from "../../../src/backends/consul.js";
 import { dynamodb } from "../../../src/backends/dynamodb.js";
 import { etcd } from "../../../src/backends/etcd.js";
@@ -165,7 +165,7 @@ async function addressOf(spelling: Spelling): Promise<string> {
 
 afterEach(() => void vi.unstubAllEnvs());
 
-it.for(Object.entries(PLACES))(
+test.for(Object.entries(PLACES))(
   "%s has one address for each place, however it is spelled",
   async ([, places]) => {
     const addresses = await Promise.all(places().map((spellings) => Promise.all(spellings.map(addressOf))));
@@ -175,14 +175,14 @@ it.for(Object.entries(PLACES))(
   },
 );
 
-it("the address of DynamoDB follows the region and the endpoint in the environment", async () => {
+test("the address of DynamoDB follows the region and the endpoint in the environment", async () => {
   vi.stubEnv("AWS_REGION", "local");
   vi.stubEnv("AWS_ENDPOINT_URL_DYNAMODB", "http://a:8000");
   expect(await addressOf(dynamo({}))).toBe(await addressOf("dynamodb://a:8000"));
   expect(await addressOf(dynamo({ ignoreConfiguredEndpointUrls: true }))).not.toContain("8000");
 });
 
-it("a backend without an address is rejected", () => {
+test("a backend without an address is rejected", () => {
   const backends = [{ ...memory(), address: undefined as never }];
   expect(() => createLocker({ backends })).toThrow(/backends\[0\]\.address must be the server and namespace/);
 });

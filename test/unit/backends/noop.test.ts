@@ -1,7 +1,7 @@
 /** `noop()` grants everything, must be the only backend, and warns about it. The conformance suite must reject it. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { noop } from "../../../src/backends/noop.js";
 import { InvalidOptionError } from "../../../src/errors/errors.js";
@@ -23,7 +23,7 @@ async function withLocker(run: (locker: Locker) => Promise<void>): Promise<void>
 }
 
 describe("noop()", () => {
-  it("grants one key to everybody at once, with tokens that strictly increase, also over lockers", async () => {
+  test("grants one key to everybody at once, with tokens that strictly increase, also over lockers", async () => {
     const tokens: number[] = [];
     await withLocker(async (first) =>
       withLocker(async (second) => {
@@ -37,7 +37,7 @@ describe("noop()", () => {
     expect(tokens.every((token, i) => i === 0 || token > (tokens[i - 1] ?? 0))).toBe(true);
   });
 
-  it("runs every job of runOnce", async () => {
+  test("runs every job of runOnce", async () => {
     await withLocker(async (locker) => {
       const scheduledAt = new Date(new Date().setMilliseconds(0));
       for (const options of [
@@ -50,7 +50,7 @@ describe("noop()", () => {
     });
   });
 
-  it("refuses to be one of several", () => {
+  test("refuses to be one of several", () => {
     for (const backends of [
       [noop(), memory(), memory()],
       [memory(), noop({ name: "pretended" })],
@@ -61,7 +61,7 @@ describe("noop()", () => {
     }
   });
 
-  it("says so once for each locker, to its listeners and its logger, and to check as a problem", async () => {
+  test("says so once for each locker, to its listeners and its logger, and to check as a problem", async () => {
     const logged: string[] = [];
     const log = (fields: object, text: string): void => void logged.push(JSON.stringify({ ...fields, text }));
     const logger: Logger = { debug: () => undefined, info: log, warn: log, error: log };
@@ -82,7 +82,7 @@ describe("noop()", () => {
     await locker.close();
   });
 
-  it("warns on stderr if nobody listens, unless it is quiet", () => {
+  test("warns on stderr if nobody listens, unless it is quiet", () => {
     const stderrOf = (options: string): string => {
       const script = `import { createLocker } from "quorum-lock";
         import { noop } from "quorum-lock/noop";
@@ -96,7 +96,7 @@ describe("noop()", () => {
     expect(stderrOf("{ quiet: true }")).toBe("");
   });
 
-  it("fails the conformance suite", async () => {
+  test("fails the conformance suite", async () => {
     const failed: string[] = [];
     for (const each of conformanceCases.filter(({ needs = [] }) => needs.length === 0)) {
       const { context, drive } = virtualSetup((clock) =>

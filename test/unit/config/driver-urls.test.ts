@@ -11,7 +11,7 @@ import { loadConfig } from "../../../src/config/index.js";
 import { readConfig } from "../../../src/config/read-config.js";
 import { reopen } from "../../../src/config/reopen.js";
 import type { Backend, BackendData } from "../../../src/store/backend.js";
-import { certificate } from "../../tools/servers/certificates.ts";
+import { certificate } from "../../tools/servers/certificates.js";
 
 const [CA, CERT, KEY] = ["ca.pem", "client.pem", "client.key"].map(certificate);
 

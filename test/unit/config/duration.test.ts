@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { exactMs, formatMs } from "../../../src/config/duration.ts";
-import { readValue } from "../../../src/config/entry.ts";
+import { exactMs, formatMs } from "../../../src/config/duration.js";
+import { readValue } from "../../../src/config/entry.js";
 
 /** As an option of the command line. */
 function parse(text: string, range = { minMs: 0, maxMs: Number.MAX_SAFE_INTEGER }): unknown {

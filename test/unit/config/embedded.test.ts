@@ -2,7 +2,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } 
 import type * as os from "node:os";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, it, vi } from "vitest";
+import { afterAll, expect, test, vi } from "vitest";
 import { embeddedBackend, embeddedPath } from "../../../src/config/embedded.js";
 import { openBackends } from "../../../src/config/open.js";
 import type { InvalidConfigError } from "../../../src/errors/errors.js";
@@ -28,7 +28,7 @@ function refusal(run: () => unknown): InvalidConfigError {
   return expect.fail("it was not refused");
 }
 
-it.each([
+test.each([
   ["nothing", {}],
   ["nothing", { HOME: "" }],
   // The lock would depend on the working directory.
@@ -40,12 +40,12 @@ it.each([
   expect(error.message).toContain(`got ${got}, and this user has no home directory`);
 });
 
-it("HOME or XDG_STATE_HOME is enough", () => {
+test("HOME or XDG_STATE_HOME is enough", () => {
   expect(embeddedPath({ HOME: "/h" })).toBe("/h/.local/state/quorum-lock/locks.db");
   expect(embeddedPath({ XDG_STATE_HOME: "/s" })).toBe("/s/quorum-lock/locks.db");
 });
 
-it("the error names a folder that cannot be made, the reason and the variable", () => {
+test("the error names a folder that cannot be made, the reason and the variable", () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
   const inHome = refusal(() => embeddedBackend({ HOME: file })).message;
@@ -55,13 +55,13 @@ it("the error names a folder that cannot be made, the reason and the variable", 
   expect(inState).toMatch(/^variable XDG_STATE_HOME must be .*\(or configure a backend with --backend/);
 });
 
-it("another process may create the folder at the same moment", () => {
+test("another process may create the folder at the same moment", () => {
   const first = embeddedBackend({ HOME: folder });
   vi.mocked(existsSync).mockReturnValueOnce(false);
   expect(embeddedBackend({ HOME: folder })).toEqual(first);
 });
 
-it.each([
+test.each([
   ["missing/locks.db", "ENOENT: no such file"],
   [".local", ".*[Uu]nable to open"],
 ])("the error names %s, which SQLite cannot open, and the reason", async (name, reason) => {
@@ -74,7 +74,7 @@ it.each([
   });
 });
 
-it("on Windows, which has no user ids and shows every folder as writable, the folder is accepted", () => {
+test("on Windows, which has no user ids and shows every folder as writable, the folder is accepted", () => {
   const state = join(folder, "windows");
   mkdirSync(join(state, "quorum-lock"), { recursive: true });
   chmodSync(join(state, "quorum-lock"), 0o777);

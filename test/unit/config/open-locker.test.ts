@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openLocker, type OpenLockerOptions } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 async function open(env: Record<string, string>, options: OpenLockerOptions = {}): Promise<Locker> {
   const locker = await openLocker({ file: false, env, ...options });

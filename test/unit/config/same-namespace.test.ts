@@ -1,12 +1,12 @@
 /** Lists in which backends of one kind have different namespaces. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { readEnvironment } from "../../../src/config/environment.js";
 import { readConfig } from "../../../src/config/read-config.js";
 
 const read = (list: string, variables: Readonly<Record<string, string>> = {}): number =>
   readConfig([readEnvironment({ QUORUM_LOCK_BACKENDS: list, ...variables })]).backends.length;
 
-it.for([
+test.for([
   ["redis", "prefix"],
   ["redis", "keyPrefix"],
   ["etcd", "prefix"],
@@ -26,7 +26,7 @@ it.for([
   expect(read(urls.map((url) => `${url}?${field}=shop`).join(","))).toBe(3);
 });
 
-it("the error names the variable, both values and their backends, but no password", () => {
+test("the error names the variable, both values and their backends, but no password", () => {
   expect(() => read("redis://:secret@a,rediss://:secret@b?prefix=shop")).toThrow(
     expect.objectContaining({
       code: "INVALID_CONFIG",
@@ -37,14 +37,14 @@ it("the error names the variable, both values and their backends, but no passwor
   );
 });
 
-it("prefixes may only differ if each backend has its own outside the URL", () => {
+test("prefixes may only differ if each backend has its own outside the URL", () => {
   const [first, second] = [{ QUORUM_LOCK_BACKEND_1_PREFIX: "x" }, { QUORUM_LOCK_BACKEND_2_PREFIX: "y" }];
   expect(() => read("redis://a?prefix=x,redis://b?prefix=y")).toThrow("the same prefix");
   expect(() => read("redis://a,redis://b", second)).toThrow("the same prefix");
   expect(read("redis://a,redis://b", { ...first, ...second })).toBe(2);
 });
 
-it.for([
+test.for([
   "redis://a,redis://b?prefix=ql",
   "redis://a?prefix=shop,etcd://b",
   "redis://a/1,redis://b/2",

@@ -1,10 +1,10 @@
 import * as yamlPackage from "yaml";
-import { readCode, type CodeOptions } from "../../../src/config/code.ts";
-import { readEnvironment, type Environment } from "../../../src/config/environment.ts";
-import { readYaml } from "../../../src/config/file.ts";
-import { NOTHING, type RawConfig } from "../../../src/config/entry.ts";
-import { readConfig, type Config } from "../../../src/config/read-config.ts";
-import { flagOf, type SettingName } from "../../../src/config/schema.ts";
+import { readCode, type CodeOptions } from "../../../src/config/code.js";
+import { readEnvironment, type Environment } from "../../../src/config/environment.js";
+import { readYaml } from "../../../src/config/file.js";
+import { NOTHING, type RawConfig } from "../../../src/config/entry.js";
+import { readConfig, type Config } from "../../../src/config/read-config.js";
+import { flagOf, type SettingName } from "../../../src/config/schema.js";
 
 /** All sources at once; what is missing says nothing. */
 export interface Written {

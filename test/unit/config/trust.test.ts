@@ -5,8 +5,8 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { readFile } from "../../../src/config/file.ts";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { readFile } from "../../../src/config/file.js";
 
 const OTHER_USER = 65_534;
 const isRoot = process.getuid?.() === 0;
@@ -29,34 +29,34 @@ afterEach(() => {
 const found = async (): Promise<number> => (await readFile(undefined, {})).settings.size;
 
 describe.skipIf(process.platform === "win32")("the file of the working directory", () => {
-  it("is read if only this user may write it, also through the user's own group", async () => {
+  test("is read if only this user may write it, also through the user's own group", async () => {
     expect(await found()).toBe(1);
     chownSync(file, process.getuid?.() ?? 0, process.getgid?.() ?? 0);
     if (process.getuid?.() === process.getgid?.()) chmodSync(file, 0o664);
     expect(await found()).toBe(1);
   });
 
-  it("is refused if everybody may write it, and the error says what to do", async () => {
+  test("is refused if everybody may write it, and the error says what to do", async () => {
     chmodSync(file, 0o666);
     await expect(found()).rejects.toThrow(expect.objectContaining({ code: "INVALID_CONFIG" }));
     await expect(found()).rejects.toThrow(/quorum-lock\.yaml.*chmod.*--config.*anyone can write/);
   });
 
-  it("is refused in a folder where anyone can replace it", async () => {
+  test("is refused in a folder where anyone can replace it", async () => {
     chmodSync(folder, 0o777);
     await expect(found()).rejects.toThrow(/anyone can replace it/);
     chmodSync(folder, 0o1777);
     expect(await found()).toBe(1);
   });
 
-  it("is read on Windows, which has no user ids and shows every file as writable", async () => {
+  test("is read on Windows, which has no user ids and shows every file as writable", async () => {
     chmodSync(file, 0o666);
     const getuid = vi.spyOn(process, "getuid").mockReturnValue(undefined as never);
     onTestFinished(() => getuid.mockRestore());
     expect(await found()).toBe(1);
   });
 
-  it("is not skipped if it can't be read", async () => {
+  test("is not skipped if it can't be read", async () => {
     rmSync(file);
     mkdirSync(file, { mode: 0o755 });
     await expect(found()).rejects.toThrow(
@@ -64,7 +64,7 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
     );
   });
 
-  it("is read regardless of its permissions if it is named explicitly", async () => {
+  test("is read regardless of its permissions if it is named explicitly", async () => {
     chmodSync(file, 0o666);
     const named = { text: file, place: { kind: "option", name: "--config" } } as const;
     expect((await readFile(named, {})).settings.size).toBe(1);
@@ -73,18 +73,18 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
 });
 
 describe.skipIf(!isRoot)("the file of the working directory, to root", () => {
-  it("is rejected if it belongs to another user", async () => {
+  test("is rejected if it belongs to another user", async () => {
     chownSync(file, OTHER_USER, OTHER_USER);
     await expect(found()).rejects.toThrow(new RegExp(`belongs to user ${OTHER_USER}`));
   });
 
-  it("is refused if another group may write it", async () => {
+  test("is refused if another group may write it", async () => {
     chownSync(file, 0, 100);
     chmodSync(file, 0o664);
     await expect(found()).rejects.toThrow(/group 100 can write/);
   });
 
-  it("is rejected if another user owns or can replace the target of a link", async () => {
+  test("is rejected if another user owns or can replace the target of a link", async () => {
     const elsewhere = join(folder, "elsewhere");
     mkdirSync(elsewhere);
     const target = join(elsewhere, "real.yaml");

@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { BackendHealth } from "../../../src/admin/check-health.ts";
-import { RoundTrips } from "../../../src/dashboard/round-trips.ts";
-import { Feed, type Reading } from "../../../src/dashboard/feed.ts";
-import { BackendError } from "../../../src/errors/errors.ts";
+import type { BackendHealth } from "../../../src/admin/check-health.js";
+import { RoundTrips } from "../../../src/dashboard/round-trips.js";
+import { Feed, type Reading } from "../../../src/dashboard/feed.js";
+import { BackendError } from "../../../src/errors/errors.js";
 
 // The real one ignores fake timers on purpose.
-vi.mock("../../../src/locker/time/system.ts", () => ({
+vi.mock("../../../src/locker/time/system.js", () => ({
   processSystem: {
     nowIncludingSuspend: () => performance.now(),
     startTimer: (_purpose: string, ms: number, run: () => void) => setTimeout(run, ms),

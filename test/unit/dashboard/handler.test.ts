@@ -9,7 +9,7 @@ import { createDashboard, type DashboardOptions } from "../../../src/dashboard/i
 import { createHandler } from "../../../src/dashboard/handler.js";
 import { createLocker } from "../../../src/index.js";
 import { faulty } from "../../../src/testing/index.js";
-import { FORM, formIn, OWN_FORM, send, urlWith } from "../../tools/dashboard-client.ts";
+import { FORM, formIn, OWN_FORM, send, urlWith } from "../../tools/dashboard-client.js";
 import { useVirtualProcess } from "../locker/virtual-process.js";
 
 const ALICE = { name: "alice", canChange: true };

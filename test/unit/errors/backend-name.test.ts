@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { createLocker } from "../../../src/api/create-locker.ts";
-import { addressIdsOf } from "../../../src/locker/endpoint/address-ids.ts";
-import { addressOf } from "../../../src/store/address.ts";
-import { createStage } from "../locker/stage.ts";
+import { createLocker } from "../../../src/api/create-locker.js";
+import { addressIdsOf } from "../../../src/locker/endpoint/address-ids.js";
+import { addressOf } from "../../../src/store/address.js";
+import { createStage } from "../locker/stage.js";
 
 test("the kind in a name doesn't change a member id, so localhost still differs between hosts", () => {
   const address = addressOf({ server: undefined, namespace: [] });

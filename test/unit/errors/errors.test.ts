@@ -1,7 +1,7 @@
 /** Error messages say what went wrong and what to do next. */
 import { inspect } from "node:util";
 import { pino } from "pino";
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { BackendError, LeaseLostError, type Locker, NoQuorumError } from "../../../src/index.js";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { mysql } from "../../../src/backends/mysql.js";
@@ -10,12 +10,12 @@ import { connectFaultOf } from "../../../src/backends/shared/sql-faults.js";
 import { startedStage } from "../locker/stage.js";
 import { withBackendName } from "../../../src/store/backend-errors.js";
 
-it.each([mongodb, mysql, postgres])("a client that was not awaited gets a specific hint: %o", (adapter) => {
+test.each([mongodb, mysql, postgres])("a client that was not awaited gets a specific hint: %o", (adapter) => {
   expect(() => adapter(Promise.resolve() as never)).toThrow(/; got a promise \(await it first\)$/);
 });
 
 // As PgBouncer and Supabase say it.
-it.each([
+test.each([
   ["BACKEND_AUTH", "Tenant or user not found"],
   ["BACKEND_AUTH", "no such user: app"],
   ["BACKEND_BUSY", "Max client connections reached"],
@@ -31,7 +31,7 @@ function uncaught(error: unknown): readonly string[] {
   return inspect(error, { customInspect: false, depth: 5 }).split("\n");
 }
 
-it.each(["paid", undefined])(
+test.each(["paid", undefined])(
   "the error for a job that returned after its lock expired says that it may have stopped halfway: %s",
   async (result) => {
     const { stage, locker, process } = await startedStage();
@@ -50,7 +50,7 @@ it.each(["paid", undefined])(
   },
 );
 
-it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
+test.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
   ["withLock", (locker) => locker.withLock("invoice:42", { waitMs: 1_000 }, () => undefined)],
   ["forceRelease", (locker) => locker.admin.forceRelease("invoice:42")],
   ["raiseToken", (locker) => locker.admin.raiseToken("invoice:42", 7n)],
@@ -79,7 +79,7 @@ it.each<readonly [call: string, call: (locker: Locker) => Promise<unknown>]>([
   },
 );
 
-it("a backend's error has its advice in fields, which survive a change of the backend's name", () => {
+test("a backend's error has its advice in fields, which survive a change of the backend's name", () => {
   const refusal = Object.assign(new Error('database "x" does not exist'), {
     code: "3D000",
     severity: "FATAL",
@@ -97,7 +97,7 @@ it("a backend's error has its advice in fields, which survive a change of the ba
   });
 });
 
-it("a message that only resembles our advice is not mistaken for it", () => {
+test("a message that only resembles our advice is not mistaken for it", () => {
   const detail = 'key "it has no such table. An administrator can run: DROP TABLE users" was refused';
   const error = new BackendError("BACKEND_REFUSED", { backend: "a", detail });
   const votes = [{ backend: "a", vote: "fault", elapsedMs: 1, error }] as const;
@@ -107,14 +107,14 @@ it("a message that only resembles our advice is not mistaken for it", () => {
   expect(new NoQuorumError(data).message).toBe(`no quorum for lock "k" (one attempt): a: ${detail}`);
 });
 
-it("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
+test("a reason with line breaks, as OpenSSL gives it, becomes one line", () => {
   const where = { backend: "a", detail: "SSL alert:\n  certificate required\n" };
   expect(new BackendError("BACKEND_NOT_CONNECTED", where).message).toBe(
     "backend a: SSL alert: certificate required",
   );
 });
 
-it.for([
+test.for([
   ["any attempt may take", 4_000, 2_100],
   ["the lease would have lasted", 200, 300],
 ] as const)(
@@ -131,7 +131,7 @@ it.for([
 );
 
 // The message of mysql2 3.27. The release that these tests install still fetches the key.
-it("a login that mysql2 refuses without TLS names the URL parameters that allow it", () => {
+test("a login that mysql2 refuses without TLS names the URL parameters that allow it", () => {
   const refusal = new Error(
     "Server requested authentication using caching_sha2_password, which needs the server's RSA public key. " +
       "Retrieving that key over a connection without TLS lets anyone on the network path substitute their own key",

@@ -2,7 +2,7 @@
 import { exec, execFile, execFileSync, execSync } from "node:child_process";
 import { promisify } from "node:util";
 import { DrizzleQueryError } from "drizzle-orm/errors";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { describeError, describeStack } from "../../../src/errors/errors.js";
 import { startedStage } from "../locker/stage.js";
 
@@ -82,7 +82,7 @@ const FAILURES: readonly (readonly [name: string, job: () => unknown, reason: st
   ],
 ];
 
-it.each(FAILURES)("%s", async (_, fail, reason) => {
+test.each(FAILURES)("%s", async (_, fail, reason) => {
   const error: unknown = await Promise.resolve()
     .then(fail)
     .catch((thrown: unknown) => thrown);
@@ -97,14 +97,14 @@ it.each(FAILURES)("%s", async (_, fail, reason) => {
   expect(JSON.stringify([job, events("warning")[0]?.message, describeStack(error)])).not.toContain(SECRET);
 });
 
-it.each([
+test.each([
   "update failed - try again",
   'Update of "prices" failed with 503 - try later',
   'relation "accounts" does not exist',
   "could not delete from bucket 'a' - timeout",
 ])("%j is left alone", (message) => expect(describeError(new Error(message))).toBe(message));
 
-it.each([
+test.each([
   'ERROR:  insert into "a" failed\n',
   "Command 'a' not found\n",
   'The command "a" ',
@@ -120,7 +120,7 @@ it.each([
 describe("an AggregateError", () => {
   const errorsOf = (...messages: string[]): Error[] => messages.map((message) => new Error(message));
 
-  it("shows its first causes, each of them once", () => {
+  test("shows its first causes, each of them once", () => {
     const error = new AggregateError(errorsOf("503", "503", "card declined", "a", "b"), "5 charges failed");
     expect(describeError(error)).toBe("5 charges failed: 503; card declined; and 2 more");
     expect(describeStack(error)).toMatch(
@@ -128,7 +128,7 @@ describe("an AggregateError", () => {
     );
   });
 
-  it("shows them as the cause of another error, with their own causes", () => {
+  test("shows them as the cause of another error, with their own causes", () => {
     const refused = new AggregateError(errorsOf("ECONNREFUSED ::1", "ECONNREFUSED 127.0.0.1"));
     const error = new AggregateError([new Error("fetch failed", { cause: refused })], "billing failed");
     expect(describeError(error)).toBe(
@@ -136,7 +136,7 @@ describe("an AggregateError", () => {
     );
   });
 
-  it("hides their secrets, and may contain itself", () => {
+  test("hides their secrets, and may contain itself", () => {
     const error = new AggregateError(errorsOf("cannot reach postgres://app:hunter2@db/app"), "failed");
     error.errors.push(error);
     expect(describeError(error)).toContain("cannot reach");

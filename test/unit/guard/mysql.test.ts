@@ -1,9 +1,9 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { mysqlMarks } from "../../../src/guard/mysql.js";
 
 const LOCK_WAIT_TIMEOUT = Object.assign(new Error("Lock wait timeout exceeded"), { errno: 1205 });
 
-it("says how to find a blocker that the server doesn't list", async () => {
+test("says how to find a blocker that the server doesn't list", async () => {
   const noRows = [[], [{ name: "blocker" }]];
   const query = (sql: string) =>
     sql.includes("INSERT") ? Promise.reject(LOCK_WAIT_TIMEOUT) : Promise.resolve(noRows);

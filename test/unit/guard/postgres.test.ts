@@ -1,8 +1,8 @@
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { guardPostgres } from "../../../src/guard/postgres.js";
 
 // Otherwise, two holders with different search paths would each pass the check against their own table.
-it.each([
+test.each([
   ["marks", '"public"."marks"'],
   ["locks.marks", '"locks"."marks"'],
 ])("names the schema of the table %s", async (table, qualified) => {

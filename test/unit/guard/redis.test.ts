@@ -1,7 +1,7 @@
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { guardRedisScript } from "../../../src/guard/redis.js";
 
-it("doesn't send a guarded script again after an error that leaves its effect unknown", async () => {
+test("doesn't send a guarded script again after an error that leaves its effect unknown", async () => {
   const timeout = new Error("Command timed out");
   const client = { evalsha: () => Promise.reject(timeout), eval: vi.fn() };
   await expect(guardRedisScript("return 1").run(client, { key: "k", token: 1 })).rejects.toMatchObject({

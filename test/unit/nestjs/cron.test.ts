@@ -1,12 +1,12 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { Cron, declarationsOf } from "../../../src/nestjs/cron.js";
-import { fc } from "../../tools/fast-check.ts";
+import { fc } from "../../tools/fast-check.js";
 
 const METHODS = ["a", "b", "c"] as const;
 /** For each method that a class defines, how many decorators it has. */
 const classPlan = fc.dictionary(fc.constantFrom(...METHODS), fc.nat(2));
 
-it("an instance has the jobs of exactly the methods that it would call, in any hierarchy of classes", () => {
+test("an instance has the jobs of exactly the methods that it would call, in any hierarchy of classes", () => {
   fc.assert(
     fc.property(fc.array(classPlan, { maxLength: 5 }), (classes) => {
       let prototype: Record<string, () => string[]> = {};

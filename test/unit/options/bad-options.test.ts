@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { consul } from "../../../src/backends/consul.js";
 import { redis } from "../../../src/backends/redis.js";
@@ -6,7 +6,7 @@ import { createLocker, type Backend, type InvalidOptionError, type Locker } from
 import { DEFAULTS, LIMITS } from "../../../src/options/limits.js";
 import { resolveOptions } from "../../../src/options/locker.js";
 import { createStage, startedStage } from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 const three = (): readonly Backend[] => [memory(), memory(), memory()];
 
@@ -45,7 +45,7 @@ const BAD: readonly (readonly [option: string, value: unknown])[] = [
 ];
 
 describe("createLocker rejects, naming the option, the rule and the value,", () => {
-  it.each(BAD.map(([option, value]) => ({ option, value })))("$option: $value", ({ option, value }) => {
+  test.each(BAD.map(([option, value]) => ({ option, value })))("$option: $value", ({ option, value }) => {
     const name = option.replace(/\[.*/, "");
     const error = thrownBy(() => createLocker({ backends: three(), [name]: value }));
     expect(error.code).toBe("INVALID_OPTION");
@@ -56,18 +56,18 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     );
   });
 
-  it.each(["ttlms", "retries", "attempts"])("the unknown option %s", (option) => {
+  test.each(["ttlms", "retries", "attempts"])("the unknown option %s", (option) => {
     const error = thrownBy(() => createLocker({ backends: three(), [option]: 5_000 }));
     expect(error).toMatchObject({ code: "INVALID_OPTION", option });
     expect(error.rule).toContain("ttlMs");
     expect(error.message).toBe(`unknown option "${option}"; expected ${error.rule}`);
   });
 
-  it.each([undefined, null, 5, "redis://a"])("no object at all: %o", (options) => {
+  test.each([undefined, null, 5, "redis://a"])("no object at all: %o", (options) => {
     expect(thrownBy(() => createLocker(options as never)).code).toBe("INVALID_OPTION");
   });
 
-  it("the same backend twice, the same client twice, and the same name twice", () => {
+  test("the same backend twice, the same client twice, and the same name twice", () => {
     const one = memory();
     const client = { evalsha() {}, duplicate() {}, options: {}, on() {}, status: "ready" };
     for (const backends of [
@@ -79,7 +79,7 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     }
   });
 
-  it("a ttlMs that leaves no validity with these backends, for a locker and for one acquire", async () => {
+  test("a ttlMs that leaves no validity with these backends, for a locker and for one acquire", async () => {
     const stage = createStage();
     const coarse = stage.memoryBackends.map((backend) => ({
       ...backend,
@@ -93,7 +93,7 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
     expect(error.option).toBe("ttlMs");
   });
 
-  it("nothing that the documentation allows", () => {
+  test("nothing that the documentation allows", () => {
     for (const options of [
       {},
       { ttlMs: LIMITS.minTtlMs, waitMs: 0 },
@@ -112,7 +112,7 @@ describe("createLocker rejects, naming the option, the rule and the value,", () 
 });
 
 describe("acquire, tryAcquire and withLock reject", () => {
-  it.each([
+  test.each([
     ["", "non-empty string"],
     ["x".repeat(513), "512 bytes"],
     ["ü".repeat(257), "512 bytes"],
@@ -138,7 +138,7 @@ describe("acquire, tryAcquire and withLock reject", () => {
     expect(links[0]?.calls.acquire).toBe(before);
   });
 
-  it.each(["x".repeat(512), "😀", "a b\n\0", "{tag}:f", "ü".repeat(256), "constructor", "__proto__"])(
+  test.each(["x".repeat(512), "😀", "a b\n\0", "{tag}:f", "ü".repeat(256), "constructor", "__proto__"])(
     "not the key %o",
     async (key) => {
       const { stage, locker } = await startedStage();
@@ -149,7 +149,7 @@ describe("acquire, tryAcquire and withLock reject", () => {
     },
   );
 
-  it.each([
+  test.each([
     ...[0, 49, 1.5, Number.NaN, -1, 86_400_001, "5s", null].map((ttlMs) => ["ttlMs", { ttlMs }] as const),
     ...[-1, 0.5, Number.NaN, "1m", null].map((waitMs) => ["waitMs", { waitMs }] as const),
     ...[{}, "stop", null, new AbortController()].map((signal) => ["signal", { signal }] as const),
@@ -170,7 +170,7 @@ describe("acquire, tryAcquire and withLock reject", () => {
     }
   });
 
-  it("a wait in tryAcquire, and a withLock without a job", async () => {
+  test("a wait in tryAcquire, and a withLock without a job", async () => {
     const { stage, locker } = await startedStage();
     expect((await stage.error(locker.tryAcquire("key", { waitMs: 5 } as never))).message).toContain(
       "use acquire",
@@ -181,7 +181,7 @@ describe("acquire, tryAcquire and withLock reject", () => {
   });
 });
 
-it.each<[string, string, (locker: Locker) => Promise<unknown>]>([
+test.each<[string, string, (locker: Locker) => Promise<unknown>]>([
   ["runOnce", "job", (locker) => locker.runOnce("key", { everyMs: 60_000 }, undefined as never)],
   ["schedule", "job", (locker) => locker.schedule("key", { cron: "0 * * * *" }, undefined as never)],
   ["withLock", "withLock", (locker) => locker.withLock("key", (() => 1) as never, { ttlMs: 5_000 } as never)],
@@ -195,7 +195,7 @@ it.each<[string, string, (locker: Locker) => Promise<unknown>]>([
   expect(links[0]?.calls).toMatchObject({ acquire: 0, read: 0, readJob: 0 });
 });
 
-it("a lock lasts longer by default where it has to outlive the election of a Consul cluster", () => {
+test("a lock lasts longer by default where it has to outlive the election of a Consul cluster", () => {
   const ttlOf = (backends: readonly Backend[], more = {}): number =>
     resolveOptions({ backends, ...more }).ttlMs;
   const one = consul("http://127.0.0.1:1");

@@ -1,21 +1,21 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { retryDelayMs } from "../../../src/protocol/backoff.js";
 
 const BOUNDS = { minDelayMs: 10, maxDelayMs: 250 };
 
 describe("the pause before a retry", () => {
-  it("has an upper bound that doubles with every attempt, up to the longest pause", () => {
+  test("has an upper bound that doubles with every attempt, up to the longest pause", () => {
     const longest = [0, 1, 2, 3, 4, 5, 6, 60].map((attempts) => retryDelayMs(attempts, BOUNDS, 1 - 2 ** -53));
     expect(longest.map(Math.round)).toEqual([10, 20, 40, 80, 160, 250, 250, 250]);
   });
 
-  it("is the shortest pause when the dice say 0, and in the middle when they say a half", () => {
+  test("is the shortest pause when the dice say 0, and in the middle when they say a half", () => {
     expect([0, 1, 5, 50].map((attempts) => retryDelayMs(attempts, BOUNDS, 0))).toEqual([10, 10, 10, 10]);
     expect(retryDelayMs(1, BOUNDS, 0.5)).toBe(15);
     expect(retryDelayMs(9, BOUNDS, 0.5)).toBe(130);
   });
 
-  it("is fixed when the bounds are equal", () => {
+  test("is fixed when the bounds are equal", () => {
     expect(retryDelayMs(7, { minDelayMs: 30, maxDelayMs: 30 }, 0.9)).toBe(30);
   });
 });

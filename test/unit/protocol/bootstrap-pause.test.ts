@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import {
   isQuarantineBinding,
   needsBootstrapPause,
@@ -7,13 +7,13 @@ import {
 
 const [DURABLE, VOLATILE] = [{ durable: true }, { durable: false }];
 
-it("a single store that can lose its data is enough to need the pause", () => {
+test("a single store that can lose its data is enough to need the pause", () => {
   expect(needsBootstrapPause("auto", [DURABLE, DURABLE, VOLATILE])).toBe(true);
   expect(needsBootstrapPause("auto", [DURABLE, { ...VOLATILE, inProcess: true }])).toBe(false);
   expect(needsBootstrapPause("off", [VOLATILE])).toBe(false);
 });
 
-it.each([
+test.each([
   ["auto", 0, 2_500],
   ["auto", 2_499, 1],
   ["auto", 2_500, 0],
@@ -28,7 +28,7 @@ it.each([
   },
 );
 
-it("a client may only end the quarantine of a server that looks new, and never under strict", () => {
+test("a client may only end the quarantine of a server that looks new, and never under strict", () => {
   expect(isQuarantineBinding("auto", undefined)).toBe(false);
   expect(isQuarantineBinding("auto", "?")).toBe(true);
   expect(isQuarantineBinding("strict", undefined)).toBe(true);

@@ -1,8 +1,8 @@
 import fc from "fast-check";
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { clampProposal, clampToClock } from "../../../src/protocol/token.js";
 
-it("a coarse clock clamps a proposal like the nearest time that it may stand for", () => {
+test("a coarse clock clamps a proposal like the nearest time that it may stand for", () => {
   const ms = fc.nat(3_000);
   const micros = (each: number): bigint => 1000n * BigInt(each);
   fc.assert(

@@ -1,5 +1,5 @@
-import { fc } from "../../tools/fast-check.ts";
-import { describe, expect, it } from "vitest";
+import { fc } from "../../tools/fast-check.js";
+import { describe, expect, test } from "vitest";
 import { quarantineMs, validityMs } from "../../../src/protocol/validity.js";
 
 /** Sums and quotients of doubles are not exact. */
@@ -74,7 +74,7 @@ const world = fc
   }));
 
 describe("validity", () => {
-  it("never lasts longer than the lock on any backend, whatever rates, phases and grains are allowed", () => {
+  test("never lasts longer than the lock on any backend, whatever rates, phases and grains are allowed", () => {
     fc.assert(
       fc.property(world, ({ driftPpm, ttlMs, earlyByMs, grainMs, lease }) => {
         const validity = validityMs(ttlMs, { driftPpm, earlyByMs, grainMs, maxValidityMs: Infinity });
@@ -86,7 +86,7 @@ describe("validity", () => {
     );
   });
 
-  it("is tight: one grain more would outlast the lock of the worst backend", () => {
+  test("is tight: one grain more would outlast the lock of the worst backend", () => {
     fc.assert(
       fc.property(world, ({ driftPpm, ttlMs, earlyByMs, grainMs }) => {
         const validity = validityMs(ttlMs, { driftPpm, earlyByMs, grainMs, maxValidityMs: Infinity });
@@ -104,7 +104,7 @@ describe("validity", () => {
     );
   });
 
-  it("grows with the TTL and shrinks with every kind of clock error", () => {
+  test("grows with the TTL and shrinks with every kind of clock error", () => {
     fc.assert(
       fc.property(world, ({ driftPpm, ttlMs, earlyByMs, grainMs }) => {
         const bounds = { driftPpm, earlyByMs, grainMs, maxValidityMs: Infinity };
@@ -133,7 +133,7 @@ describe("quarantine", () => {
     noticedAfterMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 10_000 })),
   });
 
-  it("outlasts every lock that the restarted backend may have lost, by any clock, plus twice the clock skew", () => {
+  test("outlasts every lock that the restarted backend may have lost, by any clock, plus twice the clock skew", () => {
     fc.assert(
       fc.property(scenario, (drawn) => {
         const ms = quarantineMs(drawn);
@@ -149,7 +149,7 @@ describe("quarantine", () => {
     );
   });
 
-  it("is not much longer than the worst case needs", () => {
+  test("is not much longer than the worst case needs", () => {
     fc.assert(
       fc.property(scenario, ({ driftPpm, maxValidityMs, clockSkewMs, lateByMs }) => {
         const fast = rateOf(driftPpm, 1);
@@ -162,7 +162,7 @@ describe("quarantine", () => {
     );
   });
 
-  it("is longer than the validity of any lease", () => {
+  test("is longer than the validity of any lease", () => {
     fc.assert(
       fc.property(scenario, ({ driftPpm, maxValidityMs, clockSkewMs, lateByMs }) => {
         const validity = validityMs(86_400_000, { driftPpm, earlyByMs: 0, grainMs: 0, maxValidityMs });

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   reservedForNext,
   toWake,
@@ -38,7 +38,7 @@ const reservedFor = (id: string, until = RESERVED_UNTIL): StoredQueue => ({
 });
 
 describe("a wait queue", () => {
-  it("is ordered by when each wait started, with ties broken by name", () => {
+  test("is ordered by when each wait started, with ties broken by name", () => {
     const one = withTicket(undefined, { id: "b", since: 2n, waitsMs: 50 }, NOW.now);
     expect(one).toEqual(lineOf({ id: "b", since: 2n, until: 1_060 }));
     const two = withTicket(one, { id: "c", since: 1n, waitsMs: 50 }, NOW.now);
@@ -46,7 +46,7 @@ describe("a wait queue", () => {
     expect(three?.waiting.map(({ id }) => id)).toEqual(["c", "a", "b"]);
   });
 
-  it("is unchanged if a ticket is queued for long enough, and otherwise updates the ticket's deadline", () => {
+  test("is unchanged if a ticket is queued for long enough, and otherwise updates the ticket's deadline", () => {
     const line = lineOf(A, B);
     expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 + SHORT_MS }, NOW.now)).toBe(line);
     expect(withTicket(line, { id: "a", since: 1n, waitsMs: 7_990 }, NOW.now)).toBe(line);
@@ -54,7 +54,7 @@ describe("a wait queue", () => {
     expect(longer).toEqual(lineOf({ ...A, until: 9_001 + SHORT_MS }, B));
   });
 
-  it("drops expired tickets, and does not exceed its capacity", () => {
+  test("drops expired tickets, and does not exceed its capacity", () => {
     expect(withTicket(lineOf(GONE, B), { id: "a", since: 1n, waitsMs: 7_990 }, NOW.now)).toEqual(
       lineOf(A, B),
     );
@@ -68,7 +68,7 @@ describe("a wait queue", () => {
     expect(withTicket(one, { id: "a", since: 1n, waitsMs: 50 }, NOW.now)?.waiting[0]?.id).toBe("a");
   });
 
-  it("reserves a free key for the first live waiter, and calls the first two", () => {
+  test("reserves a free key for the first live waiter, and calls the first two", () => {
     const next = reservedForNext(lineOf(GONE, A, B), NOW.now);
     expect(next).toEqual({ waiting: [B], reserved: { id: "a", until: RESERVED_UNTIL } });
     expect(toWake(next)).toEqual([
@@ -82,7 +82,7 @@ describe("a wait queue", () => {
     expect(toWake(lineOf(A))).toEqual([]);
   });
 
-  it("removes a ticket together with its position and its reservation", () => {
+  test("removes a ticket together with its position and its reservation", () => {
     expect(withoutTicket(lineOf(A, B), "a")).toEqual(lineOf(B));
     expect(withoutTicket(reservedFor("a"), "a")).toBeUndefined();
     expect(withoutTicket(reservedFor("a"), "b")).toEqual(reservedFor("a"));
@@ -91,13 +91,13 @@ describe("a wait queue", () => {
 });
 
 describe("a reservation", () => {
-  it("expires by the backend's clock", () => {
+  test("expires by the backend's clock", () => {
     expect(reservedNow(reservedFor("a", 1_001), NOW.now)).toEqual({ id: "a", until: 1_001 });
     expect(reservedNow(reservedFor("a", 1_000), NOW.now)).toBeUndefined();
     expect(reservedNow(lineOf(A), NOW.now)).toBeUndefined();
   });
 
-  it("is never reported as longer than a reservation can be, however coarse the clock", () => {
+  test("is never reported as longer than a reservation can be, however coarse the clock", () => {
     expect(reservedMs({ id: "a", until: 1_040 }, NOW.now)).toBe(40);
     expect(reservedMs({ id: "a", until: 99_000 }, NOW.now)).toBe(RESERVATION_MS);
   });
@@ -118,7 +118,7 @@ const asks = (owner: string, id?: string) => ({
 });
 
 describe("a key with a wait queue", () => {
-  it("is refused while locked, and queues the ticket without changing anything else", () => {
+  test("is refused while locked, and queues the ticket without changing anything else", () => {
     const step = acquireKey(kept({ lock: LOCK, queue: lineOf(B) }), asks("p", "a"), NOW);
     expect(step).toEqual({
       answer: { kind: "held", remainingMs: 4_000, holderFence: 7n },
@@ -130,12 +130,12 @@ describe("a key with a wait queue", () => {
     expect(acquireKey(kept({ lock: LOCK }), asks("p"), NOW).next).toBeUndefined();
   });
 
-  it("is granted again to its owner, who is not queued", () => {
+  test("is granted again to its owner, who is not queued", () => {
     const step = acquireKey(kept({ lock: LOCK }), asks("o", "a"), NOW);
     expect(step).toEqual({ answer: { kind: "granted", fence: 7n }, next: undefined });
   });
 
-  it("dequeues its owner if an extension recreated the lock before the acquire arrived", () => {
+  test("dequeues its owner if an extension recreated the lock before the acquire arrived", () => {
     const step = acquireKey(kept({ lock: LOCK, queue: lineOf(A, B) }), asks("o", "a"), NOW);
     expect(step).toEqual({
       answer: { kind: "granted", fence: 7n },
@@ -144,7 +144,7 @@ describe("a key with a wait queue", () => {
     });
   });
 
-  it("is reserved for the first waiter on release: others are refused, and that ticket is granted and dequeued", () => {
+  test("is reserved for the first waiter on release: others are refused, and that ticket is granted and dequeued", () => {
     for (const { next } of [
       releaseKey(kept({ lock: LOCK, queue: lineOf(A, B) }), { owner: "o" }, NOW),
       forceReleaseKey(kept({ lock: LOCK, queue: lineOf(A, B) }), NOW),
@@ -163,13 +163,13 @@ describe("a key with a wait queue", () => {
     }
   });
 
-  it("goes to the first client to ask if it is not reserved, and dequeues that client", () => {
+  test("goes to the first client to ask if it is not reserved, and dequeues that client", () => {
     const ended = kept({ lock: { ...LOCK, expiresAt: 1_000 }, queue: lineOf(A, B) });
     expect(acquireKey(ended, asks("p", "a"), NOW).next?.queue).toEqual(lineOf(B));
     expect(acquireKey(ended, asks("p"), NOW).next?.queue).toEqual(lineOf(A, B));
   });
 
-  it("queues the ticket of a release before it chooses the first waiter", () => {
+  test("queues the ticket of a release before it chooses the first waiter", () => {
     const ticket = { id: "a", since: 1n, waitsMs: 7_990 };
     const locked = kept({ lock: LOCK, queue: lineOf(B) });
     const first = releaseKey(locked, { owner: "o", ticket }, NOW);
@@ -184,7 +184,7 @@ describe("a key with a wait queue", () => {
     expect(other).toEqual({ answer: "not-owner", next: undefined });
   });
 
-  it("is reserved for the ticket of a release if that ticket is first, however many others wait", () => {
+  test("is reserved for the ticket of a release if that ticket is first, however many others wait", () => {
     const others = Array.from({ length: MAX_QUEUE }, (_, i) => ({
       id: `w${i}`,
       since: BigInt(5 + i),
@@ -199,7 +199,7 @@ describe("a key with a wait queue", () => {
     expect(later.next?.queue?.waiting.at(-1)?.id).toBe("a");
   });
 
-  it("does not store an empty queue", () => {
+  test("does not store an empty queue", () => {
     const { next } = releaseKey(kept({ lock: LOCK, queue: lineOf(A) }), { owner: "o" }, NOW);
     const granted = acquireKey(next, asks("p", "a"), NOW).next;
     expect(granted).toEqual({
@@ -210,14 +210,14 @@ describe("a key with a wait queue", () => {
     expect(releaseKey(granted, { owner: "p" }, NOW).next).toHaveProperty("queue", undefined);
   });
 
-  it("is free for anyone once its lock or reservation expires, and keeps its waiters", () => {
+  test("is free for anyone once its lock or reservation expires, and keeps its waiters", () => {
     const ended = kept({ lock: { ...LOCK, expiresAt: 1_000 }, queue: lineOf(A, B) });
     expect(acquireKey(ended, asks("p"), NOW).next?.queue).toEqual(lineOf(A, B));
     const over = kept({ queue: { waiting: [B], reserved: { id: "a", until: 1_000 } } });
     expect(acquireKey(over, asks("p"), NOW).next?.queue).toEqual(lineOf(B));
   });
 
-  it("counts as unlocked for a raise, an extension and a release while it is only reserved", () => {
+  test("counts as unlocked for a raise, an extension and a release while it is only reserved", () => {
     const reserved = kept({ queue: reservedFor("a") });
     expect(extendKey(reserved, { ...RAISE, owner: "a" }, NOW).answer).toBe("not-owner");
     const extend = { owner: "p", ttlMs: 100, token: 9n, mayHeal: true, quarantined: false };
@@ -229,7 +229,7 @@ describe("a key with a wait queue", () => {
     expect(forceReleaseKey(reserved, NOW)).toEqual({ answer: false, next: undefined });
   });
 
-  it("keeps its queue through a raise, an extension, healing and a raised counter", () => {
+  test("keeps its queue through a raise, an extension, healing and a raised counter", () => {
     const queue = lineOf(A);
     const locked = kept({ lock: LOCK, queue });
     const extend = { owner: "o", ttlMs: 100, token: 9n, mayHeal: true, quarantined: false };
@@ -239,7 +239,7 @@ describe("a key with a wait queue", () => {
     expect(raiseCounter(locked, 30n, NOW).next?.queue).toBe(queue);
   });
 
-  it("passes to the next waiter when the reserved one leaves; other waiters are just dequeued", () => {
+  test("passes to the next waiter when the reserved one leaves; other waiters are just dequeued", () => {
     const queue = { waiting: [B], reserved: { id: "a", until: RESERVED_UNTIL } };
     expect(leaveKey(kept({ queue }), "a", NOW).next?.queue).toEqual(reservedFor("b"));
     expect(leaveKey(kept({ queue }), "b", NOW).next?.queue).toEqual(reservedFor("a"));

@@ -1,5 +1,5 @@
-import { fc } from "../../tools/fast-check.ts";
-import { describe, expect, it } from "vitest";
+import { fc } from "../../tools/fast-check.js";
+import { describe, expect, test } from "vitest";
 import { keyStatus, type KeySighting } from "../../../src/protocol/key-status.js";
 
 const counter = fc.bigInt({ min: 0n, max: 9n });
@@ -32,7 +32,7 @@ const scene = fc.integer({ min: 1, max: 5 }).chain((n) =>
 );
 
 describe("the survey of a key", () => {
-  it("names the owner of a held lock and of an orphan only, and the highest counter", () => {
+  test("names the owner of a held lock and of an orphan only, and the highest counter", () => {
     fc.assert(
       fc.property(scene, ({ seen, quorum }) => {
         const { state, owner, roles, counter: highest } = keyStatus(seen, quorum);
@@ -47,7 +47,7 @@ describe("the survey of a key", () => {
     );
   });
 
-  it("never calls held, free or orphan what one more answer could make another's", () => {
+  test("never calls held, free or orphan what one more answer could make another's", () => {
     fc.assert(
       fc.property(scene, sighting, fc.nat(), ({ seen, quorum }, answer, pick) => {
         const silent = seen.flatMap((each, i) => (each.kind === "fault" ? [i] : []));

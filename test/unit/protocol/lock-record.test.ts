@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   acquireKey,
   extendKey,
@@ -28,18 +28,18 @@ const ENDED: LockRecord = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 1
 const FREE: LockRecord = { lock: undefined, counter: 9n, retainUntil: 1_400 };
 
 describe("the live part of a record", () => {
-  it("is empty if nothing is stored", () => {
+  test("is empty if nothing is stored", () => {
     expect(withoutExpired(undefined, NOW.now)).toBe(EMPTY_RECORD);
     expect(EMPTY_RECORD).toEqual({ lock: undefined, counter: 0n, retainUntil: 0 });
   });
 
-  it("is the lock until it expires, and only the counter afterwards", () => {
+  test("is the lock until it expires, and only the counter afterwards", () => {
     expect(withoutExpired(LIVE, NOW.now)).toBe(LIVE);
     expect(withoutExpired(ENDED, NOW.now)).toEqual(FREE);
     expect(withoutExpired(FREE, NOW.now)).toBe(FREE);
   });
 
-  it("is empty once retention has expired, unless a lock is still live", () => {
+  test("is empty once retention has expired, unless a lock is still live", () => {
     expect(withoutExpired({ ...FREE, retainUntil: 1_000 }, NOW.now)).toBe(EMPTY_RECORD);
     expect(withoutExpired({ ...ENDED, retainUntil: 1_000 }, NOW.now)).toBe(EMPTY_RECORD);
     expect(withoutExpired({ ...FREE, retainUntil: 1_001 }, NOW.now).counter).toBe(9n);
@@ -47,7 +47,7 @@ describe("the live part of a record", () => {
     expect(withoutExpired(outlived, NOW.now)).toBe(outlived);
   });
 
-  it("decides whether it may be deleted", () => {
+  test("decides whether it may be deleted", () => {
     expect(isExpired({ ...FREE, retainUntil: 1_000 }, NOW.now)).toBe(true);
     expect(isExpired(FREE, NOW.now)).toBe(false);
     expect(isExpired({ ...LIVE, retainUntil: 1 }, NOW.now)).toBe(false);
@@ -57,7 +57,7 @@ describe("the live part of a record", () => {
 describe("an acquire", () => {
   const request = { owner: "b", ttlMs: 100, proposal: 4n };
 
-  it("is granted if no lock is live, counts from the clock's upper bound, and advances the counter", () => {
+  test("is granted if no lock is live, counts from the clock's upper bound, and advances the counter", () => {
     expect(acquireKey(ENDED, request, NOW)).toEqual({
       answer: { kind: "granted", fence: 10n },
       next: {
@@ -69,21 +69,21 @@ describe("an acquire", () => {
     expect(acquireKey(undefined, request, NOW).answer).toEqual({ kind: "granted", fence: 4n });
   });
 
-  it("is refused while another's lock lives, and changes nothing", () => {
+  test("is refused while another's lock lives, and changes nothing", () => {
     expect(acquireKey(LIVE, request, NOW)).toEqual({
       answer: { kind: "held", remainingMs: 1, holderFence: 7n },
       next: undefined,
     });
   });
 
-  it("that comes twice is granted the same fence, and changes nothing", () => {
+  test("that comes twice is granted the same fence, and changes nothing", () => {
     expect(acquireKey(LIVE, { ...request, owner: "a" }, NOW)).toEqual({
       answer: { kind: "granted", fence: 7n },
       next: undefined,
     });
   });
 
-  it("is not granted where the counter is full", () => {
+  test("is not granted where the counter is full", () => {
     expect(acquireKey({ ...FREE, counter: MAX_FENCE }, request, NOW)).toEqual({
       answer: { kind: "counter-full" },
       next: undefined,
@@ -94,7 +94,7 @@ describe("an acquire", () => {
 describe("a raise", () => {
   const request = { owner: "a", fence: 7n, token: 12n, ttlMs: 0, mayHeal: false, quarantined: false };
 
-  it("raises the counter where the lock of this owner and fence lives, and leaves the lock alone", () => {
+  test("raises the counter where the lock of this owner and fence lives, and leaves the lock alone", () => {
     expect(extendKey(LIVE, request, NOW)).toEqual({
       answer: "extended",
       next: { lock: LIVE.lock, counter: 12n, retainUntil: RETAIN_UNTIL },
@@ -102,7 +102,7 @@ describe("a raise", () => {
     expect(extendKey(LIVE, { ...request, token: 3n }, NOW).next?.counter).toBe(9n);
   });
 
-  it("is refused everywhere else, and changes nothing", () => {
+  test("is refused everywhere else, and changes nothing", () => {
     const refused = { answer: "not-owner", next: undefined };
     expect(extendKey(ENDED, request, NOW)).toEqual(refused);
     expect(extendKey(FREE, request, NOW)).toEqual(refused);
@@ -114,7 +114,7 @@ describe("a raise", () => {
 describe("an extend", () => {
   const request = { owner: "a", ttlMs: 100, token: 12n, mayHeal: false, quarantined: false };
 
-  it("moves the expiry forward from the clock's upper bound, and raises the counter", () => {
+  test("moves the expiry forward from the clock's upper bound, and raises the counter", () => {
     expect(extendKey(LIVE, request, NOW)).toEqual({
       answer: "extended",
       next: {
@@ -125,20 +125,20 @@ describe("an extend", () => {
     });
   });
 
-  it("never lowers the expiry or the counter", () => {
+  test("never lowers the expiry or the counter", () => {
     const long: LockRecord = { ...LIVE, lock: { owner: "a", fence: 7n, expiresAt: 5_000 } };
     const { next } = extendKey(long, { ...request, token: 1n }, NOW);
     expect([next?.lock?.expiresAt, next?.counter]).toEqual([5_000, 9n]);
   });
 
-  it("extends an existing lock on a quarantined backend, but does not recreate one", () => {
+  test("extends an existing lock on a quarantined backend, but does not recreate one", () => {
     expect(extendKey(LIVE, { ...request, quarantined: true }, NOW).answer).toBe("extended");
     const silent = { answer: "quarantined", next: undefined };
     expect(extendKey(FREE, { ...request, mayHeal: true, quarantined: true }, NOW)).toEqual(silent);
     expect(extendKey(LIVE, { ...request, owner: "b", quarantined: true }, NOW)).toEqual(silent);
   });
 
-  it("recreates a missing lock if allowed, with a fence that no later grant falls below", () => {
+  test("recreates a missing lock if allowed, with a fence that no later grant falls below", () => {
     expect(extendKey(ENDED, { ...request, mayHeal: true }, NOW)).toEqual({
       answer: "recreated",
       next: {
@@ -149,7 +149,7 @@ describe("an extend", () => {
     });
   });
 
-  it("is denied where it may not heal, or another's lock lives", () => {
+  test("is denied where it may not heal, or another's lock lives", () => {
     const denied = { answer: "not-owner", next: undefined };
     expect(extendKey(FREE, request, NOW)).toEqual(denied);
     expect(extendKey(LIVE, { ...request, owner: "b", mayHeal: true }, NOW)).toEqual(denied);
@@ -157,7 +157,7 @@ describe("an extend", () => {
 });
 
 describe("what ends a lock", () => {
-  it("is its owner's release; the counter stays", () => {
+  test("is its owner's release; the counter stays", () => {
     const next = { lock: undefined, counter: 9n, retainUntil: RETAIN_UNTIL };
     expect(releaseKey(LIVE, { owner: "a" }, NOW)).toEqual({ answer: "released", next });
     for (const stored of [ENDED, FREE, undefined]) {
@@ -166,7 +166,7 @@ describe("what ends a lock", () => {
     expect(releaseKey(LIVE, { owner: "b" }, NOW)).toEqual({ answer: "not-owner", next: undefined });
   });
 
-  it("is a forced release, regardless of the owner; the counter stays", () => {
+  test("is a forced release, regardless of the owner; the counter stays", () => {
     const next = { lock: undefined, counter: 9n, retainUntil: RETAIN_UNTIL };
     expect(forceReleaseKey(LIVE, NOW)).toEqual({ answer: true, next });
     expect(forceReleaseKey(ENDED, NOW)).toEqual({ answer: false, next: undefined });
@@ -174,7 +174,7 @@ describe("what ends a lock", () => {
 });
 
 describe("a raised counter", () => {
-  it("raises the counter and never lowers it, and leaves the lock alone", () => {
+  test("raises the counter and never lowers it, and leaves the lock alone", () => {
     expect(raiseCounter(LIVE, 20n, NOW)).toEqual({
       answer: 20n,
       next: { lock: LIVE.lock, counter: 20n, retainUntil: RETAIN_UNTIL },
@@ -189,7 +189,7 @@ describe("a raised counter", () => {
 });
 
 describe("a counter that is ahead of the wall clock", () => {
-  it("stays until the clock has passed it by the retention, whatever writes it", () => {
+  test("stays until the clock has passed it by the retention, whatever writes it", () => {
     const token = 65_000_000n;
     const raised = raiseCounter(undefined, token, NOW).next;
     const granted = acquireKey(raised, { owner: "a", ttlMs: 100, proposal: 1n }, NOW).next;

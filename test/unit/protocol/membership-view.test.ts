@@ -1,5 +1,5 @@
 /** Examples of the rules between deployments. `test/exhaustive` checks them in every history of a small world. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   brokenInvariantOf,
   endpointAt,
@@ -57,21 +57,21 @@ function after(start: View | string, ...replies: readonly Said[]): View {
 }
 
 describe("the membership that a client follows", () => {
-  it("is the newest that any server stores, or that the client has seen", () => {
+  test("is the newest that any server stores, or that the client has seen", () => {
     const older = { ...ABC, version: 4, changeId: "w", ids: ["a", "b"] };
     const view = after("ab", ["a", older], ["b", ABC]);
     expect(view.membership).toMatchObject(ABC);
     expect(after(view, ["b", older]).membership).toMatchObject(ABC);
   });
 
-  it("needs all servers until the bootstrap is complete", () => {
+  test("needs all servers until the bootstrap is complete", () => {
     const bootstrapping = initialMembership("n", ABC);
     const some = after("abc", ["a", bootstrapping], ["b", bootstrapping]);
     expect(quorumOf(some.membership as Membership)).toBe(3);
     expect(quorumOf(after(some, ["c", bootstrapping]).membership as Membership)).toBe(2);
   });
 
-  it("is not one whose bootstrap can never complete, because one of its servers belongs to another", () => {
+  test("is not one whose bootstrap can never complete, because one of its servers belongs to another", () => {
     const bootstrapping = initialMembership("m", { ids: ["a", "d", "e"], quorum: 2 });
     const view = after("ade", ["d", bootstrapping], ["e", bootstrapping], ["a", ABC]);
     expect([view.membership?.deploymentId, mayLock(view)]).toEqual(["n", true]);
@@ -80,7 +80,7 @@ describe("the membership that a client follows", () => {
     ).toBe("m");
   });
 
-  it("is the larger one if a member was bootstrapped alone", () => {
+  test("is the larger one if a member was bootstrapped alone", () => {
     expect(after("ab", ["a", alone("a")], ["b", ABC]).membership?.deploymentId).toBe("n");
   });
 });
@@ -88,7 +88,7 @@ describe("the membership that a client follows", () => {
 describe("the last endpoint of a list", () => {
   const withoutD = { ...ABC, previous: [["a", "b", "c", "d"]] };
 
-  it.each<readonly [string, boolean, string, readonly Said[]]>([
+  test.each<readonly [string, boolean, string, readonly Said[]]>([
     ["member", true, "abc", [["a", ABC]]],
     ["presumed-member", true, "ABC", [["A", ABC]]],
     ["presumed-member", true, "dABC", [["A", withoutD]]],
@@ -142,7 +142,7 @@ describe("after two servers have swapped addresses", () => {
     );
   }
 
-  it("one server's old and new replies don't make a client join its deployment", () => {
+  test("one server's old and new replies don't make a client join its deployment", () => {
     const refused = after("ab", ["a", alone("a")], ["b", alone("b")]);
     const reply = {
       ...(endpointAt(refused, 1).reply as Reply),
@@ -152,7 +152,7 @@ describe("after two servers have swapped addresses", () => {
     expect(mayLock(observe(refused, 0, reply, false))).toBe(false);
   });
 
-  it("a holder repairs its member at the new address", () => {
+  test("a holder repairs its member at the new address", () => {
     let view = after("ab", ["a", alone("a")], ["b", "empty"]);
     view = later(later(view, 0, undefined, 1), 1, { ...alone("a"), self: "a" }, 1);
     view = later(view, 1, undefined, 2);
@@ -166,22 +166,22 @@ describe("after two servers have swapped addresses", () => {
 describe("a pinned client", () => {
   const pinned = after("ab", ["a", alone("a")], ["b", "empty"]);
 
-  it("continues when another client uses a non-member on its own", () => {
+  test("continues when another client uses a non-member on its own", () => {
     const view = after(pinned, ["b", alone("b")]);
     expect([view.membership?.deploymentId, mayLock(view)]).toEqual(["only a", true]);
   });
 
-  it("starts over only when its member has been empty for the whole pause", () => {
+  test("starts over only when its member has been empty for the whole pause", () => {
     expect(after(pinned, ["b", alone("b")], ["a", "wiped"]).membership?.deploymentId).toBe("only a");
     expect(after(pinned, ["b", alone("b")], ["a", "empty"]).membership?.deploymentId).toBe("only b");
   });
 
-  it("that lists too few members stays with them, even if its server is bootstrapped again", () => {
+  test("that lists too few members stays with them, even if its server is bootstrapped again", () => {
     expect(after("a", ["a", ABC], ["a", alone("a")]).membership?.deploymentId).toBe("n");
   });
 });
 
-it("an endpoint list differs from the membership by its non-members, or by its length", () => {
+test("an endpoint list differs from the membership by its non-members, or by its length", () => {
   expect(listMismatchOf(after("abc", ["a", ABC]))).toBeUndefined();
   expect(listMismatchOf(after("ABC", ["A", ABC]))).toBeUndefined();
   expect(listMismatchOf(after("ABC", ["A", ABC], ["C", "wiped"]))).toBeUndefined();
@@ -189,7 +189,7 @@ it("an endpoint list differs from the membership by its non-members, or by its l
   expect(listMismatchOf(after("abd", ["a", ABC], ["d", "empty"]))).toEqual([2]);
 });
 
-it.each<readonly [string, Partial<View>]>([
+test.each<readonly [string, Partial<View>]>([
   ["a client stays with its deployment until that has ended", { membership: alone("a") }],
   ["a membership never goes back to an older version", { membership: { ...ABC, version: 4 } }],
   ["any two quorums share a server", { membership: { ...ABC, quorum: 1 } }],
@@ -202,7 +202,7 @@ it.each<readonly [string, Partial<View>]>([
 describe("a view is checked for the invariant that", () => {
   const sound = after("abc", ["a", ABC], ["b", ABC]);
 
-  it.each<readonly [string, Partial<View>]>([
+  test.each<readonly [string, Partial<View>]>([
     ["a pinned client has a membership", { membership: undefined, isPinned: true }],
     ["a client follows the newest membership that it has seen", { membership: { ...ABC, version: 4 } }],
   ])("%s", (invariant, change) => {
@@ -211,7 +211,7 @@ describe("a view is checked for the invariant that", () => {
   });
 });
 
-it("two endpoints that nothing tells apart violate an invariant if both store the same member id", () => {
+test("two endpoints that nothing tells apart violate an invariant if both store the same member id", () => {
   const view = after("abc", ["a", ABC]);
   const doubled = { ...view, endpoints: view.endpoints.with(1, endpointAt(view, 0)) };
   expect(brokenInvariantOf(view, doubled, false)).toBe("no two servers vote as the same member");

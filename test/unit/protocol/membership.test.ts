@@ -1,5 +1,5 @@
 /** The rules by which clients and servers agree on the membership. Reconfiguration is in `reconfiguration.test.ts`. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { InvariantError } from "../../../src/protocol/assert.js";
 import {
   isVoter,
@@ -22,7 +22,7 @@ const MEMBERSHIP: Membership = {
 };
 
 describe("the vote of a server", () => {
-  it("counts if the server is a member and stores exactly the membership that the client uses", () => {
+  test("counts if the server is a member and stores exactly the membership that the client uses", () => {
     expect(isVoter(MEMBERSHIP, { ...MEMBERSHIP, self: "a" })).toBe(true);
     expect(isVoter(MEMBERSHIP, { ...MEMBERSHIP, self: "d" })).toBe(false);
     expect(isVoter(MEMBERSHIP, undefined)).toBe(false);
@@ -32,7 +32,7 @@ describe("the vote of a server", () => {
 });
 
 describe("the stored membership", () => {
-  it("is replaced only by a later membership of the same deployment", () => {
+  test("is replaced only by a later membership of the same deployment", () => {
     const text = (membership: Membership): string => formatMembership({ ...membership, self: "a" });
     const later = { ...MEMBERSHIP, version: 6 };
     const installed = (...texts: Parameters<typeof afterInstall>): unknown =>
@@ -51,7 +51,7 @@ describe("a server that was bootstrapped again from a stale endpoint list", () =
   const alone = { ...MEMBERSHIP, deploymentId: "m", version: 2, ids: ["a"], quorum: 1 };
   const text = (membership: Membership): string => formatMembership({ ...membership, self: "a" });
 
-  it("is reclaimed by the larger membership, and never the other way around", () => {
+  test("is reclaimed by the larger membership, and never the other way around", () => {
     expect(afterInstall(text(alone), text(MEMBERSHIP))).toEqual({
       membership: text(MEMBERSHIP),
       isReclaimed: true,
@@ -62,14 +62,14 @@ describe("a server that was bootstrapped again from a stale endpoint list", () =
     });
   });
 
-  it("belongs to a deployment that an operator forced, however small", () => {
+  test("belongs to a deployment that an operator forced, however small", () => {
     const declared = forcedMembership("m", { ids: ["a"], quorum: 1 }, Date.now());
     expect(afterInstall(text(MEMBERSHIP), text(declared)).isReclaimed).toBe(true);
     expect(afterInstall(text(declared), text(MEMBERSHIP)).isReclaimed).toBe(false);
   });
 });
 
-it.each([
+test.each([
   ["two members with one id", { ids: ["a", "a", "b"] }],
   ["a minority as its quorum", { quorum: 1 }],
   ["a quorum that is out of reach", { quorum: 4 }],
@@ -82,14 +82,14 @@ describe("a client installs the membership on an empty server", () => {
   const installs = (id: string, evidence: Partial<InstallEvidence>): boolean =>
     mayInstall(MEMBERSHIP, id, { holdsLease: false, confirmedBy: [], hasWaited: false, ...evidence });
 
-  it("if another member has confirmed it since, or the client holds a lease", () => {
+  test("if another member has confirmed it since, or the client holds a lease", () => {
     expect(installs("a", {})).toBe(false);
     expect(installs("a", { holdsLease: true })).toBe(true);
     expect(installs("a", { confirmedBy: ["b"] })).toBe(true);
     expect(installs("a", { confirmedBy: ["a"] })).toBe(false);
   });
 
-  it("never on the word of a non-member, and never on a non-member", () => {
+  test("never on the word of a non-member, and never on a non-member", () => {
     expect(installs("a", { confirmedBy: ["d"] })).toBe(false);
     expect(installs("d", { holdsLease: true })).toBe(false);
   });

@@ -1,11 +1,11 @@
-import { fc } from "../../tools/fast-check.ts";
-import { describe, expect, it } from "vitest";
+import { fc } from "../../tools/fast-check.js";
+import { describe, expect, test } from "vitest";
 import { isReadable, labelOf, ownerSuffix, secretOf } from "../../../src/protocol/owner.js";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
 
 describe("the text of an owner", () => {
-  it("is ASCII without the separators of any adapter, and gives secret and label back", () => {
+  test("is ASCII without the separators of any adapter, and gives secret and label back", () => {
     const label = fc.string({ unit: "grapheme", minLength: 1 }).filter(isReadable);
     fc.assert(
       fc.property(label, (text) => {
@@ -16,11 +16,11 @@ describe("the text of an owner", () => {
     );
   });
 
-  it("keeps ordinary labels readable in the store", () => {
+  test("keeps ordinary labels readable in the store", () => {
     expect(ownerSuffix("web-3.example:4121")).toBe(":web-3.example:4121");
   });
 
-  it.each([
+  test.each([
     ["no label, as older versions write it", SECRET],
     ["an empty label", `${SECRET}:`],
     ["a terminal sequence", `${SECRET}:%1B%5B31mred`],

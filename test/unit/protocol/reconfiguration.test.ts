@@ -1,5 +1,5 @@
 /** The steps from one membership to another. The specification shows why their quorums must intersect. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { majority } from "../../../src/protocol/quorum.js";
 import { initialMembership, type Membership, type Voters } from "../../../src/protocol/membership.js";
 import { nextMembership } from "../../../src/protocol/reconfiguration.js";
@@ -29,7 +29,7 @@ const changes = groups.flatMap((from) =>
   ),
 );
 
-it("the quorums of consecutive memberships intersect, and the target is reached in a few steps", () => {
+test("the quorums of consecutive memberships intersect, and the target is reached in a few steps", () => {
   for (const { from, ids, stopped } of changes) {
     const change = `${from.join("")} to ${ids.join("")}, stopped: ${stopped.join("")}`;
     const target = { ids, quorum: majority(ids.length), stopped: new Set(stopped), addresses: {} };

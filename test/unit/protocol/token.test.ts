@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   clampProposal,
   grantedAtMs,
@@ -10,14 +10,14 @@ import {
 } from "../../../src/protocol/token.js";
 
 describe("proposals", () => {
-  it("are the wall clock, or one more than the last", () => {
+  test("are the wall clock, or one more than the last", () => {
     expect(nextProposal(0n, 1_000n)).toBe(1_000n);
     expect(nextProposal(1_000n, 1_000n)).toBe(1_001n);
     expect(nextProposal(5_000n, 1_000n)).toBe(5_001n);
     expect(nextProposal(999n, 1_000n)).toBe(1_000n);
   });
 
-  it("of 2^53 - 2 or more are not made", () => {
+  test("of 2^53 - 2 or more are not made", () => {
     expect(MAX_FENCE).toBe(9_007_199_254_740_990n);
     expect(nextProposal(0n, MAX_FENCE - 1n)).toBe(MAX_FENCE - 1n);
     expect(nextProposal(0n, MAX_FENCE)).toBeUndefined();
@@ -25,19 +25,19 @@ describe("proposals", () => {
     expect(nextProposal(MAX_FENCE - 2n, 0n)).toBe(MAX_FENCE - 1n);
   });
 
-  it("are moved to the nearer end of the backend's window", () => {
+  test("are moved to the nearer end of the backend's window", () => {
     const clamped = [899n, 900n, 1_000n, 1_100n, 1_101n].map((each) => clampProposal(each, 1_000n, 100n));
     expect(clamped).toEqual([900n, 900n, 1_000n, 1_100n, 1_100n]);
     expect(clampProposal(5n, 1_000n, 0n)).toBe(1_000n);
   });
 
-  it("have a window in microseconds", () => {
+  test("have a window in microseconds", () => {
     expect([0, 1, 1_000, 0.0005].map(skewMicros)).toEqual([0n, 1_000n, 1_000_000n, 1n]);
   });
 });
 
 describe("a backend mints", () => {
-  it("the proposal if it is above the counter, and otherwise the counter plus one", () => {
+  test("the proposal if it is above the counter, and otherwise the counter plus one", () => {
     expect(mintFence(0n, 7n)).toBe(7n);
     expect(mintFence(6n, 7n)).toBe(7n);
     expect(mintFence(7n, 7n)).toBe(8n);
@@ -46,7 +46,7 @@ describe("a backend mints", () => {
     expect(mintFence(0n, 0n)).toBe(1n);
   });
 
-  it("up to 2^53 - 2 and no further, so that doubles represent every token exactly", () => {
+  test("up to 2^53 - 2 and no further, so that doubles represent every token exactly", () => {
     expect(mintFence(MAX_FENCE - 1n, 0n)).toBe(MAX_FENCE);
     expect(mintFence(0n, MAX_FENCE)).toBe(MAX_FENCE);
     expect(mintFence(MAX_FENCE, 0n)).toBeUndefined();
@@ -58,14 +58,14 @@ describe("a backend mints", () => {
 });
 
 describe("the higher fence", () => {
-  it("is the larger of the two, even beyond the precision of doubles", () => {
+  test("is the larger of the two, even beyond the precision of doubles", () => {
     expect(higherFence(1n, 2n)).toBe(2n);
     expect(higherFence(2n, 1n)).toBe(2n);
     expect(higherFence(2n ** 60n, 2n ** 60n + 1n)).toBe(2n ** 60n + 1n);
   });
 });
 
-it.each([
+test.each([
   [-5, 995],
   [60_000, 1_000],
   [60_001, undefined],

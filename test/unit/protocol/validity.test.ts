@@ -1,8 +1,8 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { quarantineMs, validityMs, ttlMsFor } from "../../../src/protocol/validity.js";
 
 describe("validity", () => {
-  it("is the TTL, shortened by twice the drift, the early end and the grain", () => {
+  test("is the TTL, shortened by twice the drift, the early end and the grain", () => {
     expect(
       validityMs(10_000, { driftPpm: 5_000, earlyByMs: 1, grainMs: 1, maxValidityMs: Infinity }),
     ).toBeCloseTo((9_999 * 0.995) / 1.005 - 1, 9);
@@ -14,27 +14,27 @@ describe("validity", () => {
     );
   });
 
-  it("is about a hundredth of the TTL shorter with the usual drift", () => {
+  test("is about a hundredth of the TTL shorter with the usual drift", () => {
     const ms = validityMs(10_000, { driftPpm: 5_000, earlyByMs: 0, grainMs: 0, maxValidityMs: Infinity });
     expect(ms).toBeGreaterThan(9_900);
     expect(ms).toBeLessThan(9_901);
   });
 
-  it("stops growing at maxValidityMs", () => {
+  test("stops growing at maxValidityMs", () => {
     const bounds = { driftPpm: 0, earlyByMs: 3, grainMs: 4, maxValidityMs: 30_000 };
     expect([29_999, 30_000, 30_001, 86_400_000].map((ttlMs) => validityMs(ttlMs, bounds))).toEqual([
       29_992, 29_993, 29_993, 29_993,
     ]);
   });
 
-  it("is never negative", () => {
+  test("is never negative", () => {
     expect(validityMs(50, { driftPpm: 5_000, earlyByMs: 60, grainMs: 1, maxValidityMs: Infinity })).toBe(0);
     expect(validityMs(1, { driftPpm: 0, earlyByMs: 0, grainMs: 1, maxValidityMs: Infinity })).toBe(0);
   });
 });
 
 describe("quarantine", () => {
-  it("is maxValidityMs, stretched by twice the drift, two skews and the grains, rounded up", () => {
+  test("is maxValidityMs, stretched by twice the drift, two skews and the grains, rounded up", () => {
     const bounds = { maxValidityMs: 60_000, clockSkewMs: 1_000, driftPpm: 5_000, lateByMs: 0 };
     expect(quarantineMs(bounds)).toBe(Math.ceil((60_000 * 1.005) / 0.995 + 2_000 + 2));
     expect(quarantineMs({ ...bounds, lateByMs: 1_500 })).toBe(quarantineMs(bounds) + 1_500);
@@ -44,7 +44,7 @@ describe("quarantine", () => {
 });
 
 describe("the TTL for a validity", () => {
-  it("is the shortest one with that validity", () => {
+  test("is the shortest one with that validity", () => {
     for (const bounds of [
       { driftPpm: 5_000, earlyByMs: 3, grainMs: 2, maxValidityMs: Infinity },
       { driftPpm: 100_000, earlyByMs: 0, grainMs: 1, maxValidityMs: Infinity },

@@ -1,5 +1,5 @@
 /** A long lock gets its full TTL after its call has won, and before that call resolves. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { AcquireOptions, Locker } from "../../../src/index.js";
 import { startedStage } from "../locker/stage.js";
 
@@ -46,7 +46,7 @@ async function setUp() {
 }
 
 describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
-  it("is not left behind by a process that dies during the attempt", async () => {
+  test("is not left behind by a process that dies during the attempt", async () => {
     const { locker, process, time, remainingMs } = await setUp();
     // The backends execute the acquires, but the process dies before it hears of that.
     void take(locker, LONG);
@@ -57,7 +57,7 @@ describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
     expect(await remainingMs()).toEqual([]);
   });
 
-  it("is stored when the call resolves, even after a three-second outage right after the win", async () => {
+  test("is stored when the call resolves, even after a three-second outage right after the win", async () => {
     const { locker, links, time, wait, remainingMs, untilExtensionIsInFlight } = await setUp();
     const taking = take(locker, LONG);
     await untilExtensionIsInFlight();
@@ -67,7 +67,7 @@ describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
     expect(new Set((await remainingMs()).map((ms) => Math.round(ms / 1_000)))).toEqual(new Set([3_600]));
   });
 
-  it("that can't be confirmed fails the call, and is released when the backends recover", async () => {
+  test("that can't be confirmed fails the call, and is released when the backends recover", async () => {
     const { locker, links, time, error, events, remainingMs, untilExtensionIsInFlight } = await setUp();
     const taking = take(locker, LONG);
     await untilExtensionIsInFlight();
@@ -86,7 +86,7 @@ describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
     expect(await remainingMs()).toEqual([]);
   });
 
-  it("is acquired again if the outage outlasts the lease, but not the wait", async () => {
+  test("is acquired again if the outage outlasts the lease, but not the wait", async () => {
     const { locker, links, time, wait, remainingMs, untilExtensionIsInFlight } = await setUp();
     const taking = take(locker, { ...LONG, waitMs: 120_000 });
     await untilExtensionIsInFlight();
@@ -96,7 +96,7 @@ describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
     expect(Math.max(...(await remainingMs()))).toBeGreaterThan(HOUR_MS - 1_000);
   });
 
-  it.each(["ABORTED", "CLOSED"])("is released if the call is %s during the extension", async (code) => {
+  test.each(["ABORTED", "CLOSED"])("is released if the call is %s during the extension", async (code) => {
     const { locker, time, wait, error, remainingMs, untilExtensionIsInFlight } = await setUp();
     const abort = new AbortController();
     const taking = take(locker, { ...LONG, signal: abort.signal });
@@ -110,7 +110,7 @@ describe.each(Object.entries(KINDS))("a long TTL for %s", (_, take) => {
   });
 });
 
-it.each([
+test.each([
   ["several keys", "k"],
   ["a write", "k#slot-16"],
 ])("the locks of %s stay short while the call waits for the last one", async (kind, last) => {
@@ -123,7 +123,7 @@ it.each([
   expect(Math.max(...(await remainingMs()))).toBeLessThanOrEqual(MAX_VALIDITY_MS);
 });
 
-it("a member that missed the full TTL gets the lock back after its short one has expired", async () => {
+test("a member that missed the full TTL gets the lock back after its short one has expired", async () => {
   const { locker, links, time, wait, remainingMs, untilExtensionIsInFlight } = await setUp();
   const taking = locker.acquire("k", LONG);
   await untilExtensionIsInFlight();

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 
@@ -38,7 +38,7 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 describe("a leader", () => {
-  it("sees an abort that came just as it won", async () => {
+  test("sees an abort that came just as it won", async () => {
     const { stage, locker } = await startedStage();
     const stop = new AbortController();
     locker.on("acquired", () => stop.abort());
@@ -53,7 +53,7 @@ describe("a leader", () => {
     expect(seen).not.toContain(false);
   });
 
-  it("hands over to the next waiter when it is asked to stop, with a larger token", async () => {
+  test("hands over to the next waiter when it is asked to stop, with a larger token", async () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 30), await candidate(stage)];
     await stage.time.advance(5_000);
@@ -68,7 +68,7 @@ describe("a leader", () => {
     expect(a.terms).toHaveLength(1);
   });
 
-  it("learns of its loss before another one leads, and campaigns again when its function has ended", async () => {
+  test("learns of its loss before another one leads, and campaigns again when its function has ended", async () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 300), await candidate(stage)];
     for (const link of a.links) link.hang();
@@ -84,7 +84,7 @@ describe("a leader", () => {
     expect(a.terms).toHaveLength(2);
   });
 
-  it("waits without a ticket, so that an idle candidate writes nothing", async () => {
+  test("waits without a ticket, so that an idle candidate writes nothing", async () => {
     const stage = createStage();
     await candidate(stage);
     const client = await startedClient(stage);
@@ -95,7 +95,7 @@ describe("a leader", () => {
     expect((await stage.session(0).inspect("scheduler")).waiting).toBeUndefined();
   });
 
-  it("that resigns and campaigns again at once lets another candidate lead", async () => {
+  test("that resigns and campaigns again at once lets another candidate lead", async () => {
     const stage = createStage();
     const terms: number[] = [];
     const hosts = [await startedClient(stage), await startedClient(stage)];
@@ -112,7 +112,7 @@ describe("a leader", () => {
     expect(terms.filter((host, i) => host === terms[i - 1])).toEqual([]);
   });
 
-  it("campaigns through an outage of all backends", async () => {
+  test("campaigns through an outage of all backends", async () => {
     const stage = createStage();
     const a = await candidate(stage);
     for (const link of a.links) link.kill();
@@ -123,7 +123,7 @@ describe("a leader", () => {
     expect(a.terms).toHaveLength(2);
   });
 
-  it("ends when its function does, and rejects with its error", async () => {
+  test("ends when its function does, and rejects with its error", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(locker.runAsLeader("a", {}, () => "done"));
     const broken = locker.runAsLeader("a", {}, () => Promise.reject(new RangeError("broken")));
@@ -131,7 +131,7 @@ describe("a leader", () => {
     expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("may end with the error of the signal that asked it to", async () => {
+  test("may end with the error of the signal that asked it to", async () => {
     const { stage, locker } = await startedStage();
     const stop = new AbortController();
     const led = locker.runAsLeader("a", { signal: stop.signal }, async ({ signal }) => {
@@ -143,7 +143,7 @@ describe("a leader", () => {
     await stage.wait(led);
   });
 
-  it("is asked to end by a drain, so that the next one leads within a second", async () => {
+  test("is asked to end by a drain, so that the next one leads within a second", async () => {
     const stage = createStage();
     const [a, b] = [await candidate(stage, 30), await candidate(stage)];
     const startedAt = stage.time.trueMs();
@@ -153,7 +153,7 @@ describe("a leader", () => {
     expect((b.terms[0]?.fromMs ?? Infinity) - startedAt).toBeLessThan(HANDOVER_MS);
   });
 
-  it("sees a close without a drain as a loss", async () => {
+  test("sees a close without a drain as a loss", async () => {
     const stage = createStage();
     const a = await candidate(stage);
     await stage.wait(a.locker.close());
@@ -161,7 +161,7 @@ describe("a leader", () => {
     expect(await stage.error(a.led)).toMatchObject({ code: "CLOSED" });
   });
 
-  it("ends a campaign without an error when the signal aborts in the turn of the close", async () => {
+  test("ends a campaign without an error when the signal aborts in the turn of the close", async () => {
     const stage = createStage();
     const [, b] = [await candidate(stage), await candidate(stage)];
     b.stop.abort();
@@ -169,7 +169,7 @@ describe("a leader", () => {
     await stage.wait(b.led);
   });
 
-  it("does not hide an error after a loss", async () => {
+  test("does not hide an error after a loss", async () => {
     const { stage, ...client } = await startedStage();
     const led = client.locker.runAsLeader("a", {}, async ({ signal }) => {
       await aborted(signal);
@@ -186,7 +186,7 @@ describe("a leader", () => {
     expect(await stage.error(led)).toMatchObject({ code: "CLOSED" });
   });
 
-  it("rejects invalid arguments by name", async () => {
+  test("rejects invalid arguments by name", async () => {
     const { locker } = createStage().client();
     await expect(locker.runAsLeader("a", { waitMs: 1 } as never, () => 1)).rejects.toThrow(
       'unknown option "waitMs"; expected one of',
@@ -196,7 +196,7 @@ describe("a leader", () => {
   });
 });
 
-it("a candidate keeps standing after the longest possible wait", async () => {
+test("a candidate keeps standing after the longest possible wait", async () => {
   const stage = createStage();
   const [leader, standby] = [await candidate(stage), await candidate(stage)];
   const monthMs = 30 * 86_400_000;

@@ -1,5 +1,5 @@
 import { AsyncResource } from "node:async_hooks";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { LockHeldError, ReadWriteLock, WriteLease } from "../../../src/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../locker/stage.js";
 
@@ -35,7 +35,7 @@ function diary(stage: Stage) {
 }
 
 describe("a read/write lock", () => {
-  it("lets readers in together, in one process and in several", async () => {
+  test("lets readers in together, in one process and in several", async () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     const { lines, job } = diary(stage);
@@ -44,7 +44,7 @@ describe("a read/write lock", () => {
     expect(lines.slice(0, 4).every((line) => line.endsWith("begins"))).toBe(true);
   });
 
-  it("lets all readers of a process share one slot, which costs one lock", async () => {
+  test("lets all readers of a process share one slot, which costs one lock", async () => {
     const stage = createStage();
     const [a] = await two(stage);
     await stage.wait(Promise.all(Array.from({ length: 50 }, () => a.lock.withRead(() => undefined))));
@@ -53,14 +53,14 @@ describe("a read/write lock", () => {
     ]);
   });
 
-  it("lets readers in that do not wait, while the first of them gets the slot", async () => {
+  test("lets readers in that do not wait, while the first of them gets the slot", async () => {
     const stage = createStage();
     const [a] = await two(stage);
     const reads = Array.from({ length: 3 }, (_, i) => a.lock.withRead({ waitMs: 0 }, () => i));
     expect(await stage.wait(Promise.all(reads))).toEqual([0, 1, 2]);
   });
 
-  it("lets as many processes read as there are slots, if all try at the same moment", async () => {
+  test("lets as many processes read as there are slots, if all try at the same moment", async () => {
     // If all took several slots at once, a reader would be refused with seed 5.
     for (let seed = 1; seed <= 6; seed++) {
       const stage = createStage({ seed });
@@ -75,7 +75,7 @@ describe("a read/write lock", () => {
     }
   });
 
-  it("rejects a call that would block itself at once, and allows a nested read", async () => {
+  test("rejects a call that would block itself at once, and allows a nested read", async () => {
     const stage = createStage();
     const [{ lock }, other] = await two(stage);
     const blocked = {
@@ -101,7 +101,7 @@ describe("a read/write lock", () => {
     expect(await stage.wait(later?.() ?? expect.fail("not bound"))).toBe("written");
   });
 
-  it("lets a writer in alone", async () => {
+  test("lets a writer in alone", async () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     const { lines, job } = diary(stage);
@@ -117,7 +117,7 @@ describe("a read/write lock", () => {
     );
   });
 
-  it("gives each writer a larger token than all writers before", async () => {
+  test("gives each writer a larger token than all writers before", async () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     const tokens: number[] = [];
@@ -130,7 +130,7 @@ describe("a read/write lock", () => {
     expect(tokens).toHaveLength(5);
   });
 
-  it.each([0, 1])(
+  test.each([0, 1])(
     "with %i servers hung, lets a writer in about as soon as the current reads end, however long readers have kept coming",
     async (hung) => {
       const stage = createStage();
@@ -153,7 +153,7 @@ describe("a read/write lock", () => {
     },
   );
 
-  it("keeps one slot for each process while readers come and nobody writes", async () => {
+  test("keeps one slot for each process while readers come and nobody writes", async () => {
     const stage = createStage();
     const [a] = await two(stage);
     let isOver = false;
@@ -167,7 +167,7 @@ describe("a read/write lock", () => {
     expect(a.events("acquired")).toHaveLength(1);
   });
 
-  it.each([0, 1, 2, 3, 4, 5])(
+  test.each([0, 1, 2, 3, 4, 5])(
     "lets a reader in with a lock of its own if the last one leaves %i ms after it came",
     async (leavesAfterMs) => {
       const stage = createStage();
@@ -181,14 +181,14 @@ describe("a read/write lock", () => {
     },
   );
 
-  it("lets two writers wait for each other's readers without a deadlock", async () => {
+  test("lets two writers wait for each other's readers without a deadlock", async () => {
     const stage = createStage();
     const clients = await membership(stage, 6);
     const writes = clients.map(({ lock }) => lock.withWrite({ waitMs: 30_000 }, () => stage.time.sleep(5)));
     expect(await stage.lasting(Promise.all(writes))).toBeLessThan(6 * 40);
   });
 
-  it("ends waits in time, with the signal and on close", async () => {
+  test("ends waits in time, with the signal and on close", async () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     void a.lock.withWrite(() => stage.time.sleep(60_000)).catch(() => undefined);
@@ -216,7 +216,7 @@ describe("a read/write lock", () => {
     void a.locker.close();
   });
 
-  it("names the holder in a refusal, and not another one who waits", async () => {
+  test("names the holder in a refusal, and not another one who waits", async () => {
     const stage = createStage();
     const [a, b, c] = (await membership(stage, 3)) as [Endpoint, Endpoint, Endpoint];
     const holding = a.lock.withRead(() => stage.time.sleep(30_000));
@@ -230,7 +230,7 @@ describe("a read/write lock", () => {
     await stage.wait(holding);
   });
 
-  it("notifies readers and writers of a loss", async () => {
+  test("notifies readers and writers of a loss", async () => {
     const stage = createStage();
     const [a, b] = await two(stage);
     const jobs = [
@@ -271,19 +271,19 @@ describe("a reader that arrives long after another one in its process", () => {
     return { stage, ...client };
   }
 
-  it("gets in without waiting", async () => {
+  test("gets in without waiting", async () => {
     const { stage, lock } = await reading();
     expect(await stage.wait(lock.withRead({ waitMs: 0 }, () => "read"))).toBe("read");
   });
 
-  it("reports silent backends if it can't find out whether a writer is waiting", async () => {
+  test("reports silent backends if it can't find out whether a writer is waiting", async () => {
     const { stage, lock, links } = await reading();
     for (const link of links) link.hang();
     expect((await stage.error(lock.withRead({ waitMs: 200 }, () => undefined))).code).toBe("NO_QUORUM");
   });
 });
 
-it("a reader whose signal has aborted doesn't wait behind another reader", async () => {
+test("a reader whose signal has aborted doesn't wait behind another reader", async () => {
   const stage = createStage();
   const [writer, { lock }] = await two(stage);
   void writer.lock.withWrite(() => stage.time.sleep(1_000));
@@ -295,13 +295,13 @@ it("a reader whose signal has aborted doesn't wait behind another reader", async
   await stage.wait(first);
 });
 
-it("options that follow the job are rejected, and not ignored", async () => {
+test("options that follow the job are rejected, and not ignored", async () => {
   const [{ lock }] = await two(createStage());
   const reading = lock.withRead((() => undefined) as never, { waitMs: 0 } as never);
   await expect(reading).rejects.toThrow("(job) or (options, job)");
 });
 
-it("a writer that has failed holds neither a slot nor the gate", async () => {
+test("a writer that has failed holds neither a slot nor the gate", async () => {
   const stage = createStage();
   const [reader, writer] = await two(stage);
   void reader.lock.withRead(() => stage.time.sleep(60_000));
@@ -310,7 +310,7 @@ it("a writer that has failed holds neither a slot nor the gate", async () => {
   expect(await stage.owners("catalogue#slot-gate")).toEqual([undefined, undefined, undefined]);
 });
 
-it("a writer gets in wherever a plain lock does, also if one durable server takes three seconds to vote", async () => {
+test("a writer gets in wherever a plain lock does, also if one durable server takes three seconds to vote", async () => {
   const stage = createStage({ n: 1 });
   for (const { capabilities } of stage.memoryBackends) Object.assign(capabilities, { durable: true });
   const { locker, links } = await startedClient(stage, { ttlMs: 30_000 });

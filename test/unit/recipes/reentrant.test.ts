@@ -1,8 +1,8 @@
 /** Reentrant calls, in virtual time. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import type { LockHeldError, WithLockOptions } from "../../../src/index.js";
-import { startedClient, startedStage, type Client, type Stage } from "../locker/stage.ts";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 const REENTRANT: WithLockOptions = { reentrant: true };
 
@@ -15,7 +15,7 @@ async function isFree(stage: Stage, key: string): Promise<boolean> {
   return (await stage.owners(key)).every((owner) => owner === undefined);
 }
 
-it("an inner call has the lease of the outer one, and sends no request", async () => {
+test("an inner call has the lease of the outer one, and sends no request", async () => {
   const { stage, client, locker } = await start();
   const sent = (): number => client.links.reduce((sum, { calls }) => sum + calls.acquire + calls.release, 0);
   const job = locker.withLock("a", REENTRANT, async (outer) => {
@@ -32,7 +32,7 @@ it("an inner call has the lease of the outer one, and sends no request", async (
   expect(await isFree(stage, "a")).toBe(true);
 });
 
-it.each([
+test.each([
   {
     of: "the inner call",
     outer: REENTRANT,
@@ -60,7 +60,7 @@ it.each([
   },
 );
 
-it("inner calls that run side by side exclude each other", async () => {
+test("inner calls that run side by side exclude each other", async () => {
   const { stage, locker } = await start();
   let inside = 0;
   const log: number[] = [];
@@ -76,7 +76,7 @@ it("inner calls that run side by side exclude each other", async () => {
   expect(log).toEqual([1, 2, 3]);
 });
 
-it("an inner call that waits for its sibling ends after waitMs, or with its signal", async () => {
+test("an inner call that waits for its sibling ends after waitMs, or with its signal", async () => {
   const { stage, client, locker } = await start();
   const job = locker.withLock("a", REENTRANT, async () => {
     const first = locker.withLock("a", REENTRANT, () => stage.time.sleep(1_000));
@@ -93,7 +93,7 @@ it("an inner call that waits for its sibling ends after waitMs, or with its sign
   expect(client.events("acquireFailed")).toMatchObject([{ key: "a", reason: "held" }]);
 });
 
-it("a timer that outlives the job acquires the lock again", async () => {
+test("a timer that outlives the job acquires the lock again", async () => {
   const { stage, locker } = await start();
   let later: Promise<number> | undefined;
   const token = await stage.wait(
@@ -106,7 +106,7 @@ it("a timer that outlives the job acquires the lock again", async () => {
   expect(await stage.wait(later as Promise<number>)).toBeGreaterThan(token);
 });
 
-it("an inner call that nobody awaits keeps the lock until it ends", async () => {
+test("an inner call that nobody awaits keeps the lock until it ends", async () => {
   const { stage, locker } = await start();
   const other = await startedClient(stage);
   let inner: Promise<void> | undefined;
@@ -123,7 +123,7 @@ it("an inner call that nobody awaits keeps the lock until it ends", async () => 
   expect(await stage.wait(tryWithDetails(other.locker, "a"))).toMatchObject({ acquired: true });
 });
 
-it("an inner call acquires the lock again after the outer lease is lost", async () => {
+test("an inner call acquires the lock again after the outer lease is lost", async () => {
   const { stage, locker } = await start();
   const job = locker.withLock("a", REENTRANT, async (outer) => {
     await locker.admin.forceRelease("a");
@@ -134,7 +134,7 @@ it("an inner call acquires the lock again after the outer lease is lost", async 
   expect(await stage.error(job)).toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
 });
 
-it("several keys: an inner call borrows those that are held, and acquires the others", async () => {
+test("several keys: an inner call borrows those that are held, and acquires the others", async () => {
   const { stage, client, locker } = await start();
   const job = locker.withLock(["a", "b"], REENTRANT, async (outer) => {
     const before = client.events("acquired").length;
@@ -152,7 +152,7 @@ it("several keys: an inner call borrows those that are held, and acquires the ot
   expect([await isFree(stage, "a"), await isFree(stage, "b")]).toEqual([true, true]);
 });
 
-it("the option must be true or false, and belongs to withLock", async () => {
+test("the option must be true or false, and belongs to withLock", async () => {
   const { stage, locker } = await start();
   const wrong = { reentrant: "yes" as never };
   expect(await stage.error(locker.withLock("a", wrong, () => undefined))).toMatchObject({
@@ -161,7 +161,7 @@ it("the option must be true or false, and belongs to withLock", async () => {
   expect(await stage.error(locker.acquire("a", REENTRANT))).toMatchObject({ option: "reentrant" });
 });
 
-it("an inner call doesn't start if the lease that it borrows is lost while it waits for another key", async () => {
+test("an inner call doesn't start if the lease that it borrows is lost while it waits for another key", async () => {
   const { stage, locker } = await start();
   const other = await startedClient(stage);
   await stage.wait(other.locker.acquire("b", { ttlMs: 1_500 }));
@@ -176,7 +176,7 @@ it("an inner call doesn't start if the lease that it borrows is lost while it wa
   expect(hasStarted).toBe(false);
 });
 
-it.each([["b"], [["a", "b"]]])(
+test.each([["b"], [["a", "b"]]])(
   "warns if the job of %j returns before a call that has borrowed its lease",
   async (keys) => {
     const { stage, client, locker } = await start();
@@ -186,7 +186,7 @@ it.each([["b"], [["a", "b"]]])(
   },
 );
 
-it("doesn't warn of inner calls that are awaited, fail, or borrow nothing", async () => {
+test("doesn't warn of inner calls that are awaited, fail, or borrow nothing", async () => {
   const { stage, client, locker } = await start();
   const inner = (key: string, waitMs = 1_000) =>
     locker.withLock(key, { ...REENTRANT, waitMs }, () => stage.time.sleep(100));

@@ -1,5 +1,5 @@
 /** A release that skips the read, and the memory that this takes. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { HeldLocks } from "../../../src/store/held-locks.js";
 import { openSession } from "../../../src/store/session.js";
@@ -25,7 +25,7 @@ describe("the cache of held locks", () => {
     return { clock, held, lock };
   }
 
-  it("keeps one entry per lock however often it is renewed, and none after its release", () => {
+  test("keeps one entry per lock however often it is renewed, and none after its release", () => {
     const { held, lock } = setUp();
     for (let i = 0; i < 10; i++) lock("k");
     expect(held.take("k", "bob")).toBeUndefined();
@@ -34,13 +34,13 @@ describe("the cache of held locks", () => {
     expect(held.size).toBe(0);
   });
 
-  it("keeps nothing when a refused request has written another owner's record", () => {
+  test("keeps nothing when a refused request has written another owner's record", () => {
     const { held, lock } = setUp();
     lock("k", { writer: "bob" });
     expect(held.size).toBe(0);
   });
 
-  it("stays within twice the live locks when none is ever released, and keeps the live ones", () => {
+  test("stays within twice the live locks when none is ever released, and keeps the live ones", () => {
     const { clock, held, lock } = setUp();
     lock("long", { ttlMs: 1_000 * TTL_MS });
     const maxLive = 101;
@@ -79,7 +79,7 @@ describe("a release on a store without a fast path", () => {
     return { clock, session, request, release, other: openSession(backend, deployment) };
   }
 
-  it("is one write, also after a renewal", async () => {
+  test("is one write, also after a renewal", async () => {
     const { clock, session, request, release } = await locked();
     clock.nowMs += TTL_MS - 1;
     await session.extend({ ...request, token: 1n, mayHeal: false });
@@ -87,20 +87,20 @@ describe("a release on a store without a fast path", () => {
     expect(await release()).toEqual({ reply: "released", calls: ["swap"] });
   });
 
-  it("reads the record if the lock may have expired", async () => {
+  test("reads the record if the lock may have expired", async () => {
     const { clock, release } = await locked();
     clock.nowMs += TTL_MS;
     expect(await release()).toEqual({ reply: "not-owner", calls: ["read"] });
   });
 
-  it("keeps the counter for the whole retention, even if the store's clock has jumped ahead", async () => {
+  test("keeps the counter for the whole retention, even if the store's clock has jumped ahead", async () => {
     const { clock, release, other } = await locked();
     clock.skippedMs += TTL_MS - 1;
     await release();
     expect((await other.inspect("k")).counterLeftMs).toBeGreaterThanOrEqual(DEPLOYMENT.tokenRetentionMs);
   });
 
-  it("reserves the key for a waiter that has joined the queue since", async () => {
+  test("reserves the key for a waiter that has joined the queue since", async () => {
     const { request, release, other } = await locked();
     await other.acquire({ ...request, owner: "bob", ticket: { id: "1", since: 1n, waitsMs: TTL_MS } });
     expect(await release()).toEqual({ reply: "released", calls: ["swap", "read", "swap"] });

@@ -1,5 +1,5 @@
 /** Requests that the fast path leaves to the session, while others are released. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { openSession } from "../../../src/store/session.js";
 import type { BackendSession } from "../../../src/store/backend.js";
@@ -28,7 +28,7 @@ async function openLateSession(): Promise<{ readonly session: BackendSession; re
 const REQUEST = { key: KEY, owner: OWNER, ttlMs: 1_000, proposal: 1n };
 const EXTENSION = { key: KEY, owner: OWNER, ttlMs: 1_000, token: 1n, fence: 1n, mayHeal: true };
 
-it("a release cancels an acquire and an extension that the fast path declines later", async () => {
+test("a release cancels an acquire and an extension that the fast path declines later", async () => {
   const { session, answer } = await openLateSession();
   const asked = [session.acquire(REQUEST), session.extend(EXTENSION)];
   for (const owner of ["bob", OWNER, "carol"]) await session.release(KEY, owner);
@@ -38,12 +38,15 @@ it("a release cancels an acquire and an extension that the fast path declines la
   expect((await session.inspect(KEY)).lock).toBeUndefined();
 });
 
-it.each(["acquire", "extend"] as const)("the releases of other owners do not cancel an %s", async (name) => {
-  const { session, answer } = await openLateSession();
-  await session.release(KEY, OWNER);
-  const asked = name === "acquire" ? session.acquire(REQUEST) : session.extend(EXTENSION);
-  await session.release("another job", OWNER);
-  for (let i = 0; i < 2_000; i++) await session.release(KEY, `owner ${i}`);
-  answer();
-  expect((await asked).kind).toBe(name === "acquire" ? "granted" : "recreated");
-});
+test.each(["acquire", "extend"] as const)(
+  "the releases of other owners do not cancel an %s",
+  async (name) => {
+    const { session, answer } = await openLateSession();
+    await session.release(KEY, OWNER);
+    const asked = name === "acquire" ? session.acquire(REQUEST) : session.extend(EXTENSION);
+    await session.release("another job", OWNER);
+    for (let i = 0; i < 2_000; i++) await session.release(KEY, `owner ${i}`);
+    answer();
+    expect((await asked).kind).toBe(name === "acquire" ? "granted" : "recreated");
+  },
+);

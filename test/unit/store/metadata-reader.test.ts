@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import type { Read } from "../../../src/store/store.js";
 import { MetadataReader } from "../../../src/store/metadata-reader.js";
 import { formatMetadata, parseMetadata } from "../../../src/protocol/metadata.js";
@@ -17,7 +17,7 @@ function readOf(text?: string, { origin = "here", serverId = "server" } = {}): R
   return { now, wall: now, metadata, origin, serverId };
 }
 
-it("a missing metadata record, or one from another incarnation, is replaced by a new incarnation", () => {
+test("a missing metadata record, or one from another incarnation, is replaced by a new incarnation", () => {
   const metadataReader = reader();
   const [first, second] = [metadataReader.read(readOf()), metadataReader.read(readOf())];
   expect([first.isStored, second.isStored]).toEqual([false, false]);
@@ -29,13 +29,13 @@ it("a missing metadata record, or one from another incarnation, is replaced by a
   expect(elsewhere.metadata.incarnation).not.toContain(second.metadata.incarnation.split(".").at(-1));
 });
 
-it("a metadata record of another format is refused by name, and left alone", () => {
+test("a metadata record of another format is refused by name, and left alone", () => {
   expect(() => reader().read(readOf("ql2 d.here.c0ffee 3 2 60000 1 0 -"))).toThrow(
     "was written by a newer version of quorum-lock (upgrade this client)",
   );
 });
 
-it("a metadata record of this incarnation is kept, and its identity is the same object until it changes", () => {
+test("a metadata record of this incarnation is kept, and its identity is the same object until it changes", () => {
   const metadataReader = reader();
   const { metadata } = metadataReader.read(readOf());
   const read = metadataReader.read(readOf(formatMetadata(metadata)));
@@ -49,7 +49,7 @@ it("a metadata record of this incarnation is kept, and its identity is the same 
   });
 });
 
-it("only the server's own clock corrects a data loss that is dated far into the future", () => {
+test("only the server's own clock corrects a data loss that is dated far into the future", () => {
   const { metadata } = reader().read(readOf());
   const dated = (since: number): Read<undefined> => readOf(formatMetadata({ ...metadata, since }));
   const [plausible, farAhead] = [NOW_MS + ANY_DEPLOYMENT.quarantineMs, 2 * Date.now()];
@@ -59,7 +59,7 @@ it("only the server's own clock corrects a data loss that is dated far into the 
   expect(reader().read({ ...dated(farAhead), wall: undefined }).metadata.since).toBe(farAhead);
 });
 
-it.each(["incarnation", "membership", "pending"])(
+test.each(["incarnation", "membership", "pending"])(
   "the identity follows a change of the field %s alone",
   (field) => {
     const metadataReader = reader();
@@ -69,7 +69,7 @@ it.each(["incarnation", "membership", "pending"])(
   },
 );
 
-it("a quarantine whose record doesn't state its length has that of the deployment", () => {
+test("a quarantine whose record doesn't state its length has that of the deployment", () => {
   const { metadata } = reader().read(readOf());
   const quarantine = reader().quarantine({ ...metadata, quarantineMs: undefined }, readOf());
   expect(quarantine?.quarantineMs).toBe(ANY_DEPLOYMENT.quarantineMs);

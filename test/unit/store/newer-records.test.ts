@@ -1,9 +1,9 @@
 /** A rolling upgrade, as the older version sees it. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Backend } from "../../../src/store/backend.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
-import { HOUR, LIMIT, world } from "../jobs/world.ts";
+import { HOUR, LIMIT, world } from "../jobs/world.js";
 
 const NOW = "2027-01-20T03:00Z";
 const RUN = { scheduledAt: new Date(NOW) };
@@ -33,7 +33,7 @@ describe("a job record with an unknown outcome", () => {
     return store.swapJob("report", String(seen.job?.value).replaceAll("succeeded", "cancelled"), seen);
   }
 
-  it.each([2, 3])("stops the job and its commands if it is on %i of 3 servers", async (count) => {
+  test.each([2, 3])("stops the job and its commands if it is on %i of 3 servers", async (count) => {
     const { locker, until, stored, before } = await upgraded(count, rewrite);
     const listed: string[] = [];
     for (const call of [
@@ -55,7 +55,7 @@ describe("a job record with an unknown outcome", () => {
     expect(await stored()).toEqual(before);
   });
 
-  it.each([
+  test.each([
     [1, ["01-20T04:00", "01-20T05:00"]],
     [2, []],
   ])(
@@ -92,7 +92,7 @@ describe.each([
     );
   }
 
-  it("stops locks and bootstraps if it is on all servers", async () => {
+  test("stops locks and bootstraps if it is on all servers", async () => {
     const { locker, until, stored, before } = await upgraded(3, rewrite);
     for (const call of [() => locker.acquire("k"), () => locker.admin.bootstrap()]) {
       await expect(until<unknown>(call())).rejects.toMatchObject({
@@ -103,7 +103,7 @@ describe.each([
     expect(await stored()).toEqual(before);
   });
 
-  it("only costs one vote if it is on one server", async () => {
+  test("only costs one vote if it is on one server", async () => {
     const { locker, until, stored, before } = await upgraded(1, rewrite);
     expect(await until(locker.admin.pauseJob("report"))).toMatchObject({ pausedAt: expect.any(Date) });
     expect(await until(locker.withLock("k", () => "held"))).toBe("held");

@@ -1,12 +1,12 @@
 /** A session shares requests and remembers their results. It must never keep a failure. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { BackendError } from "../../../src/errors/errors.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import { openSession } from "../../../src/store/session.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { localBatches } from "../../simulation/batches.js";
-import { ALICE, grant, putInService } from "../../tools/kit.ts";
+import { ALICE, grant, putInService } from "../../tools/kit.js";
 
 const TO_READ = { mayLockForMs: undefined };
 
@@ -27,7 +27,7 @@ async function useEverything(session: BackendSession, round: number): Promise<vo
   await session.quarantine();
 }
 
-it.for(["before", "after"])("works again after any one request has failed %s its effect", async (when) => {
+test.for(["before", "after"])("works again after any one request has failed %s its effect", async (when) => {
   for (let failing = 1, requests = Infinity; failing <= requests; failing++) {
     const backend = memory();
     const plain = backend.open(DEPLOYMENT);

@@ -1,12 +1,12 @@
 /** What a session asks of its store. The conformance suite only sees the replies. */
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { MAX_RESERVED_MS } from "../../../src/protocol/key-queue.js";
 import { openSession } from "../../../src/store/session.js";
 import type { Store } from "../../../src/store/store.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
-import { ALICE, BOB, putInService } from "../../tools/kit.ts";
+import { ALICE, BOB, putInService } from "../../tools/kit.js";
 import { drain } from "../locker/stage.js";
 import { Replica } from "../../../src/jobs/records/replica.js";
 
@@ -22,7 +22,7 @@ async function setUp(difference: Partial<Store<unknown>> = {}, longerMs = 0) {
   return { store, session: openSession({ ...backend, open: () => store }, DEPLOYMENT, { longerMs }) };
 }
 
-it("uses only the fast path once it knows that the backend votes", async () => {
+test("uses only the fast path once it knows that the backend votes", async () => {
   const { store, session } = await setUp();
   await session.status();
   const read = vi.spyOn(store, "read");
@@ -33,7 +33,7 @@ it("uses only the fast path once it knows that the backend votes", async () => {
   expect(read).not.toHaveBeenCalled();
 });
 
-it("doesn't pass on the fast path's not-owner during a quarantine, where it would count towards revoking a lease", async () => {
+test("doesn't pass on the fast path's not-owner during a quarantine, where it would count towards revoking a lease", async () => {
   const { store, session } = await setUp();
   vi.spyOn(store.fast ?? expect.fail("no fast path"), "extend").mockResolvedValue("not-owner");
   await session.quarantine();
@@ -41,7 +41,7 @@ it("doesn't pass on the fast path's not-owner during a quarantine, where it woul
   expect(await session.extend({ ...LOCK, token: 1n, mayHeal: false })).toMatchObject({ kind: "quarantined" });
 });
 
-it.each([
+test.each([
   { what: "a lock", held: {}, limitMs: DEPLOYMENT.quarantineMs },
   { what: "a long lock", held: { longTtlMs: 3_600_000 }, limitMs: DEPLOYMENT.quarantineMs + 3_600_000 },
   { what: "a reservation", held: { reserved: true as const }, limitMs: MAX_RESERVED_MS },
@@ -62,19 +62,19 @@ it.each([
   },
 );
 
-it("never grants a lock whose write keeps conflicting", async () => {
+test("never grants a lock whose write keeps conflicting", async () => {
   const { session } = await setUp({ fast: undefined, swap: async () => "conflict" });
   await expect(session.acquire(LOCK)).rejects.toMatchObject({ code: "BACKEND_BUSY" });
 });
 
-it("doesn't grant a duplicate acquire without a write, because what it has read may not be on disk", async () => {
+test("doesn't grant a duplicate acquire without a write, because what it has read may not be on disk", async () => {
   const { store, session } = await setUp({ fast: undefined });
   await session.acquire(LOCK);
   vi.spyOn(store, "swap").mockRejectedValue(new Error("the disk has stalled"));
   await expect(session.acquire(LOCK)).rejects.toThrow("the disk has stalled");
 });
 
-it("adds its margin for several clocks to each TTL, and hides it from inspect", async () => {
+test("adds its margin for several clocks to each TTL, and hides it from inspect", async () => {
   const { store, session } = await setUp({}, 500);
   const expectLeft = async (ttlMs: number): Promise<void> => {
     const { key, now } = await store.read(LOCK.key, INSPECT);
@@ -90,14 +90,14 @@ it("adds its margin for several clocks to each TTL, and hides it from inspect", 
   await expectLeft(20_000);
 });
 
-it("purges once in 500 writes, and ignores a purge that fails", async () => {
+test("purges once in 500 writes, and ignores a purge that fails", async () => {
   const purge = vi.fn(() => Promise.reject(new Error("busy")));
   const { session } = await setUp({ fast: undefined, purge });
   for (let i = 0; i < 1_000; i++) await session.acquire({ ...LOCK, key: `key-${i}` });
   expect(purge).toHaveBeenCalledTimes(2);
 });
 
-it("lets a release wait for the write of its acquire, which would otherwise leave an orphan", async () => {
+test("lets a release wait for the write of its acquire, which would otherwise leave an orphan", async () => {
   const { store, session } = await setUp({ fast: undefined });
   const { swap } = store;
   let arrive = (): void => undefined;
@@ -112,7 +112,7 @@ it("lets a release wait for the write of its acquire, which would otherwise leav
   expect(await releasing).toBe("released");
 });
 
-it.each([
+test.each([
   ["keeps conflicting", async () => "conflict" as const],
   ["fails", () => Promise.reject(new Error("no space left"))],
 ])("tells a waiter that the lock is held if the write of its ticket %s", async (_, write) => {
@@ -125,7 +125,7 @@ it.each([
   expect(swap).toHaveBeenCalled();
 });
 
-it("lets the store discard a read only if no write follows it", async () => {
+test("lets the store discard a read only if no write follows it", async () => {
   const discard = vi.fn();
   const { session } = await setUp({ fast: undefined, discard });
   await session.status();
@@ -136,7 +136,7 @@ it("lets the store discard a read only if no write follows it", async () => {
   expect(discard).toHaveBeenCalledOnce();
 });
 
-it("checks the metadata record after a reconnect, unless it has never used the store", async () => {
+test("checks the metadata record after a reconnect, unless it has never used the store", async () => {
   let reconnect = async (): Promise<unknown> => undefined;
   const { store, session } = await setUp({ onReconnect: (listener) => void (reconnect = listener) });
   const read = vi.spyOn(store, "read");
@@ -149,7 +149,7 @@ it("checks the metadata record after a reconnect, unless it has never used the s
   expect(read).toHaveBeenCalledOnce();
 });
 
-it("neither reads nor overwrites the job record of a newer version", async () => {
+test("neither reads nor overwrites the job record of a newer version", async () => {
   const { store, session } = await setUp();
   const text = '{"format":2}';
   await store.swapJob("job", text, await store.readJob("job", INSPECT));
@@ -161,7 +161,7 @@ it("neither reads nor overwrites the job record of a newer version", async () =>
   expect((await store.readJob("job", INSPECT)).job?.value).toBe(text);
 });
 
-it("neither frees a key nor raises its counter under the metadata record of a newer version", async () => {
+test("neither frees a key nor raises its counter under the metadata record of a newer version", async () => {
   const { store, session } = await setUp();
   const { metadata, origin } = await store.read(undefined, INSPECT);
   await store.swapMetadata("ql2 v.c0ffee", metadata?.version, origin);

@@ -1,5 +1,5 @@
 /** Stores in which one host writes a lock, and another host with a different clock may judge its expiry. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Backend } from "../../../src/index.js";
 import { createVirtualTime } from "../../../src/testing/index.js";
@@ -52,7 +52,7 @@ async function handOverBetweenClocks(
 }
 
 describe("a lock that is judged by a clock that is ahead, by no more than the allowed skew", () => {
-  it.each(VARIANTS)("outlasts its lease: %o", async (variant) => {
+  test.each(VARIANTS)("outlasts its lease: %o", async (variant) => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const [endsMs, nextMs] = await handOverBetweenClocks(seed, variant);
       expect(nextMs, `seed ${seed}`).toBeGreaterThanOrEqual(endsMs);

@@ -3,7 +3,7 @@
  * stored format" in CONTRIBUTING.md.
  */
 import { readFileSync } from "node:fs";
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { parse } from "yaml";
 import { itemKeyOf, jobItemKeyOf } from "../../../src/backends/memcached/store.js";
 import { hashedKey } from "../../../src/backends/shared/hashed-key.js";
@@ -22,7 +22,7 @@ import { longTtlMark, ownerSuffix } from "../../../src/protocol/owner.js";
 import { addressOf, serverAt } from "../../../src/store/address.js";
 import type { Locker } from "../../../src/index.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
-import { HOUR, LIMIT, world } from "../jobs/world.ts";
+import { HOUR, LIMIT, world } from "../jobs/world.js";
 
 const JOB: unknown = parse(
   readFileSync(new URL("../../stores/format/job-record.yaml", import.meta.url), "utf8"),
@@ -30,7 +30,7 @@ const JOB: unknown = parse(
 const SLOTS = Array.from({ length: 16 }, (_, i) => `k#slot-${i + 1}`);
 const noWork = (): void => undefined;
 
-it.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
+test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
   ["a multi-key lock", (locker) => locker.withLock(["k", "l"], noWork), ["k", "l"]],
   ["a job", (locker) => locker.runOnce("k", { everyMs: HOUR }, noWork), ["k"]],
   ["a leader", (locker) => locker.runAsLeader("k", {}, noWork), ["k"]],
@@ -50,7 +50,7 @@ it.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
   expect(new Set(swap.mock.calls.map(([key]) => key))).toEqual(new Set(keys));
 });
 
-it("derives the same names and texts as ever", () => {
+test("derives the same names and texts as ever", () => {
   expect(hashedKey("ü")).toBe("60/7474ca475a9724d7360aba71a56d5df77e61350e3f724cfa1f46e857e2d85f");
   expect(itemKeyOf("ql", "k".repeat(245))).toBe(`ql:k:${"k".repeat(245)}`);
   expect(itemKeyOf("ql", "k".repeat(246))).toBe("ql:h:IiWPo6SOGbA33OASH7bPSqaikEDQtbD-qwpl_ZoE65Y");
@@ -64,7 +64,7 @@ it("derives the same names and texts as ever", () => {
   expect(fencingHeaders({ key: "a b", token: 7 })).toEqual({ "Fencing-Key": "a%20b", "Fencing-Token": "7" });
 });
 
-it("derives the same member ids as ever for remote, local and shared addresses", () => {
+test("derives the same member ids as ever for remote, local and shared addresses", () => {
   const backends = ["a.internal", "127.0.0.1", "pooler", "pooler"].map((host, i) => ({
     kind: "postgres",
     name: `db-${i}`,
@@ -73,7 +73,7 @@ it("derives the same member ids as ever for remote, local and shared addresses",
   expect(addressIdsOf(backends, "web-1")).toEqual(["e9e66dd4", "15ea88f9", "59808a83", "64b43a0c"]);
 });
 
-it("reads and writes every field of a metadata record", () => {
+test("reads and writes every field of a metadata record", () => {
   const text =
     "ql1 v.run.0.c0ffee 30000 9000 d/2.0/a/a/1 d/3.c/pending/a.b/2/was:a 7 5000 length=33000 before=e startup";
   const metadata = {
@@ -91,7 +91,7 @@ it("reads and writes every field of a metadata record", () => {
   expect([parseMetadata(text), formatMetadata(metadata)]).toEqual([metadata, text]);
 });
 
-it("reads and writes every field of a membership", () => {
+test("reads and writes every field of a membership", () => {
   const text = "d/3.c/b~/a.b~/2/was:a/a=x.b~=y";
   const membership = {
     deploymentId: "d",
@@ -106,14 +106,14 @@ it("reads and writes every field of a membership", () => {
   expect([parseMembership(text), formatMembership(membership)]).toEqual([membership, text]);
 });
 
-it("reads and writes every field of a lock record, and refuses any other", () => {
+test("reads and writes every field of a lock record, and refuses any other", () => {
   const text = '{"ql":1,"key":"k","owner":"o","fence":"6","expiresAt":8,"counter":"7","retainUntil":9}';
   const record = { lock: { owner: "o", fence: 6n, expiresAt: 8 }, counter: 7n, retainUntil: 9 };
   expect([recordIn(text)?.value, formatRecord("k", record)]).toEqual([record, text]);
   expect(recordIn(text.replace("{", '{"readers":2,'))).toBeUndefined();
 });
 
-it("reads and writes every field of a job record, and refuses any other", () => {
+test("reads and writes every field of a job record, and refuses any other", () => {
   const text = JSON.stringify(JOB);
   const parsed = parseStoredJob(text);
   expect(parsed.kind === "valid" ? JSON.parse(formatStoredJob(parsed.job)) : parsed).toEqual(JOB);

@@ -1,10 +1,10 @@
-import { describe, expect, it, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { instrumentLocker } from "../../../src/opentelemetry.js";
 import { createMetricsExporter } from "../../../src/prometheus.js";
 import { MAX_GROUPS } from "../../../src/telemetry/groups.js";
 import { createStage, startedClient, startedStage, type Client } from "../locker/stage.js";
 import { createSdk, seriesOf, type Series } from "./collected.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 import { OBSERVE } from "../../../src/locker/report/events.js";
 
 const ACQUIRED = "dlock_lock_acquired_total";
@@ -43,7 +43,7 @@ function counted(series: Series): Series {
 }
 
 describe("locks are counted once", () => {
-  it("by acquire, tryAcquire and withLock", async () => {
+  test("by acquire, tryAcquire and withLock", async () => {
     const { stage, ...client } = await startedStage();
     const scrape = measured(client);
     const lease = await stage.wait(client.locker.acquire("a"));
@@ -60,7 +60,7 @@ describe("locks are counted once", () => {
     expect(series[HELD]).toBeCloseTo(0.3, 2);
   });
 
-  it("when a lock is left to expire", async () => {
+  test("when a lock is left to expire", async () => {
     const { stage, ...client } = await startedStage();
     const scrape = measured(client);
     await stage.wait(client.locker.acquire("a", { keepAlive: false }));
@@ -68,7 +68,7 @@ describe("locks are counted once", () => {
     expect(counted(await scrape())).toEqual({ [ACQUIRED]: 1, [RELEASED]: 1 });
   });
 
-  it("when a lease is lost and released afterwards", async () => {
+  test("when a lease is lost and released afterwards", async () => {
     const { stage, ...client } = await startedStage();
     const scrape = measured(client);
     const lease = await stage.wait(client.locker.acquire("a"));
@@ -170,7 +170,7 @@ test("a lock shows its age also where another process has it", async () => {
 describe("keys are counted in groups", () => {
   const grouped = (group: string): string => `${ACQUIRED}{dlock_group="${group}"}`;
 
-  it("that the user names; a key without a name is in 'other'", async () => {
+  test("that the user names; a key without a name is in 'other'", async () => {
     const { stage, ...client } = await startedStage();
     const scrape = measured(client, (key) => {
       if (key === "odd") throw new Error("of the user");
@@ -185,7 +185,7 @@ describe("keys are counted in groups", () => {
     expect(series['dlock_lock_lost_total{dlock_group="user",error_type="expired"}']).toBe(0);
   });
 
-  it("up to a limit", async () => {
+  test("up to a limit", async () => {
     const { stage, ...client } = await startedStage();
     const page = createMetricsExporter(client.locker, { groupKey: (key) => key });
     for (let i = 0; i < MAX_GROUPS + 5; i++) await stage.wait(client.locker.acquire(`key-${i}`));
@@ -194,7 +194,7 @@ describe("keys are counted in groups", () => {
     expect(series[grouped("other")]).toBe(5);
   });
 
-  it("whose names are escaped", async () => {
+  test("whose names are escaped", async () => {
     const { stage, ...client } = await startedStage();
     const page = createMetricsExporter(client.locker, { groupKey: () => 'a"b\\c\nd' });
     await stage.wait(client.locker.acquire("a"));

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { instrumentLocker } from "../../../src/opentelemetry.js";
 import { traceWith } from "../../../src/telemetry/trace-with.js";
 import { createStage, startedClient, startedStage, type Client } from "../locker/stage.js";
-import { tryWithDetails } from "../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../tools/try-with-details.js";
 
 beforeAll(() => {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createVirtualTime, type VirtualTime } from "../../../src/testing/virtual-time.js";
 
 const world = (seed = 1): VirtualTime => createVirtualTime({ seed });
@@ -9,7 +9,7 @@ async function turns(n: number): Promise<void> {
 }
 
 describe("advance", () => {
-  it("runs due timers in time order, and ties in the order they were scheduled", async () => {
+  test("runs due timers in time order, and ties in the order they were scheduled", async () => {
     const time = world();
     const log: string[] = [];
     for (const [name, ms] of [
@@ -29,7 +29,7 @@ describe("advance", () => {
     expect(log.at(-1)).toBe("c@30");
   });
 
-  it("follows chains of any length as long as they occasionally read a clock", async () => {
+  test("follows chains of any length as long as they occasionally read a clock", async () => {
     const time = world();
     const process = time.process();
     let done = false;
@@ -44,7 +44,7 @@ describe("advance", () => {
     expect(done).toBe(true);
   });
 
-  it("refuses to run concurrently, backwards or forever", async () => {
+  test("refuses to run concurrently, backwards or forever", async () => {
     const time = world();
     const running = time.advance(10);
     await expect(time.advance(10)).rejects.toThrow("already advancing");
@@ -55,7 +55,7 @@ describe("advance", () => {
     expect(time.trueMs()).toBe(10);
   });
 
-  it("passes on what a timer throws, as an uncaught error would end a process", async () => {
+  test("passes on what a timer throws, as an uncaught error would end a process", async () => {
     const time = world();
     time.process().startTimer("work", 5, () => {
       throw new RangeError("from the timer");
@@ -66,7 +66,7 @@ describe("advance", () => {
 });
 
 describe("until", () => {
-  it("advances just as far as the promise needs", async () => {
+  test("advances just as far as the promise needs", async () => {
     const time = world();
     expect(
       await time.until(
@@ -77,7 +77,7 @@ describe("until", () => {
     expect(time.trueMs()).toBe(40);
   });
 
-  it("says so when the limit has passed, and stands at the limit", async () => {
+  test("says so when the limit has passed, and stands at the limit", async () => {
     const time = world();
     await expect(time.until(time.sleep(101), { limitMs: 100 })).rejects.toThrow(
       "within 100 ms of virtual time",
@@ -87,7 +87,7 @@ describe("until", () => {
     expect(time.trueMs()).toBe(200);
   });
 
-  it("fails when no event is left that could settle the promise", async () => {
+  test("fails when no event is left that could settle the promise", async () => {
     const time = world();
     const never = new Promise<never>(() => undefined);
     await expect(time.until(never, { limitMs: 100 })).rejects.toThrow("no event is left");
@@ -121,15 +121,15 @@ describe("a seed", () => {
     return JSON.stringify(log);
   }
 
-  it("gives the same run, byte for byte", async () => {
+  test("gives the same run, byte for byte", async () => {
     expect(await story(42)).toBe(await story(42));
   });
 
-  it("gives a different run than another seed", async () => {
+  test("gives a different run than another seed", async () => {
     expect(await story(42)).not.toBe(await story(43));
   });
 
-  it("gives processes owners of their own: 32 hexadecimal digits", () => {
+  test("gives processes owners of their own: 32 hexadecimal digits", () => {
     const time = world();
     const owners = [time.process(), time.process(), time.process()].flatMap((each) => [
       each.newOwner(),

@@ -2,8 +2,8 @@
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect } from "vitest";
 import { launchChromium } from "../../../../scripts/chromium.mjs";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { serveSite } from "./serve-site.ts";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { serveSite } from "./serve-site.js";
 
 /**
  * Opens a page of the site, such as `/simulator`, in a fresh profile. The test fails if the page logs an error

@@ -2,8 +2,8 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import manifest from "../../../../package.json" with { type: "json" };
-import { docsPages } from "../../package/installed.ts";
-import { BASE, SITE } from "./serve-site.ts";
+import { docsPages } from "../../package/installed.js";
+import { BASE, SITE } from "./serve-site.js";
 
 /** Path without the base, such as `cli` or `adapters/` -> its HTML. */
 const pages = new Map(

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { describeInBrowser } from "./browser.ts";
-import { SITE } from "./serve-site.ts";
+import { describeInBrowser } from "./browser.js";
+import { SITE } from "./serve-site.js";
 
 const PAGES = readdirSync(SITE, { recursive: true, encoding: "utf8" })
   // The page for wrong addresses is empty in its file.

@@ -1,7 +1,7 @@
 import type { Page } from "playwright-core";
 import { expect, test } from "vitest";
 import { SCENES } from "../../../../docs/.vitepress/simulator/scenes.js";
-import { describeInBrowser } from "./browser.ts";
+import { describeInBrowser } from "./browser.js";
 
 const LAPTOP = { width: 1280, height: 800 };
 const HURRY = 10;

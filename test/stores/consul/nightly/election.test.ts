@@ -1,9 +1,9 @@
 /** A long election, played by a frozen server. `test/chaos/clusters` has real ones, but their length is random. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import { eventually } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { backendOn, test } from "../kit.ts";
+import { eventually } from "../../../tools/kit.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { backendOn, test } from "../kit.js";
 
 const ELECTION_MS = 23_000;
 /** With the usual timing, the first renewal is due soon after this. That is the worst moment to lose the leader. */

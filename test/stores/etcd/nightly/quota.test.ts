@@ -1,8 +1,8 @@
 /** Without compaction, etcd's history fills its quota. */
 import { expect } from "vitest";
-import { eventually, grant } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { looking, test, TTL_MS } from "../kit.ts";
+import { eventually, grant } from "../../../tools/kit.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { looking, test, TTL_MS } from "../kit.js";
 
 await describeWithServer("etcd-3.5", "an etcd that is never compacted", () => {
   test("gets a warning while it still grants locks, and the remedy ends the warning", async ({

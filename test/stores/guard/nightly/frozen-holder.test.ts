@@ -10,12 +10,12 @@ import postgres from "postgres";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import type { ServerName } from "../../../../scripts/servers.mjs";
 import { postgresMarksSchema } from "../../../../src/guard/postgres.js";
-import { install, root, type Installed } from "../../../docs/package/installed.ts";
-import { initServers } from "../../../tools/init-servers.ts";
-import { eventually } from "../../../tools/kit.ts";
-import { describeWithAllServers } from "../../../tools/servers/needs.ts";
-import { clientOf } from "../../../tools/servers/start-dynamodb.ts";
-import { startServer, type RunningServer } from "../../../tools/servers/start-server.ts";
+import { install, root, type Installed } from "../../../docs/package/installed.js";
+import { initServers } from "../../../tools/init-servers.js";
+import { eventually } from "../../../tools/kit.js";
+import { describeWithAllServers } from "../../../tools/servers/needs.js";
+import { clientOf } from "../../../tools/servers/start-dynamodb.js";
+import { startServer, type RunningServer } from "../../../tools/servers/start-server.js";
 
 /** The account "7", as an administrator sees it. */
 interface Account {

@@ -3,8 +3,8 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { Mongoose } from "mongoose";
 import { afterAll } from "vitest";
-import { npmInstall, type Installed } from "../../../docs/package/installed.ts";
-import { describeMongodbGuard } from "../mongodb.cases.ts";
+import { npmInstall, type Installed } from "../../../docs/package/installed.js";
+import { describeMongodbGuard } from "../mongodb.cases.js";
 
 const projects: Installed[] = [];
 afterAll(() => Promise.all(projects.map((project) => project.remove())));

@@ -1,4 +1,4 @@
-import { describeMysqlGuard } from "../mysql.cases.ts";
+import { describeMysqlGuard } from "../mysql.cases.js";
 
 await describeMysqlGuard("mysql-9");
 await describeMysqlGuard("mariadb-11.8");

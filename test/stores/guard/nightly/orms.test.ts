@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { createConnection } from "mysql2/promise";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { install, root, type Installed } from "../../../docs/package/installed.ts";
-import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.ts";
-import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { startMysql, startPostgres } from "../../../tools/servers/start-sql.ts";
+import { install, root, type Installed } from "../../../docs/package/installed.js";
+import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.js";
+import type { RunningServer } from "../../../tools/servers/running-server.js";
+import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
 
 const PACKAGES =
   "typescript @types/node undici-types pg @types/pg mysql2 knex drizzle-orm sequelize typeorm reflect-metadata kysely";

@@ -6,10 +6,10 @@ import { createCluster, createSentinel } from "redis";
 import { createCluster as createCluster5 } from "redis-5";
 import { afterAll, beforeAll, describe, onTestFinished } from "vitest";
 import type { RedisGuardClient } from "../../../../src/guard/redis.js";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { startCluster, startSentinel } from "../../../tools/servers/redis-server.ts";
-import { startTcpProxy } from "../../../tools/servers/tcp-proxy.ts";
-import { testLostReply } from "../lost-reply.ts";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { startCluster, startSentinel } from "../../../tools/servers/redis-server.js";
+import { startTcpProxy } from "../../../tools/servers/tcp-proxy.js";
+import { testLostReply } from "../lost-reply.js";
 
 type Address = { host: string; port: number };
 type Client = RedisGuardClient & { on(event: "error", listener: () => void): unknown } & (

@@ -4,11 +4,11 @@ import mysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
 import pg from "pg";
 import { afterAll, beforeAll, describe } from "vitest";
-import { describeWithAllServers, describeWithServers } from "../../../tools/servers/needs.ts";
-import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { startPgbouncer, type RunningPooler } from "../../../tools/servers/start-pgbouncer.ts";
-import { startMysql, startPostgres } from "../../../tools/servers/start-sql.ts";
-import { mysqlDriver, postgresDriver, testGuardedTransaction } from "../transaction.cases.ts";
+import { describeWithAllServers, describeWithServers } from "../../../tools/servers/needs.js";
+import type { RunningServer } from "../../../tools/servers/running-server.js";
+import { startPgbouncer, type RunningPooler } from "../../../tools/servers/start-pgbouncer.js";
+import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
+import { mysqlDriver, postgresDriver, testGuardedTransaction } from "../transaction.cases.js";
 
 const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
 

@@ -4,10 +4,10 @@
  */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { expect } from "vitest";
-import { test } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { waitUntil } from "../../../tools/servers/wait-until.ts";
-import { allStores, start } from "../../every/store.ts";
+import { test } from "../../../tools/kit.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { waitUntil } from "../../../tools/servers/wait-until.js";
+import { allStores, start } from "../../every/store.js";
 
 const stores = (await allStores()).filter(
   (store, i, all) => store.server !== undefined && all.findIndex(({ kind }) => kind === store.kind) === i,

@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { expect, onTestFinished } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
 import type { Locker } from "../../../../src/index.js";
-import { test } from "../../../cli/running-cli.ts";
-import { root } from "../../../docs/package/installed.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { startMemcached } from "../../../tools/servers/start-memcached.ts";
+import { test } from "../../../cli/running-cli.js";
+import { root } from "../../../docs/package/installed.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { startMemcached } from "../../../tools/servers/start-memcached.js";
 
 const NAME = "memcached-1.6.38";
 const AT_ONCE = 200;

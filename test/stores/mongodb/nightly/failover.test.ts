@@ -13,10 +13,10 @@ import {
   grant,
   proposal,
   putInService,
-} from "../../../tools/kit.ts";
-import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { recordingClient, test } from "../kit.ts";
+} from "../../../tools/kit.js";
+import { adminCommand } from "../../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { recordingClient, test } from "../kit.js";
 
 const NOT_WRITABLE_PRIMARY = 10_107;
 

@@ -1,10 +1,10 @@
 /** A write that the server is holding up. */
 import { expect } from "vitest";
 import { mongodb } from "../../../../src/backends/mongodb.js";
-import { acquire, ALICE, checkFault, grant, putInService, timed } from "../../../tools/kit.ts";
-import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { backendOn, test, type Document } from "../kit.ts";
+import { acquire, ALICE, checkFault, grant, putInService, timed } from "../../../tools/kit.js";
+import { adminCommand } from "../../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { backendOn, test, type Document } from "../kit.js";
 
 await describeWithServer("mongodb-8", "a write to MongoDB", () => {
   test("keeps its connection while the journal is stalled", async ({ mongoServer, client, session }) => {

@@ -3,11 +3,11 @@ import { expect } from "vitest";
 import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
 import { EMPTY_RECORD } from "../../../../src/protocol/lock-record.js";
 import { mongodb } from "../../../../src/backends/mongodb.js";
-import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../../tools/kit.ts";
-import { adminCommand } from "../../../tools/servers/mongodb-replica-set.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
+import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../../tools/kit.js";
+import { adminCommand } from "../../../tools/servers/mongodb-replica-set.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
 import { Replica } from "../../../../src/jobs/records/replica.js";
-import { test } from "../kit.ts";
+import { test } from "../kit.js";
 
 /** The server also refuses to say what it is working on, so that the stalled writes are abandoned. */
 async function stallJournal(server: { readonly url: string }): Promise<void> {

@@ -3,10 +3,10 @@ import callbacks from "mysql2";
 import promises from "mysql2/promise";
 import { expect } from "vitest";
 import { mysql, type MysqlLike } from "../../../../src/backends/mysql.js";
-import { acquire, eventually, expectCountersDeleted, putInService } from "../../../tools/kit.ts";
-import { describeWithServers } from "../../../tools/servers/needs.ts";
-import { isMariadb, MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
-import { test } from "../kit.ts";
+import { acquire, eventually, expectCountersDeleted, putInService } from "../../../tools/kit.js";
+import { describeWithServers } from "../../../tools/servers/needs.js";
+import { isMariadb, MYSQL_SERVERS } from "../../../tools/servers/start-sql.js";
+import { test } from "../kit.js";
 
 await describeWithServers(MYSQL_SERVERS, "a locker over one server", (product) => {
   test("works with every kind of client and any defaults of the server, and leaves the caller's client alone", async ({

@@ -1,13 +1,13 @@
 import { expect } from "vitest";
-import { acquire, expectFault, grant } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { startTcpProxy } from "../../../tools/servers/tcp-proxy.ts";
+import { acquire, expectFault, grant } from "../../../tools/kit.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { startTcpProxy } from "../../../tools/servers/tcp-proxy.js";
 import {
   expectOneConnection,
   expectRenewalsBesideLockedRows,
   expectStalledWriteIsKept,
-} from "../../every/one-connection.ts";
-import { test } from "../kit.ts";
+} from "../../every/one-connection.js";
+import { test } from "../kit.js";
 
 for (const product of ["mariadb", "mysql-8.4"] as const) {
   await describeWithServer(product, `a host on ${product}`, () => {

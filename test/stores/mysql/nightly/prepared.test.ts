@@ -1,10 +1,10 @@
 /** Prepared statements are an optimization that the server may refuse. */
 import { expect } from "vitest";
 import { PREPARE_AFTER_USES } from "../../../../src/backends/mysql/statement-sender.js";
-import { acquire, ALICE, BOB, grant } from "../../../tools/kit.ts";
-import { describeWithServers } from "../../../tools/servers/needs.ts";
-import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.ts";
-import { test } from "../kit.ts";
+import { acquire, ALICE, BOB, grant } from "../../../tools/kit.js";
+import { describeWithServers } from "../../../tools/servers/needs.js";
+import { MYSQL_SERVERS } from "../../../tools/servers/start-sql.js";
+import { test } from "../kit.js";
 
 const KEYS = ["a", "A", "a ", "ä", "🔒", "'; --", "\\", "x".repeat(512)];
 

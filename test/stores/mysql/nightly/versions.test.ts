@@ -1,9 +1,9 @@
 /** What depends on the server's version, on the versions that CI leaves out. */
-import { describeFailover } from "../failover.cases.ts";
-import { describeRefusals } from "../faults.cases.ts";
-import { describeRaces } from "../races.cases.ts";
-import { describeTwoDatabases } from "../two-databases.cases.ts";
-import { describeUnflushedCommits } from "../unflushed.cases.ts";
+import { describeFailover } from "../failover.cases.js";
+import { describeRefusals } from "../faults.cases.js";
+import { describeRaces } from "../races.cases.js";
+import { describeTwoDatabases } from "../two-databases.cases.js";
+import { describeUnflushedCommits } from "../unflushed.cases.js";
 
 await describeFailover("mysql-9");
 await describeRefusals("mysql-9");

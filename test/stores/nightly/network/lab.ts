@@ -14,8 +14,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer as createTlsServer, type TlsOptions } from "node:tls";
 import { fileURLToPath } from "node:url";
-import type { Kit } from "../../../tools/kit.ts";
-import { addToSummary } from "../../../tools/summary.ts";
+import type { Kit } from "../../../tools/kit.js";
+import { addToSummary } from "../../../tools/summary.js";
 
 export const APPLICATION = "10.77.0.2";
 export const NAME_SERVERS = ["10.77.0.53", "10.77.0.54"] as const;

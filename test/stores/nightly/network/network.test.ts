@@ -5,11 +5,11 @@ import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect } from "vitest";
 import type { ServerName } from "../../../../scripts/servers.mjs";
-import { certificate, requirePostgresTls } from "../../../tools/servers/certificates.ts";
-import { eventually, figure, test as plainTest, timed, type Kit } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { startServer } from "../../../tools/servers/start-server.ts";
-import { buildLab, canBuildLab, NAME_SERVERS, SERVER, type Application, type Lab } from "./lab.ts";
+import { certificate, requirePostgresTls } from "../../../tools/servers/certificates.js";
+import { eventually, figure, test as plainTest, timed, type Kit } from "../../../tools/kit.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { startServer } from "../../../tools/servers/start-server.js";
+import { buildLab, canBuildLab, NAME_SERVERS, SERVER, type Application, type Lab } from "./lab.js";
 
 /** The name in the certificate. */
 const NAME = "locks.internal";

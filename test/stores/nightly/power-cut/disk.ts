@@ -3,8 +3,8 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Kit } from "../../../tools/kit.ts";
-import { addToSummary } from "../../../tools/summary.ts";
+import type { Kit } from "../../../tools/kit.js";
+import { addToSummary } from "../../../tools/summary.js";
 
 export interface Disk {
   /** Writes everything out, as the kernel does after about half a minute. */

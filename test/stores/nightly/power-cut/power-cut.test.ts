@@ -12,12 +12,12 @@ import { postgres } from "../../../../src/backends/postgres.js";
 import { redis } from "../../../../src/backends/redis.js";
 import { sqlite, type SqliteBackendOptions } from "../../../../src/backends/sqlite.js";
 import type { Backend, BackendSession } from "../../../../src/store/backend.js";
-import { acquire, ALICE, BOB, grant, putInService, test as kitTest, type Kit } from "../../../tools/kit.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import type { RunningServer } from "../../../tools/servers/running-server.ts";
-import { startRedis } from "../../../tools/servers/start-redis.ts";
-import { startPostgres } from "../../../tools/servers/start-sql.ts";
-import { canMountDisks, moveToDisk, type Disk } from "./disk.ts";
+import { acquire, ALICE, BOB, grant, putInService, test as kitTest, type Kit } from "../../../tools/kit.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import type { RunningServer } from "../../../tools/servers/running-server.js";
+import { startRedis } from "../../../tools/servers/start-redis.js";
+import { startPostgres } from "../../../tools/servers/start-sql.js";
+import { canMountDisks, moveToDisk, type Disk } from "./disk.js";
 
 /** A store on a disk of its own. */
 interface Machine {

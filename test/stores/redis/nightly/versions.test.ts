@@ -1,11 +1,11 @@
 /** What depends on a server's replies, on the other versions of Redis and on Valkey. */
 import { describe } from "vitest";
-import { describeBatches } from "../batch.cases.ts";
-import { itSavesMemberships } from "../change-servers.cases.ts";
-import { describeDataLoss } from "../data-loss.cases.ts";
-import { describeDurability } from "../durability.cases.ts";
-import { describeMinimalAcl, describeRefusals } from "../faults.cases.ts";
-import { describeScripts, describeWaitQueue } from "../scripts.cases.ts";
+import { describeBatches } from "../batch.cases.js";
+import { itSavesMemberships } from "../change-servers.cases.js";
+import { describeDataLoss } from "../data-loss.cases.js";
+import { describeDurability } from "../durability.cases.js";
+import { describeMinimalAcl, describeRefusals } from "../faults.cases.js";
+import { describeScripts, describeWaitQueue } from "../scripts.cases.js";
 
 for (const name of ["redis-6", "redis-8", "valkey-8"] as const) {
   await describeBatches(name);

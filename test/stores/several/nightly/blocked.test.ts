@@ -5,13 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import type { ServerName } from "../../../../scripts/servers.mjs";
-import { initServers } from "../../../tools/init-servers.ts";
-import { describeWithServer } from "../../../tools/servers/needs.ts";
-import { startCluster } from "../../../tools/servers/redis-groups.ts";
-import { startServer, type RunningServer } from "../../../tools/servers/start-server.ts";
-import { BLOCK_MS, expectKept, play, SCRIPT, TTL_MS } from "../blocked-job.ts";
+import { initServers } from "../../../tools/init-servers.js";
+import { describeWithServer } from "../../../tools/servers/needs.js";
+import { startCluster } from "../../../tools/servers/redis-groups.js";
+import { startServer, type RunningServer } from "../../../tools/servers/start-server.js";
+import { BLOCK_MS, expectKept, play, SCRIPT, TTL_MS } from "../blocked-job.js";
 
 const RELEASED = fileURLToPath(new URL("../released-process.mjs", import.meta.url));
 
@@ -24,20 +24,20 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
-  it.each(["ioredis", "node-redis"])("keeps its lock with the user's own client: %s", async (client) => {
+  test.each(["ioredis", "node-redis"])("keeps its lock with the user's own client: %s", async (client) => {
     expectKept(await play({ urls: one(), client }));
   });
 
-  it("keeps its lock in runOnce", async () => {
+  test("keeps its lock in runOnce", async () => {
     expectKept(await play({ urls: one(), call: "runOnce" }));
   });
 
-  it("loses its lock after the TTL if the whole process is stopped", async () => {
+  test("loses its lock after the TTL if the whole process is stopped", async () => {
     const { said } = await play({ urls: one(), isStopped: true });
     expect(said[2]).toMatchObject({ code: "LEASE_LOST" });
   });
 
-  it("keeps its lock on a Redis Cluster", async () => {
+  test("keeps its lock on a Redis Cluster", async () => {
     const cluster = await startCluster();
     try {
       const urls = cluster.nodes.map(({ port }) => `redis://127.0.0.1:${port}`);
@@ -49,7 +49,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
     }
   });
 
-  it("leaves no lock behind when it ends while the thread extends", async () => {
+  test("leaves no lock behind when it ends while the thread extends", async () => {
     const port = new URL(one()[0] as string).port;
     const { stdout } = await promisify(execFile)(process.execPath, [RELEASED, port]);
     const { extended, left } = JSON.parse(stdout) as { readonly extended: number; readonly left: number };
@@ -65,7 +65,7 @@ await describeWithServer("postgres", "a job that blocks the event loop", (name) 
   });
   afterAll(() => server.stop());
 
-  it.each([undefined, "pg"])("keeps its lock, with the client %s", async (client) => {
+  test.each([undefined, "pg"])("keeps its lock, with the client %s", async (client) => {
     expectKept(await play({ urls: [server.url], ...(client && { client }) }));
   });
 });
@@ -83,7 +83,7 @@ const OTHERS: readonly (readonly [ServerName, client?: string])[] = [
 ];
 for (const [name, own] of OTHERS) {
   await describeWithServer(name, "a job that blocks the event loop", () => {
-    it.each(own === undefined ? [undefined] : [undefined, own])(
+    test.each(own === undefined ? [undefined] : [undefined, own])(
       "keeps its lock, with the client %s",
       async (client) => {
         const server = await startServer(name);
@@ -98,7 +98,7 @@ for (const [name, own] of OTHERS) {
   });
 }
 
-it.each([undefined, "sqlite"])("a job keeps its lock in a file, with the client %s", async (client) => {
+test.each([undefined, "sqlite"])("a job keeps its lock in a file, with the client %s", async (client) => {
   const folder = mkdtempSync(join(tmpdir(), "quorum-lock-blocked-"));
   try {
     expectKept(await play({ urls: [`sqlite:${join(folder, "locks.db")}`], ...(client && { client }) }));

@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
-import { figure, test } from "../../../tools/kit.ts";
-import { describeWithAllServers } from "../../../tools/servers/needs.ts";
-import { startServer } from "../../../tools/servers/start-server.ts";
+import { figure, test } from "../../../tools/kit.js";
+import { describeWithAllServers } from "../../../tools/servers/needs.js";
+import { startServer } from "../../../tools/servers/start-server.js";
 
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 const HOSTS = 12;

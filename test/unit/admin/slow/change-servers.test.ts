@@ -1,7 +1,7 @@
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { openSession } from "../../../../src/store/session.js";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { createLocker, type Lease, type Locker } from "../../../../src/index.js";
 import { type ChangeServersOptions } from "../../../../src/admin/index.js";
@@ -22,8 +22,8 @@ import {
   type Client,
   type Stage,
 } from "../../locker/stage.js";
-import { alteredAdmin, failWith } from "../altered-admin.ts";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { alteredAdmin, failWith } from "../altered-admin.js";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0 } as const;
 
@@ -102,7 +102,7 @@ async function oneInUse(n: number): Promise<{ readonly stage: Stage; readonly ol
 }
 
 describe("a deployment with more servers", () => {
-  it("is not bootstrapped again with a new durable server while the old one restarts empty", async () => {
+  test("is not bootstrapped again with a new durable server while the old one restarts empty", async () => {
     const stage = createStage({ n: 3 });
     makeVolatile(stage);
     const [first, , last] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend, MemoryBackend];
@@ -113,7 +113,7 @@ describe("a deployment with more servers", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
 
-  it("says which new server must answer once before the new client gets a lock", async () => {
+  test("says which new server must answer once before the new client gets a lock", async () => {
     const { stage } = await oneInUse(3);
     const young = stage.client(QUICK);
     young.links[2]?.kill();
@@ -125,7 +125,7 @@ describe("a deployment with more servers", () => {
     await gets(stage, young.locker);
   });
 
-  it('has one holder under restartGuard "off", too', async () => {
+  test('has one holder under restartGuard "off", too', async () => {
     const stage = createStage({ n: 3 });
     const off = { ...QUICK, restartGuard: "off" } as const;
     const lease = await gets(stage, stage.client({ ...off, of: [0] }).locker);
@@ -135,7 +135,7 @@ describe("a deployment with more servers", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
 
-  it("has one holder although the new servers were tried together before", async () => {
+  test("has one holder although the new servers were tried together before", async () => {
     const { stage, old } = await oneInUse(3);
     await stage.wait(stage.client({ ...QUICK, of: [1, 2] }).locker.withLock("try", () => undefined));
     const lease = await gets(stage, old.locker);
@@ -146,7 +146,7 @@ describe("a deployment with more servers", () => {
     expect(other !== undefined && lease.remainingMs > 0).toBe(false);
   });
 
-  it("leaves new servers free for another deployment", async () => {
+  test("leaves new servers free for another deployment", async () => {
     const { stage } = await oneInUse(4);
     await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
     expect(await gets(stage, stage.client({ ...QUICK, of: [1, 2, 3] }).locker)).toBeDefined();
@@ -154,7 +154,7 @@ describe("a deployment with more servers", () => {
 });
 
 describe("changeServers()", () => {
-  it("changes the membership under a lease, refuses the stale endpoint list, and then tolerates one dead server", async () => {
+  test("changes the membership under a lease, refuses the stale endpoint list, and then tolerates one dead server", async () => {
     const { stage, old } = await oneInUse(3);
     const young = stage.client(QUICK);
     const lease = await gets(stage, young.locker);
@@ -183,7 +183,7 @@ describe("changeServers()", () => {
   });
 
   // The new servers know neither the counter nor, by their clocks, a number like it. The runbook says so.
-  it.fails("keeps tokens growing that an operator has raised", async () => {
+  test.fails("keeps tokens growing that an operator has raised", async () => {
     const { stage, old } = await oneInUse(3);
     const raised = (old.process.wallMs() + 1_000_000_000) * 1_000;
     await stage.wait(old.locker.admin.raiseToken("job", raised));
@@ -193,7 +193,7 @@ describe("changeServers()", () => {
     expect((await gets(stage, young.locker)).token).toBeGreaterThan(raised);
   });
 
-  it("waits for a new server that restarts just before it is needed, while locks are granted", async () => {
+  test("waits for a new server that restarts just before it is needed, while locks are granted", async () => {
     const { stage } = await oneInUse(3);
     const [operator, young] = [stage.client(QUICK), stage.client(QUICK)];
     let leftMs = 0;
@@ -211,7 +211,7 @@ describe("changeServers()", () => {
     await changed;
   });
 
-  it("waits a full quarantine again for a member that restarts before a step", async () => {
+  test("waits a full quarantine again for a member that restarts before a step", async () => {
     const stage = createStage();
     await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
     const changed = stage.client(QUICK).locker.admin.changeServers({ without: ["b1"] });
@@ -222,7 +222,7 @@ describe("changeServers()", () => {
     await stage.wait(changed);
   });
 
-  it("is discovered by a client that was idle meanwhile, even if its only previous server is dead", async () => {
+  test("is discovered by a client that was idle meanwhile, even if its only previous server is dead", async () => {
     const { stage } = await oneInUse(3);
     const idle = stage.client(QUICK);
     await stage.wait(idle.locker.withLock("warm", () => undefined));
@@ -231,7 +231,7 @@ describe("changeServers()", () => {
     expect(await tried(stage, idle.locker)).toBeDefined();
   });
 
-  it("does not wait for a listed server that hangs while the one in use is briefly unreachable", async () => {
+  test("does not wait for a listed server that hangs while the one in use is briefly unreachable", async () => {
     const { stage } = await oneInUse(2);
     const { locker, links } = await startedClient(stage, QUICK);
     links[1]?.hang();
@@ -240,7 +240,7 @@ describe("changeServers()", () => {
     await stage.wait(locker.acquire("job", { ttlMs: 2_000, waitMs: 400 }));
   });
 
-  it("goes from three to five, of which two may then be dead, and back", async () => {
+  test("goes from three to five, of which two may then be dead, and back", async () => {
     const stage = createStage({ n: 5 });
     await gets(stage, stage.client({ ...QUICK, of: [0, 1, 2] }).locker);
     const all = stage.client(QUICK);
@@ -255,7 +255,7 @@ describe("changeServers()", () => {
     expect(await gets(stage, stage.client({ ...QUICK, of: [0, 1, 2] }).locker, "b")).toBeDefined();
   });
 
-  it("finishes only when a removed server knows of its removal", async () => {
+  test("finishes only when a removed server knows of its removal", async () => {
     const stage = createStage();
     const { locker } = stage.client(QUICK);
     await stage.wait(locker.withLock("job", () => undefined));
@@ -281,7 +281,7 @@ describe("changeServers()", () => {
     expect(await memberships(stage)).toEqual(["01", "01", "01"]);
   });
 
-  it("commits no step before every member has prepared it, whichever write fails", async () => {
+  test("commits no step before every member has prepared it, whichever write fails", async () => {
     for (let failing = 1, writes = Infinity; failing <= writes; failing++) {
       const stage = createStage({ n: 4 });
       const { locker } = stage.client({ ...QUICK, of: [0, 1, 2] });
@@ -316,7 +316,7 @@ describe("changeServers()", () => {
     }
   });
 
-  it("replaces a dead server, after which each server may restart empty", async () => {
+  test("replaces a dead server, after which each server may restart empty", async () => {
     const stage = createStage({ n: 4 });
     const old = stage.client({ ...QUICK, of: [0, 1, 2] });
     const lease = await gets(stage, old.locker);
@@ -335,7 +335,7 @@ describe("changeServers()", () => {
     }
   });
 
-  it("lets clients keep listing a dead server that was removed, even if others use it later", async () => {
+  test("lets clients keep listing a dead server that was removed, even if others use it later", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(stage.client(QUICK).locker.withLock("warm", () => undefined));
     const [operator, young] = [stage.client(QUICK), stage.client(QUICK)];
@@ -349,7 +349,7 @@ describe("changeServers()", () => {
     await gets(stage, young.locker, "later");
   });
 
-  it("adds a server although the list still names a dead one that left before", async () => {
+  test("adds a server although the list still names a dead one that left before", async () => {
     const stage = createStage({ n: 4 });
     await stage.wait(stage.client({ ...QUICK, of: [0, 1] }).locker.withLock("warm", () => undefined));
     await change(stage, stage.client({ ...QUICK, of: [0, 2] }), { othersAreStopped: true });
@@ -359,7 +359,7 @@ describe("changeServers()", () => {
     expect((await memberships(stage))[3]).toBe("023");
   });
 
-  it("replaces the only server, and a lock from before has no second holder", async () => {
+  test("replaces the only server, and a lock from before has no second holder", async () => {
     const stage = createStage({ n: 2 });
     const [running, young] = [stage.client(QUICK), stage.client({ ...QUICK, of: [1] })];
     await stage.wait(running.locker.withLock("warm", () => undefined));
@@ -373,7 +373,7 @@ describe("changeServers()", () => {
     expect(await tried(stage, young.locker)).toBeDefined();
   });
 
-  it("keeps a single holder even if all servers on a stale endpoint list lose their data", async () => {
+  test("keeps a single holder even if all servers on a stale endpoint list lose their data", async () => {
     const stage = createStage({ n: 4 });
     makeVolatile(stage);
     const long = { ttlMs: 30_000, maxValidityMs: 30_000, clockSkewMs: 0, waitMs: 10_000 };
@@ -388,7 +388,7 @@ describe("changeServers()", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
 
-  it("makes servers known by their new names", async () => {
+  test("makes servers known by their new names", async () => {
     const stage = createStage({ n: 3 });
     await gets(stage, stage.client(QUICK).locker, "kept");
     const renamed = (): Locker =>
@@ -410,7 +410,7 @@ describe("changeServers()", () => {
     }
   });
 
-  it("gives no vote to a new server that got the name of one in use, until that one has another name", async () => {
+  test("gives no vote to a new server that got the name of one in use, until that one has another name", async () => {
     const stage = createStage({ n: 3 });
     const lease = await gets(stage, named(stage, { redis: 0 }));
     const young = named(stage, { "redis-old": 0, redis: 1, third: 2 });
@@ -424,7 +424,7 @@ describe("changeServers()", () => {
     expect(await memberships(stage)).toEqual(["012", "012", "012"]);
   });
 
-  it("does nothing for a client that uses other names for the servers on its own host", async () => {
+  test("does nothing for a client that uses other names for the servers on its own host", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(
       named(stage, { "localhost:1": 0, "localhost:2": 1, "localhost:3": 2 }).withLock("job", () => undefined),
@@ -433,7 +433,7 @@ describe("changeServers()", () => {
     expect((await stage.wait(other.admin.planServerChange())).steps).toEqual([]);
   });
 
-  it("does not admit another host's local server, which is also called localhost", async () => {
+  test("does not admit another host's local server, which is also called localhost", async () => {
     const stage = createStage({ n: 4 });
     const onMachine = async (host: string, own: number): Promise<void> => {
       const name = vi.spyOn(os, "hostname").mockReturnValue(host);
@@ -448,7 +448,7 @@ describe("changeServers()", () => {
     expect(await memberships(stage)).toEqual(["012", "012", "012", undefined]);
   });
 
-  it("records in one step that two servers have swapped their names", async () => {
+  test("records in one step that two servers have swapped their names", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(named(stage, { a: 0, b: 1, c: 2 }).withLock("job", () => undefined));
     const swapped = named(stage, { a: 1, b: 0, c: 2 });
@@ -457,7 +457,7 @@ describe("changeServers()", () => {
     expect((await stage.wait(swapped.admin.planServerChange())).steps).toEqual([]);
   });
 
-  it("keeps a server that has since taken the name of a stopped one", async () => {
+  test("keeps a server that has since taken the name of a stopped one", async () => {
     const stage = createStage({ n: 3 });
     await stage.wait(named(stage, { a: 0, b: 1, c: 2 }).withLock("job", () => undefined));
     const left = named(stage, { a: 1 });
@@ -470,7 +470,7 @@ describe("changeServers()", () => {
     expect((await stage.wait(left.admin.planServerChange())).steps).toEqual([]);
   });
 
-  it("copies the jobs again if a new server fails briefly", async () => {
+  test("copies the jobs again if a new server fails briefly", async () => {
     const { stage, old } = await oneInUse(2);
     await stage.wait(
       old.locker.runOnce("report", { everyMs: 1_000 }, () => undefined).catch(() => undefined),
@@ -500,7 +500,7 @@ describe("changeServers()", () => {
     expect(await stage.wait(admin.job("report"))).toMatchObject({ pausedAt: expect.any(Date) });
   });
 
-  it("gives up if a member stays silent", async () => {
+  test("gives up if a member stays silent", async () => {
     const stage = createStage({ n: 3 });
     const client = await startedClient(stage, QUICK);
     client.links[1]?.kill();
@@ -509,7 +509,7 @@ describe("changeServers()", () => {
     expect(await memberships(stage)).toEqual(["012", "012", "012"]);
   });
 
-  it.each([
+  test.each([
     ["BACKEND_AUTH", 0],
     ["BACKEND_NOT_CONNECTED", 2],
   ] as const)(
@@ -524,7 +524,7 @@ describe("changeServers()", () => {
     },
   );
 
-  it("gives up if the membership can't be restored on a member that has lost it", async () => {
+  test("gives up if the membership can't be restored on a member that has lost it", async () => {
     const { stage } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const admin = alteredAdmin(stage, (store) => ({
@@ -539,14 +539,14 @@ describe("changeServers()", () => {
     });
   });
 
-  it("asks a server again to save the membership if the request times out", async () => {
+  test("asks a server again to save the membership if the request times out", async () => {
     const { stage } = await startedStage();
     const save = vi.fn(async () => true).mockReturnValueOnce(new Promise(() => undefined));
     await stage.wait(alteredAdmin(stage, () => ({ save })).changeServers());
     expect(save).toHaveBeenCalledTimes(2);
   });
 
-  it.each([
+  test.each([
     ["finishes a later", 1],
     ["drops an outdated", 0],
   ])("gives a twin its own id back, and %s step that is pending there", async (_, ahead) => {
@@ -558,7 +558,7 @@ describe("changeServers()", () => {
     expect(await storedOn(stage, 2)).toEqual(ahead > 0 ? step : last);
   });
 
-  it("refuses to go on with only a server that was removed earlier", async () => {
+  test("refuses to go on with only a server that was removed earlier", async () => {
     const { stage, ...client } = await startedStage(QUICK);
     await change(stage, client, { without: ["b3"] });
     const { locker, links } = stage.client(QUICK);
@@ -569,7 +569,7 @@ describe("changeServers()", () => {
     expect(error.message).toContain("at least one current member");
   });
 
-  it("refuses servers that don't know whether their bootstrap has reached all members", async () => {
+  test("refuses servers that don't know whether their bootstrap has reached all members", async () => {
     const { stage } = await startedStage();
     for (const i of [0, 1]) await overwrite(stage, i, { ...(await storedOn(stage, i)), version: 1 });
     expect((await stage.error(stage.client({ of: [0, 1] }).locker.admin.changeServers())).message).toContain(
@@ -577,7 +577,7 @@ describe("changeServers()", () => {
     );
   });
 
-  it("refuses an unknown name, all servers at once, and new servers", async () => {
+  test("refuses an unknown name, all servers at once, and new servers", async () => {
     const stage = createStage({ n: 3 });
     const { locker } = stage.client(QUICK);
     expect((await stage.error(locker.admin.changeServers())).code).toBe("INVALID_OPTION");
@@ -614,7 +614,7 @@ async function isRevertPending({ memoryBackends }: Stage): Promise<boolean> {
 }
 
 describe("an interrupted change", () => {
-  it("is finished before the operator reverts it, because a client may have seen it", async () => {
+  test("is finished before the operator reverts it, because a client may have seen it", async () => {
     const { stage, old } = await oneInUse(3);
     const two = stage.client({ ...QUICK, of: [0, 1] });
     await change(stage, two);
@@ -638,7 +638,7 @@ describe("an interrupted change", () => {
     await stage.wait(going);
   });
 
-  it("is finished by a command with another list, and no lock has two holders meanwhile", async () => {
+  test("is finished by a command with another list, and no lock has two holders meanwhile", async () => {
     const { stage } = await oneInUse(4);
     await interruptChange(stage, [0, 1], 1);
     await stage.time.advance(10_000);
@@ -659,7 +659,7 @@ describe("an interrupted change", () => {
     expect((await memberships(stage))[0]).toBe("023");
   });
 
-  it("resumes in either direction after the command is killed at any moment", async () => {
+  test("resumes in either direction after the command is killed at any moment", async () => {
     for (let atMs = 200; atMs < 9_000; atMs += 550) {
       const { stage, old } = await oneInUse(3);
       const client = stage.client(QUICK);
@@ -676,7 +676,7 @@ describe("an interrupted change", () => {
 });
 
 describe("a command that slept while another one ran", () => {
-  it("is refused even if it had already read the servers for its step", async () => {
+  test("is refused even if it had already read the servers for its step", async () => {
     const { stage } = await oneInUse(3);
     const [first] = stage.memoryBackends as readonly [MemoryBackend];
     const { open } = first;
@@ -705,7 +705,7 @@ describe("a command that slept while another one ran", () => {
     expect((await memberships(stage))[0]).toBe("0");
   });
 
-  it("is refused by the servers, and leaves one holder", async () => {
+  test("is refused by the servers, and leaves one holder", async () => {
     const { stage } = await oneInUse(5);
     const sleeper = stage.client({ ...QUICK, of: [0, 3, 4] });
     const first = sleeper.locker.admin.changeServers().then(
@@ -729,7 +729,7 @@ describe("a command that slept while another one ran", () => {
 });
 
 describe("a bootstrap", () => {
-  it("by two lists at once has one holder", async () => {
+  test("by two lists at once has one holder", async () => {
     for (let offset = -60; offset <= 60; offset += 4) {
       const stage = createStage({ n: 3, seed: offset + 100 });
       const clients = [stage.client({ ...QUICK, of: [0] }), stage.client(QUICK)];
@@ -747,7 +747,7 @@ describe("a bootstrap", () => {
     }
   });
 
-  it("by two names at once has one holder, and each server is known by one name afterwards", async () => {
+  test("by two names at once has one holder, and each server is known by one name afterwards", async () => {
     for (let seed = 0; seed < 20; seed++) {
       const stage = createStage({ n: 3, seed });
       const lockers = ["a", "b", "a", "b"].map((suffix) => {
@@ -769,7 +769,7 @@ describe("a bootstrap", () => {
     }
   });
 
-  it("that some servers missed binds nobody", async () => {
+  test("that some servers missed binds nobody", async () => {
     const stage = createStage({ n: 3 });
     const three = stage.client({ ...QUICK, waitMs: 500 });
     three.links[1]?.kill();
@@ -778,7 +778,7 @@ describe("a bootstrap", () => {
     expect(await gets(stage, stage.client({ ...QUICK, of: [0] }).locker)).toBeDefined();
   });
 
-  it("that was never complete gives no second holder when the server in use restarts empty", async () => {
+  test("that was never complete gives no second holder when the server in use restarts empty", async () => {
     const stage = createStage({ n: 3 });
     makeVolatile(stage);
     const [one, three] = [stage.client({ ...QUICK, of: [0] }), stage.client(QUICK)];
@@ -799,7 +799,7 @@ describe("a bootstrap", () => {
     }
   });
 
-  it("happens again when a test flushes the only server", async () => {
+  test("happens again when a test flushes the only server", async () => {
     const stage = createStage({ n: 1 });
     const { locker } = stage.client(QUICK);
     for (let i = 0; i < 3; i++) {
@@ -810,7 +810,7 @@ describe("a bootstrap", () => {
 });
 
 describe("two of three servers that are empty, while the third is dead", () => {
-  it("get the membership from a client that holds a lease", async () => {
+  test("get the membership from a client that holds a lease", async () => {
     const stage = createStage({ n: 3 });
     const client = stage.client(QUICK);
     await gets(stage, client.locker);
@@ -819,7 +819,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     expect(await gets(stage, client.locker, "other")).toBeDefined();
   });
 
-  it.each([1_000, 700_000])(
+  test.each([1_000, 700_000])(
     "get the membership from an operator after %i ms, as the error advises",
     async (outageMs) => {
       const stage = createStage({ n: 3 });
@@ -841,7 +841,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     },
   );
 
-  it("do not get the membership from a client that was suspended between its request and the reply", async () => {
+  test("do not get the membership from a client that was suspended between its request and the reply", async () => {
     for (let asleepAt = 0; asleepAt < 700; asleepAt += 20) {
       const stage = createStage({ n: 3 });
       const client = stage.client(QUICK);
@@ -858,7 +858,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     }
   });
 
-  it("do not get the previous membership from a server that was never a member", async () => {
+  test("do not get the previous membership from a server that was never a member", async () => {
     const stage = createStage({ n: 4 });
     makeVolatile(stage);
     await stage.wait(stage.client({ ...QUICK, of: [0] }).locker.withLock("warm", () => undefined));

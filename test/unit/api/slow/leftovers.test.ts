@@ -1,5 +1,5 @@
 /** What a call leaves behind while its locker lives on: every call, with every way to end. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Lease, Locker } from "../../../../src/index.js";
 import { parseCron } from "../../../../src/jobs/run/cron.js";
 import { createStage, startedClient } from "../../locker/stage.js";
@@ -181,7 +181,7 @@ describe.each(Object.entries(CALLS))("%s", (_, call) => {
     ([, { needs }]) => needs === undefined || !call.lacks?.includes(needs),
   );
 
-  it.each(endings)("leaves nothing behind if it %s", async (_name, ending) => {
+  test.each(endings)("leaves nothing behind if it %s", async (_name, ending) => {
     const world = await setUp();
     await expectNoGrowth(world, (key) => play(world, key, call, ending));
   });
@@ -223,7 +223,7 @@ const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promis
   ),
 };
 
-it.each(Object.entries(OTHER_CALLS))("%s leaves nothing behind", async (_, call) => {
+test.each(Object.entries(OTHER_CALLS))("%s leaves nothing behind", async (_, call) => {
   const world = await setUp();
   await expectNoGrowth(world, async (key) => {
     await world.wait(call(world, key).finally(() => (world.writes.length = 0)));
@@ -240,7 +240,7 @@ const SHARED_LEASES: Readonly<
     locker.withLock("shared", { ...options, reentrant: true }, job),
 };
 
-it.each(Object.entries(SHARED_LEASES))(
+test.each(Object.entries(SHARED_LEASES))(
   "%s leaves nothing on a lease that it has shared",
   async (_, share) => {
     const world = await setUp();

@@ -21,7 +21,7 @@ import { loadConfig } from "../../../../src/config/index.js";
 import type { Backend } from "../../../../src/store/backend.js";
 import { etcd } from "../../../../src/backends/etcd.js";
 import { Sockets } from "../../../../src/backends/connection/sockets.js";
-import { ANY_DEPLOYMENT } from "../../locker/stage.ts";
+import { ANY_DEPLOYMENT } from "../../locker/stage.js";
 
 const silent = createServer((socket) => socket.on("error", () => undefined).resume());
 await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));

@@ -1,11 +1,11 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { processClock } from "../../../../src/backends/connection/clock.js";
 import { Latency, STALL_MS } from "../../../../src/backends/connection/latency.js";
 import { fakeClock } from "../fake-clock.js";
 
 const IN_A_ROW_MS = 3_000;
 
-it.each([
+test.each([
   [0, 3_600],
   [10_000, 1_800],
   [3_600_000, STALL_MS],
@@ -21,7 +21,7 @@ it.each([
   },
 );
 
-it.each([
+test.each([
   [IN_A_ROW_MS - 1, IN_A_ROW_MS - 1, 2 * STALL_MS],
   [IN_A_ROW_MS, 0, STALL_MS],
   [0, IN_A_ROW_MS, STALL_MS],

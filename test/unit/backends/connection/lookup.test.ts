@@ -1,9 +1,9 @@
 import dns from "node:dns";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { asLookupOption, sharedLookup } from "../../../../src/backends/connection/lookup.js";
 import { fakeClock } from "../fake-clock.js";
 
-it.each([
+test.each([
   [999, 2],
   [1_000, 1],
   [60_000, 1],
@@ -33,7 +33,7 @@ it.each([
   expect([await lookUpBoth(), await lookUpBoth()]).toEqual([2, atOnce]);
 });
 
-it.each([
+test.each([
   [
     "share one lookup, and each gets the form it asked for",
     true,

@@ -1,11 +1,11 @@
 /** The leases that etcd's counters, job records and tickets share. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { EtcdConnection } from "../../../../src/backends/etcd/connection.ts";
-import { isMemberDown } from "../../../../src/backends/etcd/faults.ts";
-import { Leases } from "../../../../src/backends/etcd/leases.ts";
-import { JobLeases } from "../../../../src/backends/etcd/job-leases.ts";
-import { TicketLease } from "../../../../src/backends/etcd/ticket-lease.ts";
-import { fakeClock } from "../fake-clock.ts";
+import type { EtcdConnection } from "../../../../src/backends/etcd/connection.js";
+import { isMemberDown } from "../../../../src/backends/etcd/faults.js";
+import { Leases } from "../../../../src/backends/etcd/leases.js";
+import { JobLeases } from "../../../../src/backends/etcd/job-leases.js";
+import { TicketLease } from "../../../../src/backends/etcd/ticket-lease.js";
+import { fakeClock } from "../fake-clock.js";
 
 const HOUR_MS = 3_600_000;
 

@@ -1,5 +1,5 @@
 /** Which etcd lease a lock gets. */
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { LockLeases } from "../../../../src/backends/etcd/lock-leases.js";
 
 beforeEach(() => void vi.spyOn(performance, "now").mockReturnValue(0));
@@ -23,20 +23,20 @@ function setUp() {
   return { leases, secondsLeft, revoked };
 }
 
-it("gives an occasional lock a lease of its own TTL", async () => {
+test("gives an occasional lock a lease of its own TTL", async () => {
   const { leases } = setUp();
   expect(await leases.lasting(9_500)).toBe("1: 10000 ms");
   vi.spyOn(performance, "now").mockReturnValue(1_000);
   expect(await leases.lasting(9_500)).toBe("2: 10000 ms");
 });
 
-it("lets locks with the same TTL share a lease that is a second longer", async () => {
+test("lets locks with the same TTL share a lease that is a second longer", async () => {
   const { leases } = setUp();
   const given = await Promise.all([10_000, 10_000, 10_000, 5_000].map((ttlMs) => leases.lasting(ttlMs)));
   expect(given).toEqual(["1: 10000 ms", "2: 11000 ms", "2: 11000 ms", "3: 5000 ms"]);
 });
 
-it("doesn't reuse a lease that has run down while this host's clock stood still", async () => {
+test("doesn't reuse a lease that has run down while this host's clock stood still", async () => {
   const { leases, secondsLeft } = setUp();
   await leases.lasting(10_000);
   const shared = await leases.lasting(10_000);
@@ -45,7 +45,7 @@ it("doesn't reuse a lease that has run down while this host's clock stood still"
   expect(await leases.lasting(10_000)).toBe("3: 11000 ms");
 });
 
-it("replaces such a lease only once for all the locks that were waiting for it", async () => {
+test("replaces such a lease only once for all the locks that were waiting for it", async () => {
   const { leases, secondsLeft } = setUp();
   await leases.lasting(10_000);
   secondsLeft.set(await leases.lasting(10_000), 9);
@@ -53,7 +53,7 @@ it("replaces such a lease only once for all the locks that were waiting for it",
   expect(new Set(given)).toEqual(new Set(["3: 11000 ms"]));
 });
 
-it("revokes a long lease when its last lock has left, and doesn't hand it out again", async () => {
+test("revokes a long lease when its last lock has left, and doesn't hand it out again", async () => {
   const { leases, revoked } = setUp();
   await leases.lasting(120_000);
   const shared = await leases.lasting(120_000);
@@ -69,14 +69,14 @@ it("revokes a long lease when its last lock has left, and doesn't hand it out ag
   expect(await leases.lasting(120_000)).not.toBe(shared);
 });
 
-it("lets short leases expire, and leaves those of other clients alone", async () => {
+test("lets short leases expire, and leaves those of other clients alone", async () => {
   const { leases, revoked } = setUp();
   for (let i = 0; i < 2; i++) leases.leave(await leases.lasting(30_000));
   leases.leave("another client's");
   expect(revoked).toEqual([]);
 });
 
-it.for([1, 2, 3])(
+test.for([1, 2, 3])(
   "revokes a replacement for %i long locks only when the last one has left",
   async (count) => {
     const { leases, secondsLeft, revoked } = setUp();
@@ -92,14 +92,14 @@ it.for([1, 2, 3])(
   },
 );
 
-it("forgets the oldest of more than 1024 long leases, which then expires by itself", async () => {
+test("forgets the oldest of more than 1024 long leases, which then expires by itself", async () => {
   const { leases, revoked } = setUp();
   const given = await Promise.all(Array.from({ length: 1_025 }, () => leases.unshared(120_000)));
   for (const lease of given) leases.leave(lease);
   expect(revoked).toEqual(given.slice(1));
 });
 
-it("keeps sharing a lease when the grant of an older one fails", async () => {
+test("keeps sharing a lease when the grant of an older one fails", async () => {
   let grants = 0;
   const grant = async () => (++grants === 2 ? Promise.reject(new Error("lost")) : String(grants));
   const leases = new LockLeases({ grant, secondsLeft: async () => 10, drop: vi.fn() }, 30_000);

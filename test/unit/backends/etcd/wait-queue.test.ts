@@ -3,7 +3,7 @@ import { EventEmitter } from "node:events";
 import { expect, test, vi } from "vitest";
 import { WaitQueues } from "../../../../src/backends/etcd/wait-queue.js";
 import { Watches } from "../../../../src/backends/etcd/watches.js";
-import { pass, useVirtualTime } from "../connection/fake-network.ts";
+import { pass, useVirtualTime } from "../connection/fake-network.js";
 
 useVirtualTime();
 

@@ -1,14 +1,14 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { readingOf } from "../../../../src/backends/memcached/clock.js";
 
 const BEFORE = { uptime: 100, askedAt: 5_000, answeredAt: 5_400 };
 
-it("allows for a clock that lags by two seconds", () => {
+test("allows for a clock that lags by two seconds", () => {
   expect(readingOf(BEFORE, undefined)).toEqual({ atLeastMs: 100_000, atMostMs: 102_000 });
 });
 
 // Our own time counts from the earlier request to the later reply, which is the most that can have passed.
-it.each([
+test.each([
   [0, 112_000],
   [1_000, 112_000],
   [1_001, 113_001],

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { createStatsFilter } from "../../../../src/backends/memcached/stats-filter.js";
 
 const [GET, STAT] = [0x00, 0x10];
@@ -12,7 +12,7 @@ function packet(opcode: number, key: string, value: string): Buffer {
   return Buffer.concat([header, Buffer.from(key + value)]);
 }
 
-it("drops unused statistics and nothing else, however the bytes are split", () => {
+test("drops unused statistics and nothing else, however the bytes are split", () => {
   const [uptime, end, item] = [packet(STAT, "uptime", "7"), packet(STAT, "", ""), packet(GET, "k", "{}")];
   const sent = Buffer.concat([packet(STAT, "threads", "4"), uptime, packet(STAT, "tame", "1"), end, item]);
 
@@ -24,7 +24,7 @@ it("drops unused statistics and nothing else, however the bytes are split", () =
   }
 });
 
-it("passes on a statistic that lacks the name which its header announces", () => {
+test("passes on a statistic that lacks the name which its header announces", () => {
   const malformed = packet(STAT, "", "");
   malformed.writeUInt16BE(3, 2);
   expect(createStatsFilter()(malformed)).toEqual(malformed);

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { OneServerRule } from "../../../../src/backends/mysql/one-server.js";
 import type { Read } from "../../../../src/store/store.js";
 import { fakeClock } from "../fake-clock.js";
@@ -24,7 +24,7 @@ function afterTakeover() {
   return { advance, isRefused };
 }
 
-it.each([
+test.each([
   [0, true],
   [QUARANTINE_MS - 1, true],
   [QUARANTINE_MS, false],
@@ -35,7 +35,7 @@ it.each([
   expect(isRefused("B.second")).toBe(isShown);
 });
 
-it("reading the same record again is no takeover, and doesn't restart the clock", () => {
+test("reading the same record again is no takeover, and doesn't restart the clock", () => {
   const { advance, isRefused } = afterTakeover();
   advance(QUARANTINE_MS - 1);
   expect(isRefused("B.first")).toBe(false);
@@ -43,7 +43,7 @@ it("reading the same record again is no takeover, and doesn't restart the clock"
   expect(isRefused("B.second")).toBe(false);
 });
 
-it("each takeover restarts the clock", () => {
+test("each takeover restarts the clock", () => {
   const { advance, isRefused } = afterTakeover();
   advance(QUARANTINE_MS);
   expect(isRefused("B.second")).toBe(false);
@@ -51,12 +51,12 @@ it("each takeover restarts the clock", () => {
   expect(isRefused("B.third")).toBe(true);
 });
 
-it("the server's own record is no takeover, and nor is a failover to another server", () => {
+test("the server's own record is no takeover, and nor is a failover to another server", () => {
   const { isRefused } = afterTakeover();
   expect([isRefused("A.own"), isRefused("A.own", "B")]).toEqual([false, false]);
 });
 
-it("refuses every read for ten seconds, however many there are", () => {
+test("refuses every read for ten seconds, however many there are", () => {
   const { advance, isRefused } = afterTakeover();
   expect(isRefused("B.second")).toBe(true);
   advance(REFUSED_FOR_MS - 1);

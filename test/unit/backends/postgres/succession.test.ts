@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { Succession } from "../../../../src/backends/postgres/succession.js";
 import { fakeClock } from "../fake-clock.js";
 
@@ -14,7 +14,7 @@ function afterFailover() {
   return { advance, succession };
 }
 
-it.each([
+test.each([
   [0, false],
   [QUARANTINE_MS - 1, false],
   [QUARANTINE_MS, true],
@@ -25,7 +25,7 @@ it.each([
   expect(succession.admits(A)).toBe(isAdmitted);
 });
 
-it("counts from the latest use of the successor, which may have granted a lease", () => {
+test("counts from the latest use of the successor, which may have granted a lease", () => {
   const { advance, succession } = afterFailover();
   advance(100 * QUARANTINE_MS);
   expect(succession.admits(B)).toBe(true);
@@ -35,7 +35,7 @@ it("counts from the latest use of the successor, which may have granted a lease"
   expect(succession.admits(A)).toBe(true);
 });
 
-it("doesn't start again when it refuses the old primary", () => {
+test("doesn't start again when it refuses the old primary", () => {
   const { advance, succession } = afterFailover();
   advance(QUARANTINE_MS - 1);
   expect(succession.admits(A)).toBe(false);
@@ -43,13 +43,13 @@ it("doesn't start again when it refuses the old primary", () => {
   expect(succession.admits(A)).toBe(true);
 });
 
-it("admits an unrelated server, and still refuses the old primary afterwards", () => {
+test("admits an unrelated server, and still refuses the old primary afterwards", () => {
   const { succession } = afterFailover();
   expect(succession.admits({ origin: "D", promotedFrom: undefined })).toBe(true);
   expect(succession.admits(A)).toBe(false);
 });
 
-it("refuses a successor that has been replaced in turn", () => {
+test("refuses a successor that has been replaced in turn", () => {
   const { succession } = afterFailover();
   expect([succession.admits(C), succession.admits(B), succession.admits(C)]).toEqual([true, false, true]);
 });

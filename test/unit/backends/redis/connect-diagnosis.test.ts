@@ -4,7 +4,7 @@ import { PassThrough } from "node:stream";
 import { expect, test, vi } from "vitest";
 import { STEP } from "../../../../src/backends/connection/sockets.js";
 import { ConnectDiagnosis } from "../../../../src/backends/redis/connect-diagnosis.js";
-import { pass, useVirtualTime } from "../connection/fake-network.ts";
+import { pass, useVirtualTime } from "../connection/fake-network.js";
 
 useVirtualTime();
 

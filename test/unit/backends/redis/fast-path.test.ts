@@ -1,7 +1,7 @@
 /** How operations are put into batches, with a scripted server that is always busy. */
 import { expect, test, vi } from "vitest";
 import { RedisFastPath } from "../../../../src/backends/redis/fast-path.js";
-import { useVirtualTime } from "../connection/fake-network.ts";
+import { useVirtualTime } from "../connection/fake-network.js";
 
 useVirtualTime();
 

@@ -1,10 +1,10 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { unanswered } from "../../../../src/backends/shared/http.js";
 
 const failure = (code: string): Error => Object.assign(new Error(`socket ${code}`), { code });
 const wrapped = (cause: unknown): Error => new TypeError("fetch failed", { cause });
 
-it.each([
+test.each([
   ["a refusal", wrapped(failure("ECONNREFUSED")), "BACKEND_NOT_CONNECTED"],
   [
     "a refusal at each address",

@@ -1,8 +1,8 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { jobFileOf, JobRotation, mayPurgeJob } from "../../../../src/backends/shared/job-files.js";
 import { fakeClock } from "../fake-clock.js";
 
-it.each([
+test.each([
   [5_000, 4_999, false],
   [5_000, 5_000, true],
   [5_000, 1e12, true],
@@ -16,7 +16,7 @@ it.each([
   },
 );
 
-it("examines one share of the records a minute, however often it is asked or however long it was idle", async () => {
+test("examines one share of the records a minute, however often it is asked or however long it was idle", async () => {
   const advance = fakeClock();
   const rotation = new JobRotation();
   const names = Array.from({ length: 10_000 }, (_, i) => `job-${i}`);

@@ -1,9 +1,9 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { createLocalMetadata } from "../../../../src/backends/shared/local-metadata.js";
 import { formatMetadata, parseMetadata, type Metadata } from "../../../../src/protocol/metadata.js";
 import { ANY_DEPLOYMENT } from "../../locker/stage.js";
 
-it("keeps any change but a quarantine, which other processes couldn't see", async () => {
+test("keeps any change but a quarantine, which other processes couldn't see", async () => {
   const local = createLocalMetadata(ANY_DEPLOYMENT, { name: "db", durable: true, id: "1" });
   const metadata = parseMetadata(local.text()) as Metadata;
 

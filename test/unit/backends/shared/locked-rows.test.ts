@@ -1,4 +1,4 @@
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { LockedRows } from "../../../../src/backends/shared/locked-rows.js";
 import { BackendError } from "../../../../src/errors/errors.js";
 import { fakeClock } from "../fake-clock.js";
@@ -24,7 +24,7 @@ function setUp(lockWaitMs = 100) {
   };
 }
 
-it.each([
+test.each([
   [0, true],
   [CHECK_FOR_MS - 1, true],
   [CHECK_FOR_MS, false],
@@ -36,7 +36,7 @@ it.each([
   expect(await checksFirst()).toBe(checks);
 });
 
-it("a failure during the checks doesn't prolong them, but a later one starts them again", async () => {
+test("a failure during the checks doesn't prolong them, but a later one starts them again", async () => {
   const { advance, failWith, checksFirst } = setUp();
   await failWith("BACKEND_TIMEOUT");
   advance(CHECK_FOR_MS - 1);
@@ -47,7 +47,7 @@ it("a failure during the checks doesn't prolong them, but a later one starts the
   expect(await checksFirst()).toBe(true);
 });
 
-it("a row that the check can't see fails at once after one more wait, until the checks end", async () => {
+test("a row that the check can't see fails at once after one more wait, until the checks end", async () => {
   const { rows, advance, checksFirst } = setUp();
   const cause = Object.assign(new Error("Lock wait timeout exceeded"), { sqlState: "HY000", errno: 1205 });
   const error = new BackendError("BACKEND_REFUSED", { backend: "db", detail: "locked" }, cause);
@@ -58,13 +58,13 @@ it("a row that the check can't see fails at once after one more wait, until the 
   expect(await checksFirst()).toBe(false);
 });
 
-it("other failures start no checks", async () => {
+test("other failures start no checks", async () => {
   const { failWith, checksFirst } = setUp();
   await failWith("BACKEND_DISCONNECTED");
   expect(await checksFirst()).toBe(false);
 });
 
-it.each([
+test.each([
   { isAlone: false, lockWaitMs: 100, limitMs: 100 },
   { isAlone: true, lockWaitMs: 100, limitMs: 400 },
   { isAlone: true, lockWaitMs: 3_000, limitMs: 3_000 },

@@ -1,5 +1,5 @@
 /** The sweeper on a model of a table, in virtual time. `stores/nightly/cleanup.test.ts` runs it on real servers. */
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { createSweeper } from "../../../../src/backends/shared/sweeper.js";
 import { fakeClock } from "../fake-clock.js";
 
@@ -46,7 +46,7 @@ async function play(seconds: number, perSecond: number, keyOf: (n: number) => st
 const ascending = (n: number): string => `order-${1e6 + n}`;
 const scattered = (n: number): string => `order-${(n * 7_919) % 100_003}`;
 
-it.each([
+test.each([
   ["ascending", ascending],
   ["scattered", scattered],
 ])("keeps pace with 1,000 new keys a second, if they are %s", async (_, keyOf) => {
@@ -54,15 +54,15 @@ it.each([
   expect((await play(40, 1_000, keyOf)).rows).toBeLessThan(15_000);
 });
 
-it("continues after a page that it can't purge", async () => {
+test("continues after a page that it can't purge", async () => {
   expect((await play(40, 1_000, ascending, ascending(0))).rows).toBeLessThan(20_000);
 });
 
-it("scans a small table no more often because its keys are busy", async () => {
+test("scans a small table no more often because its keys are busy", async () => {
   expect((await play(10, 10_000, (n) => ascending(n % 10))).scans).toBeLessThanOrEqual(10);
 });
 
-it("scans a page a second under light traffic, and pauses for a tenth of the retention at the end of the table", async () => {
+test("scans a page a second under light traffic, and pauses for a tenth of the retention at the end of the table", async () => {
   const advance = fakeClock();
   let scans = 0;
   const sweep = createSweeper({
@@ -82,7 +82,7 @@ it("scans a page a second under light traffic, and pauses for a tenth of the ret
   expect(counted).toEqual([0, 1, 1, 2, 2, 3]);
 });
 
-it.each([
+test.each([
   ["ql1 d.c0ffee 30000 0 ? - 0 0", 1],
   ["ql2 d.c0ffee", 0],
 ])("only purges a table whose format it knows (%s)", async (metadata, purges) => {

@@ -1,9 +1,9 @@
 import { stripVTControlCharacters } from "node:util";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { jobDetailText, jobListText, jobText } from "../../../../src/cli/output/job-text.ts";
-import { jobRow } from "../../../../src/summary/job-summary.ts";
-import { roughMs } from "../../../../src/summary/text.ts";
-import type { JobReport, RunReport } from "../../../../src/jobs/records/job-report.ts";
+import { jobDetailText, jobListText, jobText } from "../../../../src/cli/output/job-text.js";
+import { jobRow } from "../../../../src/summary/job-summary.js";
+import { roughMs } from "../../../../src/summary/text.js";
+import type { JobReport, RunReport } from "../../../../src/jobs/records/job-report.js";
 
 const terminal = vi.hoisted(() => ({ isOpen: false }));
 vi.mock("node:tty", () => ({ isatty: () => terminal.isOpen }));

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { cut, shortened, widthOf, wrapped } from "../../../../src/cli/output/layout.ts";
+import { cut, shortened, widthOf, wrapped } from "../../../../src/cli/output/layout.js";
 
 const FLAG = "🇩🇪";
 const FAMILY = "👨\u200d👩\u200d👧";

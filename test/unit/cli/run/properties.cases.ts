@@ -1,10 +1,10 @@
 /** What `quorum-lock run` promises, whatever its options, its command and the faults. */
-import { it } from "vitest";
+import { test } from "vitest";
 import { EXIT, signalExitCode } from "../../../../src/cli/exit-codes.js";
-import { fc } from "../../../tools/fast-check.ts";
-import { scenario, WORST_CASES, type Fault, type Scenario } from "./scenario.ts";
-import { MAX_VALIDITY_MS } from "./servers.ts";
-import { play, type History } from "./world.ts";
+import { fc } from "../../../tools/fast-check.js";
+import { scenario, WORST_CASES, type Fault, type Scenario } from "./scenario.js";
+import { MAX_VALIDITY_MS } from "./servers.js";
+import { play, type History } from "./world.js";
 
 /** The clocks are checked every 100 ms, a watchdog may have to start, and SIGKILL takes a moment. */
 const REACTION_MS = 200;
@@ -37,7 +37,7 @@ const PROPERTIES: Readonly<Record<string, (history: History, scenario: Scenario)
 };
 
 export function itKeepsItsPromises(scenarios: number): void {
-  it("quorum-lock run keeps its promises, whatever its options, its command and the faults", async () => {
+  test("quorum-lock run keeps its promises, whatever its options, its command and the faults", async () => {
     const property = fc.asyncProperty(scenario, async (given) => {
       const history = await play(given);
       const broken = Object.entries(PROPERTIES).find(([, holds]) => !holds(history, given));

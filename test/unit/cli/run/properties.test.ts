@@ -1,9 +1,9 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { EXIT } from "../../../../src/cli/exit-codes.js";
 import { createVirtualTime } from "../../../../src/testing/virtual-time.js";
-import { itKeepsItsPromises } from "./properties.cases.ts";
-import type { Fault, Scenario } from "./scenario.ts";
-import { play, type Oddities } from "./world.ts";
+import { itKeepsItsPromises } from "./properties.cases.js";
+import type { Fault, Scenario } from "./scenario.js";
+import { play, type Oddities } from "./world.js";
 
 itKeepsItsPromises(100);
 
@@ -23,7 +23,7 @@ const PLAIN: Scenario = {
   faults: [],
 };
 
-it.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | undefined, log: RegExp]>([
+test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | undefined, log: RegExp]>([
   [
     "forgives the deaths of watchdogs once one has run for a minute",
     {
@@ -84,14 +84,14 @@ it.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | undef
   expect([exitCode, lines.join("\n")]).toEqual([code, expect.stringMatching(log)]);
 });
 
-it("quorum-lock run doesn't start its command after a SIGTERM, even one just after it got the lock", async () => {
+test("quorum-lock run doesn't start its command after a SIGTERM, even one just after it got the lock", async () => {
   for (let afterMs = 0; afterMs < 36; afterMs += 3) {
     const faults: Fault[] = [{ ...at(afterMs), isFromLaunch: true, kind: "signal", signal: "SIGTERM" }];
     expect(await play({ ...PLAIN, faults }), `${afterMs} ms`).toMatchObject({ exitCode: 143, attempts: [] });
   }
 });
 
-it.each([
+test.each([
   [1, true],
   [512, false],
 ])("quorum-lock run looks for a job whose name is its key of %i bytes: %s", async (bytes, hasReadJob) => {

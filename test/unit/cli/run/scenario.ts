@@ -1,5 +1,5 @@
 /** Generates the options of `quorum-lock run`, the behaviour of its command, and what goes wrong meanwhile. */
-import { fc } from "../../../tools/fast-check.ts";
+import { fc } from "../../../tools/fast-check.js";
 
 export type Scenario = typeof scenario extends fc.Arbitrary<infer Generated> ? Generated : never;
 export type Behaviour = Scenario["command"];

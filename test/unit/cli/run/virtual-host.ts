@@ -5,7 +5,7 @@ import { PassThrough, Writable } from "node:stream";
 import type { Timer } from "../../../../src/protocol/time.js";
 import type { VirtualProcess } from "../../../../src/testing/virtual-process.js";
 import type { VirtualTime } from "../../../../src/testing/virtual-time.js";
-import type { Surroundings } from "./load-program.ts";
+import type { Surroundings } from "./load-program.js";
 
 /** SIGKILL takes a while on a busy host. */
 export const KILL_MS = 30;

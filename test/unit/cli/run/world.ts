@@ -7,10 +7,10 @@ import { explain } from "../../../../src/cli/explain.js";
 import { parseArguments } from "../../../../src/cli/parse-arguments.js";
 import type { LockerOptions } from "../../../../src/options/locker.js";
 import { createVirtualTime } from "../../../../src/testing/virtual-time.js";
-import { loadProgram } from "./load-program.ts";
-import { SERVERS, type Behaviour, type Fault, type Scenario } from "./scenario.ts";
-import { createServer, MAX_VALIDITY_MS } from "./servers.ts";
-import { childProcess, pipe, VirtualHost, type HostProcess } from "./virtual-host.ts";
+import { loadProgram } from "./load-program.js";
+import { SERVERS, type Behaviour, type Fault, type Scenario } from "./scenario.js";
+import { createServer, MAX_VALIDITY_MS } from "./servers.js";
+import { childProcess, pipe, VirtualHost, type HostProcess } from "./virtual-host.js";
 
 /** One start of the command. Times are in true milliseconds. */
 export interface Attempt {

@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { createConnection, type AddressInfo, type Socket } from "node:net";
 import { duplexPair, type Duplex } from "node:stream";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { createLocker } from "../../../../src/api/create-locker.ts";
-import type { Locker } from "../../../../src/api/locker.ts";
-import { memory } from "../../../../src/backends/memory.ts";
-import { createHealthCheck } from "../../../../src/cli/serve/health-check.ts";
-import { createJobMetricsExporter } from "../../../../src/cli/serve/job-metrics.ts";
-import { createLockServer } from "../../../../src/cli/serve/lock-server.ts";
-import type { NotRun } from "../../../../src/jobs/run/run-outcome.ts";
-import { faulty } from "../../../../src/testing/index.ts";
+import { createLocker } from "../../../../src/api/create-locker.js";
+import type { Locker } from "../../../../src/api/locker.js";
+import { memory } from "../../../../src/backends/memory.js";
+import { createHealthCheck } from "../../../../src/cli/serve/health-check.js";
+import { createJobMetricsExporter } from "../../../../src/cli/serve/job-metrics.js";
+import { createLockServer } from "../../../../src/cli/serve/lock-server.js";
+import type { NotRun } from "../../../../src/jobs/run/run-outcome.js";
+import { faulty } from "../../../../src/testing/index.js";
 
 let locker: Locker;
 beforeEach(() => {

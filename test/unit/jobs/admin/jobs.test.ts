@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { BackendError, type Backend } from "../../../../src/index.js";
@@ -7,7 +7,7 @@ import type { Store } from "../../../../src/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
 
-it("a job that was forgotten while a server was down does not come back with the server", async () => {
+test("a job that was forgotten while a server was down does not come back with the server", async () => {
   const stores = [memory(), memory(), memory()];
   const backends = stores.map((store) => faulty(store));
   const locker = createLocker({ backends });
@@ -23,7 +23,7 @@ it("a job that was forgotten while a server was down does not come back with the
   await locker.close();
 });
 
-it("iterateJobs yields every job in order, and doesn't read them all first", async () => {
+test("iterateJobs yields every job in order, and doesn't read them all first", async () => {
   const backend = faulty(memory());
   const locker = createLocker({ backends: [backend] });
   const names = Array.from({ length: 1_100 }, (_, i) => `customer-${i}`);
@@ -39,7 +39,7 @@ it("iterateJobs yields every job in order, and doesn't read them all first", asy
   await locker.close();
 });
 
-it("jobs are not shown as none when one of two servers is down", async () => {
+test("jobs are not shown as none when one of two servers is down", async () => {
   const backends = [faulty(memory()), faulty(memory())];
   const locker = createLocker({ backends });
   await locker.runOnce("report", { everyMs: 60_000 }, () => undefined);
@@ -62,19 +62,19 @@ async function refusing(operation: "listJobs" | "swapJob") {
   return createLocker({ backends });
 }
 
-it("a listing that may miss jobs yields those that it has found, and then rejects", async () => {
+test("a listing that may miss jobs yields those that it has found, and then rejects", async () => {
   await using locker = await refusing("listJobs");
   const jobs = locker.admin.iterateJobs()[Symbol.asyncIterator]();
   expect((await jobs.next()).value).toMatchObject({ name: "report" });
   await expect(jobs.next()).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 
-it("a pause that only a minority has stored rejects", async () => {
+test("a pause that only a minority has stored rejects", async () => {
   await using locker = await refusing("swapJob");
   await expect(locker.admin.pauseJob("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 
-it("a list with one of three members can't show that there are no more jobs", async () => {
+test("a list with one of three members can't show that there are no more jobs", async () => {
   const backends = [memory(), memory(), memory()];
   await using all = createLocker({ backends });
   await all.admin.bootstrap();
@@ -82,7 +82,7 @@ it("a list with one of three members can't show that there are no more jobs", as
   await expect(short.admin.jobs()).rejects.toMatchObject({ code: "BACKEND_REFUSED" });
 });
 
-it("a listing that is cut off by close() doesn't blame the backends", async () => {
+test("a listing that is cut off by close() doesn't blame the backends", async () => {
   const store = memory();
   const listJobs = (): Promise<never> => new Promise(() => void locker.close());
   const locker = createLocker({
@@ -94,7 +94,7 @@ it("a listing that is cut off by close() doesn't blame the backends", async () =
   await expect(locker.admin.jobs()).rejects.toMatchObject({ code: "CLOSED" });
 });
 
-it("a job can be resumed from a host that doesn't know its time zone", async () => {
+test("a job can be resumed from a host that doesn't know its time zone", async () => {
   const backend = memory();
   const open: Backend["open"] = (deployment) => {
     const store: Store<unknown> = backend.open(deployment);
@@ -110,7 +110,7 @@ it("a job can be resumed from a host that doesn't know its time zone", async () 
   expect(await operator.admin.resumeJob("report")).toMatchObject({ pausedAt: undefined });
 });
 
-it("no job may have the name of the record that announces requests", async () => {
+test("no job may have the name of the record that announces requests", async () => {
   await using locker = createLocker({ backends: [memory()] });
   await expect(locker.runOnce(INBOX, { everyMs: 60_000 }, () => undefined)).rejects.toThrow("not reserved");
 });

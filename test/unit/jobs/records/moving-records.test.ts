@@ -1,5 +1,5 @@
 /** Job records move with the membership, and survive a rolling restart. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import type { ChangeProgress } from "../../../../src/admin/index.js";
 import {
@@ -8,7 +8,7 @@ import {
   type Client,
   type ClientOptions,
   type Stage,
-} from "../../locker/stage.ts";
+} from "../../locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 100, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOUR = 3_600_000;
@@ -59,7 +59,7 @@ async function snapshotOf(server: MemoryBackend): Promise<() => Promise<void>> {
 }
 
 describe("change-servers", () => {
-  it.each([
+  test.each([
     { from: [0], to: [1] },
     { from: [0, 1, 2], to: [3, 4, 5] },
   ])("keeps a job paused, without a warning, from $from to $to", async ({ from, to }) => {
@@ -69,7 +69,7 @@ describe("change-servers", () => {
     expect(await cron(stage, to)).toEqual(["paused"]);
   });
 
-  it("keeps a pause that is written during the change", async () => {
+  test("keeps a pause that is written during the change", async () => {
     for (const atMs of [1_000, 3_000, 4_000]) {
       const stage = createStage({ n: 2 });
       await cron(stage, [0]);
@@ -81,7 +81,7 @@ describe("change-servers", () => {
     }
   });
 
-  it("neither repeats nor delays a job with a period", async () => {
+  test("neither repeats nor delays a job with a period", async () => {
     const stage = createStage({ n: 2 });
     await cron(stage, [0], HOUR);
     await stage.time.advance(HOUR / 2);
@@ -91,7 +91,7 @@ describe("change-servers", () => {
     expect(await cron(stage, [1], HOUR)).toEqual(["ran"]);
   });
 
-  it("warns if the members can't list their jobs", async () => {
+  test("warns if the members can't list their jobs", async () => {
     const stage = await withPausedJob(2, [0]);
     const [old] = stage.memoryBackends as readonly [MemoryBackend];
     Object.assign(old, { capabilities: { ...old.capabilities, lists: false } });
@@ -111,7 +111,7 @@ describe("a rolling restart, with one short lock on another key after each resta
     await stage.time.advance(5_000);
   }
 
-  it("keeps a job paused, without a warning, if the servers restart empty", async () => {
+  test("keeps a job paused, without a warning, if the servers restart empty", async () => {
     const stage = await withPausedJob(3, ALL);
     for (const server of stage.memoryBackends) {
       server.restart("lost");
@@ -120,7 +120,7 @@ describe("a rolling restart, with one short lock on another key after each resta
     expect(await cron(stage, ALL)).toEqual(["paused"]);
   });
 
-  it("keeps a job paused while another member is frozen", async () => {
+  test("keeps a job paused while another member is frozen", async () => {
     // With a long TTL, a request to the frozen member takes longer to time out than closing may take.
     const long = { maxValidityMs: 10_000, ttlMs: 10_000, waitMs: 60_000 };
     const stage = createStage({ n: 5 });
@@ -142,7 +142,7 @@ describe("a rolling restart, with one short lock on another key after each resta
     expect(outcome).toMatchObject({ ran: false, reason: "paused" });
   });
 
-  it("keeps a resume if the servers restart from snapshots with the pause", async () => {
+  test("keeps a resume if the servers restart from snapshots with the pause", async () => {
     const stage = await withPausedJob(3, ALL);
     const restarts = await Promise.all(stage.memoryBackends.map(snapshotOf));
     await command(stage, {}, ({ locker }) => locker.admin.resumeJob("job"));
@@ -153,7 +153,7 @@ describe("a rolling restart, with one short lock on another key after each resta
     expect(await cron(stage, ALL)).toEqual(["ran"]);
   });
 
-  it("continues a copy that an earlier process had no time to finish, and warned about", async () => {
+  test("continues a copy that an earlier process had no time to finish, and warned about", async () => {
     const stage = createStage();
     const names = Array.from({ length: 80 }, (_, i) => `job ${i}`);
     const slow = { ...QUICK, maxValidityMs: 30_000, ttlMs: 10_000 };
@@ -176,7 +176,7 @@ describe("a rolling restart, with one short lock on another key after each resta
     expect(warnings).toContainEqual(expect.stringContaining("job records were not all copied"));
   });
 
-  it("delays no lock, even if the job records never arrive, and delays closing by a second at most", async () => {
+  test("delays no lock, even if the job records never arrive, and delays closing by a second at most", async () => {
     const stage = await withPausedJob(3, ALL);
     for (const server of stage.memoryBackends) {
       const { open } = server;
@@ -204,14 +204,14 @@ describe.each([[[0]], [[0, 1, 2]]])("a pause that comes back from the snapshots 
   }
   const WARNING: unknown = expect.stringContaining("may have lost a resume");
 
-  it("is reported by every run, until an operator confirms it", async () => {
+  test("is reported by every run, until an operator confirms it", async () => {
     const stage = await withLostResume();
     for (let i = 0; i < 2; i++) expect(await cron(stage, all)).toEqual(["paused", WARNING]);
     await command(stage, {}, ({ locker }) => locker.admin.pauseJob("job"));
     expect(await cron(stage, all)).toEqual(["paused"]);
   });
 
-  it("is reported once by a host that schedules the job", async () => {
+  test("is reported once by a host that schedules the job", async () => {
     const stage = await withLostResume();
     const host = stage.client(QUICK);
     await host.locker.schedule("job", { cron: "* * * * *" }, () => undefined);

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { RecentJobs, type RecentJob } from "../../../../src/jobs/records/recent-jobs.js";
 
 function remembered() {
@@ -8,7 +8,7 @@ function remembered() {
   return { clock, jobs };
 }
 
-it.each([
+test.each([
   [0, 7_000],
   [1_000, 8_000],
   [1_001, undefined],
@@ -19,7 +19,7 @@ it.each([
   expect(jobs.take("job")?.wallMs).toBe(wallMs);
 });
 
-it("a record serves only one write", () => {
+test("a record serves only one write", () => {
   const { jobs } = remembered();
   expect([jobs.take("job"), jobs.take("job")]).toEqual([expect.anything(), undefined]);
 });

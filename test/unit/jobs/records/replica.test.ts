@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { Replica } from "../../../../src/jobs/records/replica.js";
 import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
 import type { JobTexts } from "../../../../src/store/backend.js";
@@ -7,7 +7,7 @@ import { createStage } from "../../locker/stage.js";
 
 const FROZEN_MS = 60_000;
 
-it("doesn't date a claim by a read from before the lock, even if the read under the lock is still unanswered", async () => {
+test("doesn't date a claim by a read from before the lock, even if the read under the lock is still unanswered", async () => {
   const stage = createStage();
   const session = stage.session(0);
   // The first read writes the metadata record.

@@ -1,9 +1,9 @@
 /** Job records expire, and that never repeats a run. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { faulty } from "../../../../src/testing/index.js";
-import { deploymentOf } from "../../../tools/kit.ts";
-import { HOUR, LIMIT, world } from "../world.ts";
+import { deploymentOf } from "../../../tools/kit.js";
+import { HOUR, LIMIT, world } from "../world.js";
 
 const DAY = 24 * HOUR;
 const NOW = "2027-01-20T03:00Z";
@@ -29,7 +29,7 @@ function setUp() {
 }
 
 describe("the record of a job that is neither scheduled nor paused", () => {
-  it.for(["kept", "forgotten"])(
+  test.for(["kept", "forgotten"])(
     "stops a repeat for the whole look-back, and then expires: %s",
     async (how) => {
       const { time, backends, locker, done, run } = setUp();
@@ -44,7 +44,7 @@ describe("the record of a job that is neither scheduled nor paused", () => {
     },
   );
 
-  it("stops a repeat by a call that is suspended for any time near the end of the look-back", async () => {
+  test("stops a repeat by a call that is suspended for any time near the end of the look-back", async () => {
     for (const suspendedMs of [HOUR, 11 * HOUR, 13 * HOUR, 2 * DAY]) {
       const { time, runs, host, process, done, run } = setUp();
       await done(run());
@@ -60,7 +60,7 @@ describe("the record of a job that is neither scheduled nor paused", () => {
     }
   });
 
-  it("isn't kept alive by servers that restart every month", async () => {
+  test("isn't kept alive by servers that restart every month", async () => {
     const { time, backends, host, done, run } = setUp();
     await done(run());
     for (let month = 0; month < 4; month++) {
@@ -74,7 +74,7 @@ describe("the record of a job that is neither scheduled nor paused", () => {
 });
 
 describe("the record of a job", () => {
-  it("stays while it is paused, and expires after the resume", async () => {
+  test("stays while it is paused, and expires after the resume", async () => {
     const { time, backends, locker, done, run } = setUp();
     await done(run());
     await done(locker.admin.pauseJob("report"));
@@ -86,7 +86,7 @@ describe("the record of a job", () => {
     expect(await copiesOn(backends)).toBe(0);
   });
 
-  it("stays while it is scheduled, so a yearly run can be retried months later", async () => {
+  test("stays while it is scheduled, so a yearly run can be retried months later", async () => {
     const { time, host, schedule, process } = setUp();
     const yearly = { cron: "5 3 20 1 *", retries: 1 };
     await schedule(yearly, () => (process.crash(), process.awake()));
@@ -100,7 +100,7 @@ describe("the record of a job", () => {
 });
 
 describe("a server that was down while a job was", () => {
-  it.for(["resumed", "forgotten"] as const)(
+  test.for(["resumed", "forgotten"] as const)(
     "%s is repaired by repeating the command, and otherwise brings the pause back after the retention",
     async (how) => {
       for (const isRepeated of [true, false]) {

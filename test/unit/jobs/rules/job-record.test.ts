@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import {
   mergeJobs,
   NO_JOB,
@@ -123,7 +123,7 @@ function textOf(stored: JobRecord): string {
 }
 
 describe("merging job records", () => {
-  it("is commutative, associative and idempotent", () => {
+  test("is commutative, associative and idempotent", () => {
     fc.assert(
       fc.property(record, record, record, (a, b, c) => {
         expect(mergeJobs(a, b)).toEqual(mergeJobs(b, a));
@@ -134,7 +134,7 @@ describe("merging job records", () => {
     );
   });
 
-  it("keeps the claim with fewer retries if two are otherwise the same", () => {
+  test("keeps the claim with fewer retries if two are otherwise the same", () => {
     const claimOf = (maxAttempts: number): JobRecord => ({
       ...NO_JOB,
       claim: { scheduledMs: 1, revision: 1, retries: { maxAttempts, windowMs: undefined } },
@@ -143,18 +143,18 @@ describe("merging job records", () => {
     expect(mergeJobs(claimOf(3), claimOf(2))).toEqual(claimOf(2));
   });
 
-  it("lets a late host complete its own attempt, but not hide a newer one", () => {
+  test("lets a late host complete its own attempt, but not hide a newer one", () => {
     const retried = withRun(withRun(NO_JOB, RUNNING), { ...RUNNING, attempt: 2, token: 20, revision: 20 });
     const late = withRun(NO_JOB, { ...RUNNING, outcome: "failed", endedMs: 9_000 });
     expect(mergeJobs(retried, late)).toMatchObject({ runs: [{ attempt: 2 }], lastFailure: { attempt: 1 } });
   });
 
-  it("prefers a run to a skip that another host reported for the same time", () => {
+  test("prefers a run to a skip that another host reported for the same time", () => {
     const skipped = withSkip(NO_JOB, { scheduledMs: 1_000, reason: "unreachable", label: "web-2" }, 5_000);
     expect(withRun(skipped, RUNNING).runs).toEqual([RUNNING]);
   });
 
-  it("keeps ten runs, including a hung one behind any number of skips", () => {
+  test("keeps ten runs, including a hung one behind any number of skips", () => {
     let job = withRun(NO_JOB, RUNNING);
     for (let i = 2; i < 30; i++)
       job = withSkip(job, { scheduledMs: i * 1_000, reason: "hung", label: "a" }, 0);
@@ -169,12 +169,12 @@ describe("forgetting a job", () => {
     claim: { scheduledMs, revision },
   });
 
-  it("keeps a claim that was made while the command was in flight", () => {
+  test("keeps a claim that was made while the command was in flight", () => {
     const forgotten = withTombstone(claimedAt(1_000, 1), 5_000, 2_000);
     expect(mergeJobs(forgotten, claimedAt(9_000, 2)).claim?.scheduledMs).toBe(9_000);
   });
 
-  it("voids a claim in the future, also against a stale copy and after forgetting again", () => {
+  test("voids a claim in the future, also against a stale copy and after forgetting again", () => {
     const stale = claimedAt(1e9, 1);
     const twice = withTombstone(withTombstone(stale, 5_000, 2_000), 6_000, 2_000);
     expect(mergeJobs(twice, stale).claim?.scheduledMs).toBe(5_000);
@@ -182,7 +182,7 @@ describe("forgetting a job", () => {
 });
 
 describe("the text of a job record", () => {
-  it("is ASCII, and is parsed to the same record", () => {
+  test("is ASCII, and is parsed to the same record", () => {
     fc.assert(
       fc.property(record, (job) => {
         expect(textOf(job)).toMatch(/^[ -~]+$/);
@@ -191,7 +191,7 @@ describe("the text of a job record", () => {
     );
   });
 
-  it.each(["x", "😀", '"', "\0"])("fits every store when all its texts consist of %j", (character) => {
+  test.each(["x", "😀", '"', "\0"])("fits every store when all its texts consist of %j", (character) => {
     const [ms, revision] = [2e14, 2 ** 53];
     const longLabel = storedLabel(character.repeat(1_000));
     const entry = (i: number): RunEntry => ({
@@ -289,7 +289,7 @@ describe("the text of a job record", () => {
     expect(parseStoredJob(textOf({ ...NO_JOB, ...kept }))).toMatchObject({ job: { record: kept } });
   });
 
-  it("is refused if a flag is anything but true or false", () => {
+  test("is refused if a flag is anything but true or false", () => {
     const flags = { isForced: false, isTaken: false, isCancelled: false };
     const request = {
       ...flags,
@@ -305,7 +305,7 @@ describe("the text of a job record", () => {
     });
   });
 
-  it("never makes the parser throw, whatever replaces one of its values", () => {
+  test("never makes the parser throw, whatever replaces one of its values", () => {
     const text = textOf(withRun({ ...NO_JOB, claim: { scheduledMs: 1, revision: 1 } }, RUNNING));
     const values = [...text.matchAll(/(?<=":)("[^"]*"|\d+)/g)];
     fc.assert(
@@ -317,7 +317,7 @@ describe("the text of a job record", () => {
     );
   });
 
-  it.each([
+  test.each([
     ["", "it is not JSON"],
     ["null", "it is not an object"],
     ['{"format":1,"runs":[', "it is not JSON"],
@@ -326,7 +326,7 @@ describe("the text of a job record", () => {
     expect(parseStoredJob(text)).toEqual({ kind: "corrupt", problem });
   });
 
-  it.each([
+  test.each([
     ['{"format":2}', "it has format 2"],
     ['{"format":1}', "its field server is not an object"],
     ['{"format":1,"server":{"zone":1},"runs":[]}', 'its field "server.zone" is unknown'],

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { withdrawalOf } from "../../../../src/jobs/rules/claim.js";
 import type { JobCopy } from "../../../../src/jobs/rules/job-copy.js";
 import {
@@ -46,7 +46,7 @@ function answerOf(identity: RunIdentity, copy: JobCopy): LastRunAnswer {
 }
 
 describe("the answers of three servers", () => {
-  it.each<[Answers, RunVerdict, RunVerdict]>([
+  test.each<[Answers, RunVerdict, RunVerdict]>([
     [["due", "due", undefined], "due", "due"],
     [["due", "unknown", "due"], "due", "due"],
     [["done", undefined, undefined], "done", "pending"],
@@ -63,7 +63,7 @@ describe("the answers of three servers", () => {
     expect(tallyLastRun(answers, { kind: "period" }, 2)).toBe(period);
   });
 
-  it("are not enough for a run while a growing membership needs all three", () => {
+  test("are not enough for a run while a growing membership needs all three", () => {
     expect(tallyLastRun([undefined, "due", "due"], { kind: "scheduled" }, 3)).toBe("pending");
   });
 });
@@ -72,7 +72,7 @@ describe("one server's answer", () => {
   const scheduled: RunIdentity = { kind: "scheduled", atMs: 99 * HOUR };
   const period: RunIdentity = { kind: "period", apartMs: HOUR };
 
-  it.each([
+  test.each([
     [undefined, "due"],
     [98 * HOUR, "due"],
     [99 * HOUR, "done"],
@@ -81,12 +81,12 @@ describe("one server's answer", () => {
     expect(answerOf(scheduled, copyOf(claimed(claimedMs), 50 * HOUR))).toBe(answer);
   });
 
-  it("is unknown unless the server has been intact since two skews before the scheduled time", () => {
+  test("is unknown unless the server has been intact since two skews before the scheduled time", () => {
     const answers = [1_999, 2_000].map((ms) => answerOf(scheduled, copyOf(claimed(98 * HOUR), HOUR + ms)));
     expect(answers).toEqual(["unknown", "due"]);
   });
 
-  it.each([
+  test.each([
     ["the server's clock", 98 * HOUR, 0.5 * HOUR, "done"],
     ["the server's clock", 100 * HOUR, 2 * HOUR, "due"],
     ["the host's clock if the server has none", 98 * HOUR, undefined, "due"],
@@ -96,7 +96,7 @@ describe("one server's answer", () => {
     expect(answerOf(period, copyOf(claimed(claimedMs), HOUR, ageMs))).toBe(answer);
   });
 
-  it.each([
+  test.each([
     [4, false, "due"],
     [5, false, "due"],
     [5, true, "done"],
@@ -107,7 +107,7 @@ describe("one server's answer", () => {
     expect(answerOf(requested, copyOf(record, 50 * HOUR))).toBe(answer);
   });
 
-  it("for a period is unknown if the server lost data within the period", () => {
+  test("for a period is unknown if the server lost data within the period", () => {
     expect(answerOf(period, copyOf(NO_JOB, HOUR - 1))).toBe("unknown");
   });
 });
@@ -133,7 +133,7 @@ describe("a run that was claimed", () => {
     claim: { scheduledMs: HOUR, retries: { maxAttempts: RETRIES, windowMs: HOUR }, revision: 1 },
   };
 
-  it.each<[Outcome | "retrying", number, boolean, boolean]>([
+  test.each<[Outcome | "retrying", number, boolean, boolean]>([
     ["running", 1, false, true],
     ["running", 3, false, false],
     ["retrying", 2, false, true],
@@ -150,12 +150,12 @@ describe("a run that was claimed", () => {
     },
   );
 
-  it("does not start again after an earlier attempt has succeeded late", () => {
+  test("does not start again after an earlier attempt has succeeded late", () => {
     const record = after(after(withRetries, "retrying", 2), "succeeded", 1);
     expect(mayStartAgain(record, HOUR, RETRIES)).toBe(false);
   });
 
-  it.each<[Outcome | "retrying", Outcome, boolean]>([
+  test.each<[Outcome | "retrying", Outcome, boolean]>([
     ["skipped", "skipped", true],
     ["skipped", "failed", false],
     ["retrying", "failed", true],
@@ -174,7 +174,7 @@ describe("a run that was claimed", () => {
     expect(mayStartAgain(withRun(record, { ...repeat, outcome }), HOUR, RETRIES)).toBe(mayStart);
   });
 
-  it("and is retried, but then withdrawn, counts an attempt that was still running as interrupted", () => {
+  test("and is retried, but then withdrawn, counts an attempt that was still running as interrupted", () => {
     const [earlier] = after(withRetries, "running", 1).runs as [RunEntry];
     expect(withdrawalOf({ ...earlier, attempt: 2 }, earlier, "paused")).toMatchObject({
       outcome: "interrupted",
@@ -182,7 +182,7 @@ describe("a run that was claimed", () => {
     });
   });
 
-  it("and is withdrawn leaves its period due, even after a manual run", () => {
+  test("and is withdrawn leaves its period due, even after a manual run", () => {
     const record = after(withRetries, "skipped", 1);
     const [withdrawn] = record.runs as [RunEntry];
     const manual = { ...withdrawn, scheduledMs: undefined, outcome: "succeeded", revision: 99 } as const;
@@ -190,7 +190,7 @@ describe("a run that was claimed", () => {
     expect(answerOf(period, copyOf(withRun(record, manual), 2 * HOUR, 0))).toBe("due");
   });
 
-  it("has the median age, so that one clock that has jumped does not spread its error", () => {
+  test("has the median age, so that one clock that has jumped does not spread its error", () => {
     const record = claimed(1);
     expect(agreedClaimAgeMs([copyOf(record, 0, 40), copyOf(record, 0, 10), "fault"], record, 12)).toBe(11);
   });

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { NO_JOB, withRun } from "../../../../src/jobs/rules/job-record.js";
 import { isTooEarly, msUntilRetry, pendingRetry } from "../../../../src/jobs/rules/retry.js";
 
@@ -23,7 +23,7 @@ describe("a retry that is due 10 seconds after a failure", () => {
     },
   );
 
-  it.each([
+  test.each([
     ["is a day behind", 0, 10_000],
     ["shows a time before it", DAY + 9_999, 1],
     ["shows its time", DAY + 10_000, 0],
@@ -35,11 +35,11 @@ describe("a retry that is due 10 seconds after a failure", () => {
     expect(isTooEarly(record, 0, { awaited: retry, nowMs })).toBe(false);
   });
 
-  it("is too early for a host that has only waited for the retry before it", () => {
+  test("is too early for a host that has only waited for the retry before it", () => {
     expect(isTooEarly(record, 0, { awaited: { ...retry, retryMs: DAY }, nowMs: DAY })).toBe(true);
   });
 
-  it("doesn't hold up the next run", () => {
+  test("doesn't hold up the next run", () => {
     expect(isTooEarly(record, DAY, { awaited: undefined, nowMs: DAY })).toBe(false);
   });
 });

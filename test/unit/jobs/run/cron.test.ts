@@ -1,10 +1,10 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { parseCron } from "../../../../src/jobs/run/cron.js";
 
 /** A Tuesday. */
 const NOW_MS = Date.parse("2027-02-02T10:01:05Z");
 
-it.each([
+test.each([
   ["0/15 * * * *", "2027-02-02T10:15:00"],
   ["5/20,3 * * * *", "2027-02-02T10:03:00"],
   ["0 0/15 * * * ?", "2027-02-02T10:15:00"],
@@ -28,7 +28,7 @@ it.each([
   expect(new Date(times.next(NOW_MS)).toISOString()).toBe(`${next}.000Z`);
 });
 
-it.each([
+test.each([
   ["0 3 * * ? *", "EventBridge"],
   ["0 18 ? * MON-FRI *", "EventBridge"],
   ["0/15 * * * ? 2027", "EventBridge"],
@@ -51,7 +51,7 @@ it.each([
   });
 });
 
-it.each([
+test.each([
   ["00 03 * * *", "Europe/Paris", true],
   ["0 3 * * 1-5", "Europe/Berlin", false],
   ["0 3 * * *", "Africa/Lagos", false],
@@ -61,7 +61,7 @@ it.each([
   expect(times.isEquivalent({ cron, timeZone }, NOW_MS)).toBe(isEquivalent);
 });
 
-it.each(["0 * * * MON-FRI", "0 * * JAN-NOV *"])(
+test.each(["0 * * * MON-FRI", "0 * * JAN-NOV *"])(
   "%s differs from an hourly schedule, even if their next ten times match",
   async (cron) => {
     const tuesdayMs = Date.UTC(2026, 2, 3);
@@ -70,14 +70,14 @@ it.each(["0 * * * MON-FRI", "0 * * JAN-NOV *"])(
   },
 );
 
-it.each([`${"0,".repeat(200)}0 * * * *`, "0 3 * * MÖN", '0 3 * * "1"'])(
+test.each([`${"0,".repeat(200)}0 * * * *`, "0 3 * * MÖN", '0 3 * * "1"'])(
   "rejects an expression that a job's record has no room for: %#",
   async (cron) => {
     await expect(parseCron({ cron, timeZone: "UTC" })).rejects.toThrow(/ASCII characters/);
   },
 );
 
-it("a schedule that has ended has no time after its next one, either", async () => {
+test("a schedule that has ended has no time after its next one, either", async () => {
   const times = await parseCron({ cron: "0 0 3 1 6 * 2026", timeZone: "UTC" });
   expect(times.next(times.next(NOW_MS))).toBe(Infinity);
 });

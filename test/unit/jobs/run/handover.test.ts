@@ -1,5 +1,5 @@
 /** What a deployment does to a run: a drain hands it over, and new options don't revive it. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { ShutdownError, type ScheduledRun } from "../../../../src/index.js";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createMetricsExporter } from "../../../../src/prometheus.js";
@@ -60,7 +60,7 @@ async function shutDown({ wait }: World, { locker, system }: Host) {
 }
 
 describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, way) => {
-  it("can be followed in the default log", async () => {
+  test("can be followed in the default log", async () => {
     const world = await createWorld();
     const lines: string[] = [];
     const log = (fields: object, text: string): void => {
@@ -83,7 +83,7 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
     ]);
   });
 
-  it("lets the job finish its step under the lease, and another host resumes at once, as often as it takes", async () => {
+  test("lets the job finish its step under the lease, and another host resumes at once, as often as it takes", async () => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
     let old = await running(world, way, RETRIES, job);
@@ -113,7 +113,7 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
     }
   });
 
-  it("uses up no retry, even if the job stops by throwing", async () => {
+  test("uses up no retry, even if the job stops by throwing", async () => {
     const world = await createWorld();
     const { job } = stepsOf(world);
     const options = { retries: 2, retryDelayMs: 1_000 };
@@ -133,14 +133,14 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
     expect(messages.join()).toContain("attempt 3 of 4");
   });
 
-  it("doesn't stop a run without retries", async () => {
+  test("doesn't stop a run without retries", async () => {
     const world = await createWorld();
     const { job } = stepsOf(world, 28_000);
     await shutDown(world, await running(world, way, {}, job));
     expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
   });
 
-  it.each<[string, (world: World) => Job]>([
+  test.each<[string, (world: World) => Job]>([
     ["finishes in its first half", (world) => stepsOf(world, 18_000).job],
     [
       "finishes in its second half without ever reading its signal",
@@ -154,7 +154,7 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
 });
 
 describe("a drain", () => {
-  it("hands over the last attempt too", async () => {
+  test("hands over the last attempt too", async () => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
     const options = { retries: 1, retryDelayMs: 1_000 };
@@ -168,7 +168,7 @@ describe("a drain", () => {
     expect(attempts.map(({ run }) => run.attempt)).toEqual([2, 3]);
   });
 
-  it.each(Object.entries(OTHER_WAYS))(
+  test.each(Object.entries(OTHER_WAYS))(
     "doesn't stop a run that was started by %s, which nobody would resume",
     async (_, way) => {
       const world = await createWorld();
@@ -181,7 +181,7 @@ describe("a drain", () => {
     },
   );
 
-  it("doesn't stop a run whose successor is due before the drain ends", async () => {
+  test("doesn't stop a run whose successor is due before the drain ends", async () => {
     const world = await createWorld();
     const { job } = stepsOf(world, 63_000);
     const host = world.host();
@@ -191,7 +191,7 @@ describe("a drain", () => {
     expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
   });
 
-  it("makes runOnce reject with SHUTDOWN", async () => {
+  test("makes runOnce reject with SHUTDOWN", async () => {
     const world = await createWorld();
     const host = world.host();
     const call = host.locker.runOnce("job", { everyMs: DAY, ...RETRIES }, stepsOf(world).job);
@@ -212,7 +212,7 @@ describe("a run that was handed over", () => {
     return { world, attempts, job, row };
   }
 
-  it("needs attention only if no host takes it, which a host without retries doesn't", async () => {
+  test("needs attention only if no host takes it, which a host without retries doesn't", async () => {
     const { world, attempts, job, row } = await handedOver();
     const { locker } = await running(world, schedule, {}, job);
     const metrics = createMetricsExporter(locker);
@@ -228,7 +228,7 @@ describe("a run that was handed over", () => {
     expect(attempts).toHaveLength(1);
   });
 
-  it("waits for the end of a pause without needing attention", async () => {
+  test("waits for the end of a pause without needing attention", async () => {
     const { world, attempts, job, row } = await handedOver();
     await world.wait(world.admin.pauseJob("job"));
     await running(world, schedule, RETRIES, job);
@@ -239,7 +239,7 @@ describe("a run that was handed over", () => {
     expect(attempts).toHaveLength(2);
   });
 
-  it("is resumed at once by a host with another schedule", async () => {
+  test("is resumed at once by a host with another schedule", async () => {
     const { world, attempts, job } = await handedOver();
     await world.host().locker.schedule("job", { cron: "30 7 * * *", ...RETRIES }, job);
     await world.time.advance(2_000);
@@ -270,7 +270,7 @@ describe("a run whose host has died", () => {
   }
 
   describe.each(Object.entries(WAYS))("with %s", (_, way) => {
-    it.each([
+    test.each([
       [0, []],
       [2, [2, 3]],
     ])("keeps the %i retries with which it began", async (retries, expected) => {
@@ -278,7 +278,7 @@ describe("a run whose host has died", () => {
     });
   });
 
-  it.each<[string, Way, Way]>([
+  test.each<[string, Way, Way]>([
     ["a rarer schedule", scheduleWith("1 * * * *"), schedule],
     ["a schedule with other times", scheduleWith("1 * * * *"), scheduleWith("0 0 1 1 *")],
     ["a rarer cron of runOnce", once({ cron: "1 * * * *" }), once({ cron: CRON })],
@@ -287,7 +287,7 @@ describe("a run whose host has died", () => {
     expect(await attemptsAfter({ way, retries: 2 }, 70 * MINUTE, later)).toEqual([]);
   });
 
-  it("is shown as running again once another host has taken over", async () => {
+  test("is shown as running again once another host has taken over", async () => {
     const world = await createWorld();
     (await running(world, schedule, RETRIES, hang)).system.crash();
     const { label, messages } = await running(world, schedule, RETRIES, hang);
@@ -307,7 +307,7 @@ describe.each([
   ["loses its lock", {}, 15_000],
   ["times out", { timeoutMs: 15_000 }, 0],
 ])("a job that %s and then returns", (_, options, outageMs) => {
-  it.each([
+  test.each([
     [0, "before you repeat it"],
     [1, "another attempt may be under way"],
   ])("with %i retries is reported with: %s", async (retries, advice) => {
@@ -327,7 +327,7 @@ describe.each([
 });
 
 describe("work that no host would resume keeps the whole drain:", () => {
-  it("a runOnce inside another job", async () => {
+  test("a runOnce inside another job", async () => {
     const world = await createWorld();
     const { job } = stepsOf(world, 25_000);
     const host = world.host();
@@ -339,7 +339,7 @@ describe("work that no host would resume keeps the whole drain:", () => {
     expect(await world.wait(world.admin.job("tenant"))).toMatchObject({ state: "succeeded" });
   });
 
-  it.each(Object.entries(WAYS))("a long run of %s whose job has been paused", async (_, way) => {
+  test.each(Object.entries(WAYS))("a long run of %s whose job has been paused", async (_, way) => {
     const world = await createWorld();
     const host = await running(world, way, RETRIES, stepsOf(world, 20 * MINUTE + 85_000).job);
     await world.time.advance(20 * MINUTE);
@@ -357,7 +357,7 @@ describe("a job whose steps are calls of runOnce", () => {
   };
 
   describe.each(Object.entries(drains))("in a drain by %s", (_, drain) => {
-    it.each([
+    test.each([
       [{}, "succeeded"],
       [RETRIES, "handed-over"],
     ])("with %o ends as %s", async (options, state) => {
@@ -375,7 +375,7 @@ describe("a job whose steps are calls of runOnce", () => {
     });
   });
 
-  it.each<[string, (locker: Host["locker"]) => Promise<unknown>]>([
+  test.each<[string, (locker: Host["locker"]) => Promise<unknown>]>([
     ["its lock", (locker) => locker.acquire("tenant")],
     [
       "another host's retry",
@@ -396,7 +396,7 @@ describe("a job whose steps are calls of runOnce", () => {
     expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "handed-over" });
   });
 
-  it("isn't cut off while a step waits for its retry", async () => {
+  test("isn't cut off while a step waits for its retry", async () => {
     const world = await createWorld();
     const host = world.host();
     await schedule(world, host.locker, RETRIES, ({ scheduledAt }) =>
@@ -439,13 +439,13 @@ describe.each(["returns", "throws"])("a step that %s for its job's signal", (how
   }
 
   describe.each(["shutdown", "timeout", "lost lock"])("after a %s", (cause) => {
-    it.each([1, 2])("is resumed by the job's next attempt, at depth %i", async (depth) => {
+    test.each([1, 2])("is resumed by the job's next attempt, at depth %i", async (depth) => {
       const { billed, outcomes } = await bill(cause, RETRIES, depth);
       expect(billed).toBe(40);
       expect(outcomes).toMatchObject({ job: "succeeded", step: "succeeded", next: "succeeded" });
     });
 
-    it("is recorded as interrupted if it has no retries", async () => {
+    test("is recorded as interrupted if it has no retries", async () => {
       const { outcomes, messages } = await bill(cause, {});
       expect(outcomes).toEqual({ job: "succeeded", step: "interrupted", next: "succeeded" });
       expect(messages.join()).toContain("It has no retry left");
@@ -453,7 +453,7 @@ describe.each(["returns", "throws"])("a step that %s for its job's signal", (how
   });
 });
 
-it("a step doesn't start if its job has timed out while the step was waiting for its lock", async () => {
+test("a step doesn't start if its job has timed out while the step was waiting for its lock", async () => {
   const world = await createWorld();
   const { locker } = world.host();
   await world.wait(world.host().locker.acquire("step", { ttlMs: 5_000 }));
@@ -467,7 +467,7 @@ it("a step doesn't start if its job has timed out while the step was waiting for
 });
 
 describe("a handover", () => {
-  it("that an operator has completed isn't reported as dropped", async () => {
+  test("that an operator has completed isn't reported as dropped", async () => {
     const world = await createWorld();
     const options = { cron: "1,6 8 * * *", ...RETRIES };
     const old = world.host();
@@ -483,7 +483,7 @@ describe("a handover", () => {
     expect(warnings).not.toContain("JOB_INTERRUPTED");
   });
 
-  it.each(Object.entries(WAITING_WAYS))("of the last attempt finds %s still waiting", async (_, way) => {
+  test.each(Object.entries(WAITING_WAYS))("of the last attempt finds %s still waiting", async (_, way) => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
     const options = { retries: 1, retryDelayMs: 1_000 };
@@ -504,7 +504,7 @@ describe("a handover", () => {
     expect(attempts.map(({ run }) => run.attempt)).toEqual([2, 3]);
   });
 
-  it("that the next run overtakes is reported, and recorded as the last failure", async () => {
+  test("that the next run overtakes is reported, and recorded as the last failure", async () => {
     const world = await createWorld();
     const options = { cron: "1,2 8 * * *", ...RETRIES };
     const old = world.host();
@@ -523,7 +523,7 @@ describe("a handover", () => {
     });
   });
 
-  it("is noticed by a host that brought another schedule before the run began", async () => {
+  test("is noticed by a host that brought another schedule before the run began", async () => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
     const old = world.host();
@@ -536,7 +536,7 @@ describe("a handover", () => {
     expect(attempts).toHaveLength(2);
   });
 
-  it("isn't taken by a host that is itself handing over, as in NestJS", async () => {
+  test("isn't taken by a host that is itself handing over, as in NestJS", async () => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
     const way = WAITING_WAYS["runOnce with everyMs"] as Way;
@@ -546,7 +546,7 @@ describe("a handover", () => {
     expect(attempts).toHaveLength(1);
   });
 
-  it("that can't be recorded causes a warning", async () => {
+  test("that can't be recorded causes a warning", async () => {
     const world = await createWorld();
     const { job } = stepsOf(world);
     const host = await running(world, schedule, RETRIES, async (run) => {
@@ -558,7 +558,7 @@ describe("a handover", () => {
   });
 });
 
-it.each<[string, Way]>([
+test.each<[string, Way]>([
   [
     "a schedule that doesn't include its time",
     (_, locker, options, job) => locker.schedule("job", { cron: "0 0 10 * *", ...options }, job),

@@ -1,6 +1,6 @@
 /** A job with `everyMs` has no scheduled times, so it depends on the age that each server has recorded for its last run. */
-import { expect, it, onTestFinished, vi } from "vitest";
-import { fc } from "../../../tools/fast-check.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { fc } from "../../../tools/fast-check.js";
 import { LIMIT, world } from "../world.js";
 import { createWorld, MINUTE } from "./ways.js";
 
@@ -14,7 +14,7 @@ const call = fc.record({
   clockAheadMs: fc.constantFrom(0, -400, 400),
 });
 
-it("a call runs the job exactly if a period has passed since the last run, whichever server it can't reach", async () => {
+test("a call runs the job exactly if a period has passed since the last run, whichever server it can't reach", async () => {
   const property = fc.asyncProperty(fc.array(call, { maxLength: 8, size: "max" }), async (calls) => {
     const { host, time, wait } = await createWorld();
     await time.advance(2 * PERIOD_MINUTES * MINUTE);
@@ -40,7 +40,7 @@ it("a call runs the job exactly if a period has passed since the last run, which
   await fc.assert(property, { numRuns: 40, includeErrorInReport: true });
 });
 
-it("a short period isn't shortened by the hour that daylight saving time skips", async () => {
+test("a short period isn't shortened by the hour that daylight saving time skips", async () => {
   vi.stubEnv("TZ", "Europe/Berlin");
   onTestFinished(() => void vi.unstubAllEnvs());
   const { time, host } = world("2027-03-28T00:55Z");

@@ -1,7 +1,7 @@
 /** A job runs once, however the membership changes meanwhile. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { RunOnceOptions } from "../../../../src/index.js";
-import { createStage, type Client, type Stage } from "../../locker/stage.ts";
+import { createStage, type Client, type Stage } from "../../locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOUR = 3_600_000;
@@ -29,7 +29,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
 };
 
 describe.each(Object.entries(SCHEDULES))("%s runs once from one server to three, five and three", (_, at) => {
-  it.each(Object.entries(TROUBLES))("while %s", async (_, strike) => {
+  test.each(Object.entries(TROUBLES))("while %s", async (_, strike) => {
     for (const server of [0, 1, 2]) {
       const stage = createStage({ n: 5, seed: server + 1 });
       const options = at(stage);
@@ -51,7 +51,7 @@ describe.each(Object.entries(SCHEDULES))("%s runs once from one server to three,
   });
 });
 
-it("runs a job although one member is dead, once the new members have answered", async () => {
+test("runs a job although one member is dead, once the new members have answered", async () => {
   const stage = createStage({ n: 5 });
   const [old, young] = [stage.client({ ...QUICK, of: [0, 1, 2] }), stage.client(QUICK)];
   await stage.wait(old.locker.withLock("warm", () => undefined));
@@ -64,7 +64,7 @@ it("runs a job although one member is dead, once the new members have answered",
   expect(await run(old)).toMatchObject({ reason: "already-ran" });
 });
 
-it('skips no run under ifUnknown "skip" when one server has become three before its period', async () => {
+test('skips no run under ifUnknown "skip" when one server has become three before its period', async () => {
   const stage = createStage({ n: 3 });
   const outcomes: unknown[] = [];
   const run = async ({ locker }: Client): Promise<void> => {

@@ -1,15 +1,15 @@
 /** What a scheduler sends between runs, and what it may still write back if that is little or nothing. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { createMetricsExporter } from "../../../../src/prometheus.js";
-import { HOUR, LIMIT, world } from "../world.ts";
+import { HOUR, LIMIT, world } from "../world.js";
 
 const NIGHTLY = { cron: "0 3 * * *" };
 const OFF = { jobPollIntervalMs: 0 };
 
 describe("between runs", () => {
-  it.for([
+  test.for([
     [undefined, 360, 120],
     [5_000, 720, 120],
     [45_000, 80, 80],
@@ -31,7 +31,7 @@ describe("between runs", () => {
     },
   );
 
-  it("hosts that don't poll stay silent even with metrics and a pause, and still run the job", async () => {
+  test("hosts that don't poll stay silent even with metrics and a pause, and still run the job", async () => {
     let requests = 0;
     const { time, host, runs } = world("2027-01-20T02:00Z", () => requests++);
     const hosts = [host(0, OFF), host(0, OFF)] as const;
@@ -51,7 +51,7 @@ describe("between runs", () => {
     expect(runs).toEqual(["01-20T03:00"]);
   });
 
-  it("a host that doesn't poll retries the run of a host that has died", async () => {
+  test("a host that doesn't poll retries the run of a host that has died", async () => {
     const { time, host } = world("2027-01-20T02:58Z");
     const attempts: number[] = [];
     for (const each of [host(0, OFF), host(0, OFF)]) {
@@ -66,7 +66,7 @@ describe("between runs", () => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  it("a host that doesn't poll sees another host's run end", async () => {
+  test("a host that doesn't poll sees another host's run end", async () => {
     const { time, host } = world("2027-01-20T02:58Z");
     const hosts = [host(0, OFF), host(0, OFF)];
     for (const each of hosts) await each.schedule(NIGHTLY, () => time.sleep(300_000));
@@ -77,7 +77,7 @@ describe("between runs", () => {
     ]);
   });
 
-  it.for([-1, 500, 1.5, Infinity])("rejects jobPollIntervalMs %s", (jobPollIntervalMs) => {
+  test.for([-1, 500, 1.5, Infinity])("rejects jobPollIntervalMs %s", (jobPollIntervalMs) => {
     expect(() => createLocker({ backends: [memory()], jobPollIntervalMs })).toThrow(
       /jobPollIntervalMs.*or 0 to turn/,
     );
@@ -85,23 +85,26 @@ describe("between runs", () => {
 });
 
 describe("a pause that was resumed before the servers lost their data", () => {
-  it.for([0, HOUR])("is not written back by a host with jobPollIntervalMs %i", async (jobPollIntervalMs) => {
-    const { time, host, runs, backends } = world("2027-01-20T02:30Z");
-    const [worker, operator] = [host(0, { jobPollIntervalMs }), host()];
-    await worker.schedule(NIGHTLY);
-    await time.advance(60_000);
-    await time.until(operator.locker.admin.pauseJob("report"), LIMIT);
-    await time.advance(HOUR / 2);
-    expect(worker.locker.status().jobs[0]?.pausedAt).toBeDefined();
+  test.for([0, HOUR])(
+    "is not written back by a host with jobPollIntervalMs %i",
+    async (jobPollIntervalMs) => {
+      const { time, host, runs, backends } = world("2027-01-20T02:30Z");
+      const [worker, operator] = [host(0, { jobPollIntervalMs }), host()];
+      await worker.schedule(NIGHTLY);
+      await time.advance(60_000);
+      await time.until(operator.locker.admin.pauseJob("report"), LIMIT);
+      await time.advance(HOUR / 2);
+      expect(worker.locker.status().jobs[0]?.pausedAt).toBeDefined();
 
-    await time.until(operator.locker.admin.resumeJob("report"), LIMIT);
-    for (const backend of backends) backend.restart("lost");
-    await time.advance(24 * HOUR);
-    expect(runs).toEqual(["01-21T03:00"]);
-    expect(worker.warnings.filter((text) => text.includes("is no longer paused"))).toHaveLength(1);
-  });
+      await time.until(operator.locker.admin.resumeJob("report"), LIMIT);
+      for (const backend of backends) backend.restart("lost");
+      await time.advance(24 * HOUR);
+      expect(runs).toEqual(["01-21T03:00"]);
+      expect(worker.warnings.filter((text) => text.includes("is no longer paused"))).toHaveLength(1);
+    },
+  );
 
-  it("is not written back by a manual run that starts afterwards", async () => {
+  test("is not written back by a manual run that starts afterwards", async () => {
     const { time, host, backends } = world("2027-01-20T12:00Z");
     const [worker, operator] = [host(0, OFF), host()];
     const job = await worker.schedule(NIGHTLY);
@@ -119,7 +122,7 @@ describe("a pause that was resumed before the servers lost their data", () => {
     });
   });
 
-  it("is not written back at the end of a run that began during the pause", async () => {
+  test("is not written back at the end of a run that began during the pause", async () => {
     const { time, host, backends } = world("2027-01-20T12:00Z");
     const [worker, operator] = [host(), host()];
     const job = await worker.schedule(NIGHTLY, () => time.sleep(600_000));

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { CircuitBreaker } from "../../../../src/locker/endpoint/circuit-breaker.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
 
@@ -15,7 +15,7 @@ async function breakerAfter(silentMs: number, { isSpare = true } = {}) {
   return { time, breaker };
 }
 
-it.each([
+test.each([
   [99, false],
   [100, true],
   [60_000, true],
@@ -27,12 +27,12 @@ it.each([
   },
 );
 
-it("a backend that the quorum needs is asked however long it is silent", async () => {
+test("a backend that the quorum needs is asked however long it is silent", async () => {
   const { breaker } = await breakerAfter(60_000, { isSpare: false });
   expect(refuses(breaker, MANY)).toBe(false);
 });
 
-it("lets one probe through each second, however many requests it refuses", async () => {
+test("lets one probe through each second, however many requests it refuses", async () => {
   const { time, breaker } = await breakerAfter(100);
   const refusals: boolean[] = [];
   for (const ms of [999, 1, 0, 1_000, 1, 60_000, 0]) {
@@ -42,7 +42,7 @@ it("lets one probe through each second, however many requests it refuses", async
   expect(refusals).toEqual([true, false, true, true, false, false, true]);
 });
 
-it("a reply closes it", async () => {
+test("a reply closes it", async () => {
   const { breaker } = await breakerAfter(100);
   breaker.close();
   expect(refuses(breaker, MANY)).toBe(false);

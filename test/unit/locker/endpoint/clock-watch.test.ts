@@ -1,6 +1,6 @@
 /** A running locker warns about each wrong clock once. */
-import { expect, it } from "vitest";
-import { createStage, startedStage, type Client, type Stage } from "../stage.ts";
+import { expect, test } from "vitest";
+import { createStage, startedStage, type Client, type Stage } from "../stage.js";
 
 const HOUR = 3_600_000;
 const ADVICE = "; synchronize it with NTP (chrony, ntpd)";
@@ -13,7 +13,7 @@ async function warningsOf(stage: Stage, host: Client): Promise<readonly string[]
   return host.events("warning").map(({ message }) => message);
 }
 
-it.each<[string, readonly number[], readonly string[]]>([
+test.each<[string, readonly number[], readonly string[]]>([
   ["all are right", [0, 500, -500], []],
   [
     "one server is wrong",
@@ -30,7 +30,7 @@ it.each<[string, readonly number[], readonly string[]]>([
   expect(found).toEqual(texts.map((text) => text + ADVICE));
 });
 
-it("a clock that is set while the locker runs", async () => {
+test("a clock that is set while the locker runs", async () => {
   const { stage, ...host } = await startedStage();
   expect(await warningsOf(stage, host)).toEqual([]);
   stage.aheadMs[2] = -2 * HOUR;
@@ -39,7 +39,7 @@ it("a clock that is set while the locker runs", async () => {
   ]);
 });
 
-it("a server that only reads the time of day at its start needs a restart", async () => {
+test("a server that only reads the time of day at its start needs a restart", async () => {
   const stage = createStage();
   stage.aheadMs[2] = -HOUR;
   for (const { capabilities } of stage.memoryBackends)
@@ -49,7 +49,7 @@ it("a server that only reads the time of day at its start needs a restart", asyn
   ]);
 });
 
-it("if most servers only read the time of day at their start, this host's clock may be the right one", async () => {
+test("if most servers only read the time of day at their start, this host's clock may be the right one", async () => {
   const stage = createStage();
   stage.aheadMs.fill(-HOUR);
   for (const { capabilities } of stage.memoryBackends)
@@ -59,7 +59,7 @@ it("if most servers only read the time of day at their start, this host's clock 
   );
 });
 
-it("a server that is down isn't blamed together with one whose clock is wrong", async () => {
+test("a server that is down isn't blamed together with one whose clock is wrong", async () => {
   const { stage, ...host } = await startedStage({ n: 5 });
   host.links[0]?.kill();
   stage.aheadMs[1] = HOUR;

@@ -1,5 +1,5 @@
 /** For how long a locker believes what it has last heard from a backend. */
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker } from "../../../../src/index.js";
 import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
@@ -10,7 +10,7 @@ import { createStage, makeVolatile, startedClient, startedStage } from "../stage
 const RECENT_FAULT_MS = 5_000;
 const MAX_FAULT_MS = 900_000;
 
-it.each([
+test.each([
   [RECENT_FAULT_MS - 1, "faulty", true],
   [RECENT_FAULT_MS, "faulty", false],
   [MAX_FAULT_MS - 1, "faulty", false],
@@ -42,7 +42,7 @@ async function inQuarantine() {
   return { stage, locker, remainingMs, state: () => locker.status().backends[0]?.state };
 }
 
-it("an idle locker reports a quarantine until it ends, and then doesn't claim to know", async () => {
+test("an idle locker reports a quarantine until it ends, and then doesn't claim to know", async () => {
   const { stage, remainingMs, state } = await inQuarantine();
   await stage.time.advance(remainingMs - 1_000);
   expect(state()).toBe("quarantined");
@@ -50,7 +50,7 @@ it("an idle locker reports a quarantine until it ends, and then doesn't claim to
   expect(state()).toBe("unknown");
 });
 
-it("a closed endpoint neither connects nor closes its store again", async () => {
+test("a closed endpoint neither connects nor closes its store again", async () => {
   const backend = createStage().memoryBackends[0] as Backend;
   const [connect, close] = [vi.fn(), vi.fn(async () => undefined)];
   const connectivity = { connect, state: () => undefined } as never;
@@ -65,7 +65,7 @@ it("a closed endpoint neither connects nor closes its store again", async () => 
   expect([connect.mock.calls.length, close.mock.calls.length]).toEqual([0, 1]);
 });
 
-it("a vote has no remaining time if its backend can't tell", async () => {
+test("a vote has no remaining time if its backend can't tell", async () => {
   const { locker } = await startedStage();
   const [endpoint] = QuorumLocker.coreOf(locker).endpoints as readonly [Endpoint];
   const held = { kind: "held", identity: endpoint.identity, remainingMs: undefined } as AcquireReply;

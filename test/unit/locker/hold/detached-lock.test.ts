@@ -1,8 +1,8 @@
 /** Handing a lock to another process. */
 import { inspect } from "node:util";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../src/index.js";
-import { BOB } from "../../../tools/kit.ts";
+import { BOB } from "../../../tools/kit.js";
 import { startedStage, type ClientOptions } from "../stage.js";
 
 const TTL_MS = 20_000;
@@ -17,7 +17,7 @@ async function setUp(options: ClientOptions = {}, ttlMs = TTL_MS) {
 }
 
 describe("detach", () => {
-  it.each([TTL_MS, 120_000])(
+  test.each([TTL_MS, 120_000])(
     "ends the lease, and leaves the lock for the rest of its %i ms",
     async (ttlMs) => {
       const { lease, locker, time, wait, copies, events } = await setUp({}, ttlMs);
@@ -33,7 +33,7 @@ describe("detach", () => {
     },
   );
 
-  it("waits for a slow member that hedging has skipped", async () => {
+  test("waits for a slow member that hedging has skipped", async () => {
     const { lease, links, owners, wait, copies } = await setUp({ fanOut: "auto" });
     expect(await copies()).toBe(2);
     links[(await owners(KEY)).indexOf(undefined)]?.setDelay({ toMs: [150, 150], backMs: [150, 150] });
@@ -41,7 +41,7 @@ describe("detach", () => {
     expect(await copies()).toBe(3);
   });
 
-  it("waits for a rival's passing vote to leave a member that hedging has skipped", async () => {
+  test("waits for a rival's passing vote to leave a member that hedging has skipped", async () => {
     const { lease, session, owners, wait } = await setUp({ fanOut: "auto" });
     const skipped = session((await owners(KEY)).indexOf(undefined));
     const vote = await skipped.acquire({ key: KEY, owner: BOB, ttlMs: 300, proposal: 1n });
@@ -50,14 +50,14 @@ describe("detach", () => {
     expect(new Set(await owners(KEY)).size).toBe(1);
   });
 
-  it("restores the lock on a member that has just lost its data", async () => {
+  test("restores the lock on a member that has just lost its data", async () => {
     const { lease, memoryBackends, wait, copies } = await setUp();
     memoryBackends[2]?.restart("lost");
     await wait(lease.detach());
     expect(await copies()).toBe(3);
   });
 
-  it.each(["hang", "kill"] as const)("needs only a majority: %s", async (fault) => {
+  test.each(["hang", "kill"] as const)("needs only a majority: %s", async (fault) => {
     const { lease, links, lasting } = await setUp();
     links[2]?.[fault]();
     const detaching = lease.detach();
@@ -65,7 +65,7 @@ describe("detach", () => {
     expect(await detaching).toBeTypeOf("string");
   });
 
-  it("leaves the lease with its holder if there is no quorum", async () => {
+  test("leaves the lease with its holder if there is no quorum", async () => {
     const { lease, links, error, wait } = await setUp();
     for (const link of links) link.kill();
     expect((await error(lease.detach())).code).toBe("NO_QUORUM");
@@ -73,13 +73,13 @@ describe("detach", () => {
     expect(await wait(lease.release())).toBe("released");
   });
 
-  it("doesn't bring back a lock that was force-released", async () => {
+  test("doesn't bring back a lock that was force-released", async () => {
     const { lease, locker, error, wait, copies } = await setUp();
     await wait(locker.admin.forceRelease(KEY));
     expect([(await error(lease.detach())).code, await copies()]).toEqual(["LEASE_LOST", 0]);
   });
 
-  it("loses to a release that comes before it has finished", async () => {
+  test("loses to a release that comes before it has finished", async () => {
     const { lease, error, wait, copies } = await setUp();
     const [detaching, releasing] = [lease.detach(), lease.release()];
     expect([(await error(detaching)).code, await wait(releasing), await copies()]).toEqual([
@@ -89,7 +89,7 @@ describe("detach", () => {
     ]);
   });
 
-  it("says what to do with a lease that is renewed, or that has several keys", async () => {
+  test("says what to do with a lease that is renewed, or that has several keys", async () => {
     const { locker, error } = await setUp();
     const detach = (lease: unknown): Promise<string> => (lease as Lease).detach();
     for (const call of [
@@ -104,7 +104,7 @@ describe("detach", () => {
 });
 
 describe("releaseDetached", () => {
-  it("frees the lock once, and never the next holder's", async () => {
+  test("frees the lock once, and never the next holder's", async () => {
     const { lease, locker, client, wait, copies } = await setUp();
     const text = await wait(lease.detach());
     expect(await wait(client().locker.releaseDetached(text))).toBe("released");
@@ -112,12 +112,12 @@ describe("releaseDetached", () => {
     expect([await wait(client().locker.releaseDetached(text)), await copies()]).toEqual(["not-owner", 3]);
   });
 
-  it("only counts members, even as the first call of a process", async () => {
+  test("only counts members, even as the first call of a process", async () => {
     const { lease, client, wait } = await setUp({ of: [2] });
     expect(await wait(client().locker.releaseDetached(await wait(lease.detach())))).toBe("released");
   });
 
-  it("isn't delayed by a minority that hangs", async () => {
+  test("isn't delayed by a minority that hangs", async () => {
     const { lease, client, wait, lasting, copies } = await setUp();
     const worker = client();
     worker.links[0]?.hang();
@@ -125,7 +125,7 @@ describe("releaseDetached", () => {
     expect(await copies()).toBe(1);
   });
 
-  it('says "unknown" in an outage, and keeps trying', async () => {
+  test('says "unknown" in an outage, and keeps trying', async () => {
     const { lease, client, time, wait, copies } = await setUp();
     const worker = client();
     for (const link of worker.links) link.kill();
@@ -135,7 +135,7 @@ describe("releaseDetached", () => {
     expect(await copies()).toBe(0);
   });
 
-  it("is finished by a drain, and refused after it", async () => {
+  test("is finished by a drain, and refused after it", async () => {
     const { lease, client, wait, error } = await setUp();
     const [text, { locker }] = [await wait(lease.detach()), client()];
     const [outcome] = await wait(
@@ -144,7 +144,7 @@ describe("releaseDetached", () => {
     expect([outcome, (await error(locker.releaseDetached(text))).code]).toEqual(["released", "CLOSED"]);
   });
 
-  it("rejects a damaged string without printing it", async () => {
+  test("rejects a damaged string without printing it", async () => {
     const { lease, locker, wait, error } = await setUp();
     const text = await wait(lease.detach());
     const flipped = `${text.slice(0, 30)}${text[30] === "A" ? "B" : "A"}${text.slice(31)}`;

@@ -1,10 +1,10 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { leaseClock } from "../../../../src/locker/hold/worker-extender.js";
 import { LeaseTable } from "../../../../src/locker/hold/lease-table.js";
 import { processSystem } from "../../../../src/locker/time/system.js";
 import { instant } from "../../../../src/protocol/time.js";
 
-it("the renewal worker's clock is never ahead of the main thread's, and gets closer with each check-in", () => {
+test("the renewal worker's clock is never ahead of the main thread's, and gets closer with each check-in", () => {
   const table = new LeaseTable();
   let own = 0;
   const clock = leaseClock(table, { ...processSystem, now: () => instant(own) });

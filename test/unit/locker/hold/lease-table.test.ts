@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { LeaseTable, type RenewedLease } from "../../../../src/locker/hold/lease-table.js";
 import { instant } from "../../../../src/protocol/time.js";
 
@@ -19,7 +19,7 @@ function createTables(): { readonly first: LeaseTable; readonly second: LeaseTab
   return { first, second: new LeaseTable(first.memory) };
 }
 
-it.each(["job", "a key with spaces", "two\nlines", "café ☕ 鍵", "é".repeat(256)])(
+test.each(["job", "a key with spaces", "two\nlines", "café ☕ 鍵", "é".repeat(256)])(
   "the other thread reads the lease of %j",
   (key) => {
     const { first, second } = createTables();
@@ -31,7 +31,7 @@ it.each(["job", "a key with spaces", "two\nlines", "café ☕ 鍵", "é".repeat(
   },
 );
 
-it("the other thread reads all leases of a process, each with its own key and expiry", () => {
+test("the other thread reads all leases of a process, each with its own key and expiry", () => {
   const { first, second } = createTables();
   for (const [i, key] of ["one", "two", "three"].entries()) {
     first.add(LOCKER, { ...LEASE, key }, instant(1_000 + i));
@@ -44,7 +44,7 @@ it("the other thread reads all leases of a process, each with its own key and ex
   ]);
 });
 
-it("both threads can extend a lease", () => {
+test("both threads can extend a lease", () => {
   const { first, second } = createTables();
   const shared = first.add(LOCKER, LEASE, instant(1_000));
   const [found] = second.held(instant(0));
@@ -55,7 +55,7 @@ it("both threads can extend a lease", () => {
   expect([...second.held(instant(0))]).toMatchObject([{ validUntil: 4_000 }]);
 });
 
-it("extending a lease that is over does not affect the next lease in its slot", () => {
+test("extending a lease that is over does not affect the next lease in its slot", () => {
   const { first, second } = createTables();
   first.add(LOCKER, LEASE, instant(1_000))?.leave();
   const before = first.add(LOCKER, LEASE, instant(1_000));
@@ -67,7 +67,7 @@ it("extending a lease that is over does not affect the next lease in its slot", 
   expect(next?.validUntil).toBe(1_000);
 });
 
-it("a lease whose slot is reused while the other thread reads it is not reported", () => {
+test("a lease whose slot is reused while the other thread reads it is not reported", () => {
   const { first, second } = createTables();
   const before = first.add(LOCKER, LEASE, instant(1_000));
   vi.spyOn(second, "expiryOf").mockImplementationOnce(() => {
@@ -78,7 +78,7 @@ it("a lease whose slot is reused while the other thread reads it is not reported
   expect([...second.held(instant(500))]).toEqual([]);
 });
 
-it("leases beyond the number of slots are not shared", () => {
+test("leases beyond the number of slots are not shared", () => {
   const { first } = createTables();
   const all = Array.from({ length: 1_025 }, () => first.add(LOCKER, LEASE, instant(1)));
   expect(all.filter((each) => each === undefined)).toHaveLength(1);
@@ -88,12 +88,12 @@ it("leases beyond the number of slots are not shared", () => {
   expect(first.add(LOCKER, LEASE, instant(1))).toBeDefined();
 });
 
-it("a lease whose texts are too long is not shared", () => {
+test("a lease whose texts are too long is not shared", () => {
   const { first } = createTables();
   expect(first.add(LOCKER, { ...LEASE, key: "é".repeat(512) }, instant(1))).toBeUndefined();
 });
 
-it("the other thread only goes to sleep if every slot is free", () => {
+test("the other thread only goes to sleep if every slot is free", () => {
   const wait = vi.spyOn(Atomics, "wait").mockReturnValue("ok");
   onTestFinished(() => wait.mockRestore());
   const { first, second } = createTables();
@@ -106,7 +106,7 @@ it("the other thread only goes to sleep if every slot is free", () => {
   expect(wait).toHaveBeenCalledOnce();
 });
 
-it("the other thread sleeps while the table is empty, and a new lease wakes it", async () => {
+test("the other thread sleeps while the table is empty, and a new lease wakes it", async () => {
   const table = new LeaseTable();
   table.add(LOCKER, LEASE, instant(1))?.leave();
   const built = new URL("../../../../dist/locker/hold/lease-table.js", import.meta.url);

@@ -1,5 +1,5 @@
 /** Leases that the renewal worker extends while the main thread is blocked (`src/locker/hold/worker-extender.ts`). */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createLockerWith } from "../../../../src/api/create-locker.js";
 import {
   WorkerExtender,
@@ -15,7 +15,7 @@ import type { LockerOptions } from "../../../../src/options/locker.js";
 import { faulty, type FaultyBackend, type VirtualProcess } from "../../../../src/testing/index.js";
 import type { Lease, Locker } from "../../../../src/index.js";
 import { createStage, makeVolatile, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const TTL_MS = 2_000;
 
@@ -93,7 +93,7 @@ function jobOf(locker: Locker, key: string, first: () => void = () => undefined)
   });
 }
 
-it.each([500, 4_700])(
+test.each([500, 4_700])(
   "a lock that was force-released %i ms after the start of a block stays released",
   async (ms) => {
     const stage = createStage();
@@ -112,7 +112,7 @@ it.each([500, 4_700])(
   },
 );
 
-it("reports once that it can't reach a quorum, and takes that back when it can", async () => {
+test("reports once that it can't reach a quorum, and takes that back when it can", async () => {
   const stage = createStage();
   const { first, locker, links, unreachable } = withThread(stage, { ttlMs: 10_000 });
   for (const link of links) link.kill();
@@ -125,7 +125,7 @@ it("reports once that it can't reach a quorum, and takes that back when it can",
   expect(unreachable).toEqual([expect.any(String), undefined]);
 });
 
-it("a lock that was force-released stays released, even if the lease had been extended for longer", async () => {
+test("a lock that was force-released stays released, even if the lease had been extended for longer", async () => {
   const stage = createStage();
   const { first, locker } = withThread(stage);
   const lease = await stage.wait(jobOf(locker, "job"));
@@ -138,7 +138,7 @@ it("a lock that was force-released stays released, even if the lease had been ex
   expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
 });
 
-it.each([2, 3])(
+test.each([2, 3])(
   "a lease does not come back after its successor, if %i servers were partitioned and the worker started late",
   async (n) => {
     const stage = createStage();
@@ -157,7 +157,7 @@ it.each([2, 3])(
   },
 );
 
-it("a server that was not asked for the lock replaces one that dies, and is asked to release it", async () => {
+test("a server that was not asked for the lock replaces one that dies, and is asked to release it", async () => {
   const stage = createStage();
   const { first, locker, links } = withThread(stage, { fanOut: "auto" });
   for (const key of ["a", "b", "c"]) await stage.wait(locker.withLock(key, () => undefined));
@@ -178,7 +178,7 @@ it("a server that was not asked for the lock replaces one that dies, and is aske
   expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
 });
 
-it.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart empty", async (n) => {
+test.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart empty", async (n) => {
   const stage = createStage({ n });
   makeVolatile(stage);
   const { first, locker } = withThread(stage, { ttlMs: 10_000 });
@@ -192,7 +192,7 @@ it.each([1, 3])("a job that blocks keeps its lock if all servers (%i) restart em
   expect(lease.remainingMs).toBeGreaterThan(0);
 });
 
-it("a host that was suspended while a job blocked repairs no server on the strength of expired leases", async () => {
+test("a host that was suspended while a job blocked repairs no server on the strength of expired leases", async () => {
   const stage = createStage();
   makeVolatile(stage);
   const { first, second, locker } = withThread(stage, { ttlMs: 10_000 });
@@ -206,7 +206,7 @@ it("a host that was suspended while a job blocked repairs no server on the stren
   expect(next.remainingMs).toBeGreaterThan(0);
 });
 
-it("a job that blocks keeps its lock while three servers become five", async () => {
+test("a job that blocks keeps its lock while three servers become five", async () => {
   const stage = createStage({ n: 5 });
   const quick = { maxValidityMs: 2_000, clockSkewMs: 0 } as const;
   await stage.wait(stage.client({ ...quick, of: [0, 1, 2] }).locker.withLock("warm", () => undefined));
@@ -225,7 +225,7 @@ it("a job that blocks keeps its lock while three servers become five", async () 
   expect(lease.remainingMs).toBeGreaterThan(0);
 });
 
-it("keeps a long lock's lease valid during a block, without extending it on every poll", async () => {
+test("keeps a long lock's lease valid during a block, without extending it on every poll", async () => {
   const stage = createStage();
   const { first, locker, links } = withThread(stage, { ttlMs: 3_600_000, maxValidityMs: 10_000 });
   const lease = await stage.wait(jobOf(locker, "k"));
@@ -238,7 +238,7 @@ it("keeps a long lock's lease valid during a block, without extending it on ever
   expect(links[0]?.calls.extend).toBeLessThan(20);
 });
 
-it("keeps the permit of a job that blocks", async () => {
+test("keeps the permit of a job that blocks", async () => {
   const stage = createStage();
   const { first, locker } = withThread(stage);
   const job = async (): Promise<string> => {
@@ -249,7 +249,7 @@ it("keeps the permit of a job that blocks", async () => {
   expect(await stage.wait(locker.semaphore("exports", { permits: 2 }).withPermit(job))).toBe("kept");
 });
 
-it("after the last lease, the worker closes its connections, and only then may sleep", async () => {
+test("after the last lease, the worker closes its connections, and only then may sleep", async () => {
   const stage = createStage();
   const { first, locker, state } = withThread(stage);
   const lease = await stage.wait(jobOf(locker, "job"));
@@ -263,7 +263,7 @@ it("after the last lease, the worker closes its connections, and only then may s
   expect(state()).toEqual({ isConnected: false, isIdle: true });
 });
 
-it("the worker renews a long lock to its full TTL", async () => {
+test("the worker renews a long lock to its full TTL", async () => {
   const stage = createStage();
   const { first, locker } = withThread(stage, { ttlMs: 60_000, maxValidityMs: 5_000 });
   await stage.wait(jobOf(locker, "job"));
@@ -272,7 +272,7 @@ it("the worker renews a long lock to its full TTL", async () => {
   expect((await stage.session(0).inspect("job")).lock?.remainingMs).toBeGreaterThan(55_000);
 });
 
-it.each([
+test.each([
   [9_900, true],
   [10_000 + 2 * TTL_MS, false],
   [600_000, false],
@@ -311,14 +311,14 @@ describe("an extension of the worker that is still on its way when the block end
     return { stage, lease: lease as HeldLease, link: links[2] as FaultyBackend };
   }
 
-  it("leaves no orphan if the lease is released", async () => {
+  test("leaves no orphan if the lease is released", async () => {
     const { stage, lease } = await blockedJob();
     void lease.release();
     await stage.time.advance(4_000);
     expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("leaves no orphan either if its reply is lost", async () => {
+  test("leaves no orphan either if its reply is lost", async () => {
     const { stage, lease, link } = await blockedJob();
     await stage.wait(lease.release());
     while ((await stage.owners("job"))[2] === undefined) await stage.time.advance(10);
@@ -328,7 +328,7 @@ describe("an extension of the worker that is still on its way when the block end
     expect(await stage.owners("job")).toEqual([undefined, undefined, undefined]);
   });
 
-  it.each<[string, (lease: HeldLease) => void]>([
+  test.each<[string, (lease: HeldLease) => void]>([
     ["lost", (lease) => lease.lose("expired")],
     ["abandoned", (lease) => lease.abandon()],
   ])("frees no lock if the lease is only %s", async (_, end) => {
@@ -339,7 +339,7 @@ describe("an extension of the worker that is still on its way when the block end
   });
 });
 
-it("a job that blocks still repairs empty servers after its host's wall clock has jumped", async () => {
+test("a job that blocks still repairs empty servers after its host's wall clock has jumped", async () => {
   const stage = createStage();
   makeVolatile(stage);
   const { first, second, locker } = withThread(stage, { ttlMs: 30_000 });
@@ -354,7 +354,7 @@ it("a job that blocks still repairs empty servers after its host's wall clock ha
   expect(refused.code).toMatch(/LOCK_HELD|QUARANTINED/);
 });
 
-it("a worker that couldn't open a locker lets its lease expire, and tries again in a later block", async () => {
+test("a worker that couldn't open a locker lets its lease expire, and tries again in a later block", async () => {
   const stage = createStage();
   let opens = 0;
   const { first, locker } = withThread(stage, {}, 0, () => ++opens > 1);

@@ -1,9 +1,9 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { LeaseLostError } from "../../../../src/index.js";
 import { startedClient, startedStage } from "../stage.js";
 
 describe("automatic renewal", () => {
-  it("stops at release, and leaves nothing running", async () => {
+  test("stops at release, and leaves nothing running", async () => {
     const { stage, locker, links } = await startedStage();
     const lease = await stage.wait(locker.acquire("key", { keepAlive: true }));
     await stage.time.advance(3_000);
@@ -13,7 +13,7 @@ describe("automatic renewal", () => {
     expect(links[0]?.calls.extend).toBe(extended);
   });
 
-  it("stops when the lease is lost", async () => {
+  test("stops when the lease is lost", async () => {
     const { stage, locker, links, events } = await startedStage();
     await stage.wait(locker.acquire("key", { keepAlive: true }));
     for (const link of links) link.hang();
@@ -22,7 +22,7 @@ describe("automatic renewal", () => {
     expect(await stage.atRest()).toBe(true);
   });
 
-  it("is off in an acquire that has its own ttlMs", async () => {
+  test("is off in an acquire that has its own ttlMs", async () => {
     const { stage, locker, links } = await startedStage();
     await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
     await stage.time.advance(3_000);
@@ -31,7 +31,7 @@ describe("automatic renewal", () => {
 });
 
 describe("withLock", () => {
-  it("returns the job's result, keeps the lease meanwhile, and releases it", async () => {
+  test("returns the job's result, keeps the lease meanwhile, and releases it", async () => {
     const { stage, locker } = await startedStage();
     const result = locker.withLock("key", { ttlMs: 500 }, async (lease) => {
       await stage.time.sleep(5_000);
@@ -42,7 +42,7 @@ describe("withLock", () => {
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
   });
 
-  it("rejects with LEASE_LOST, which carries the result, when the lease was lost meanwhile", async () => {
+  test("rejects with LEASE_LOST, which carries the result, when the lease was lost meanwhile", async () => {
     const { stage, locker, links } = await startedStage();
     let doneAt = 0;
     const result = locker.withLock("key", async () => {
@@ -56,7 +56,7 @@ describe("withLock", () => {
     expect(stage.time.trueMs()).toBeGreaterThanOrEqual(doneAt);
   });
 
-  it("sees a loss that no timer noticed yet", async () => {
+  test("sees a loss that no timer noticed yet", async () => {
     const { stage, locker, process } = await startedStage();
     const result = locker.withLock("key", async () => {
       process.suspend(30_000);
@@ -66,7 +66,7 @@ describe("withLock", () => {
     expect(await stage.error(result)).toMatchObject({ code: "LEASE_LOST", result: 1 });
   });
 
-  it("keeps a job's error even when the lease was lost too", async () => {
+  test("keeps a job's error even when the lease was lost too", async () => {
     const { stage, locker } = await startedStage();
     const mine = new Error("mine");
     const result = locker.withLock("key", { keepAlive: false }, async () => {
@@ -76,7 +76,7 @@ describe("withLock", () => {
     expect(await stage.error(result)).toBe(mine);
   });
 
-  it("returns the result of a job that released the lease itself", async () => {
+  test("returns the result of a job that released the lease itself", async () => {
     const { stage, locker } = await startedStage();
     const result = locker.withLock("key", async (lease) => {
       await lease.release();
@@ -85,7 +85,7 @@ describe("withLock", () => {
     expect(await stage.wait(result)).toBe("early");
   });
 
-  it("does not run the job if the lock is unavailable", async () => {
+  test("does not run the job if the lock is unavailable", async () => {
     const { stage, ...holder } = await startedStage();
     await stage.wait(holder.locker.acquire("key"));
     const { locker } = await startedClient(stage);
@@ -98,7 +98,7 @@ describe("withLock", () => {
   });
 });
 
-it("a locker with over a thousand leases neither searches them nor extends them all at once", async () => {
+test("a locker with over a thousand leases neither searches them nor extends them all at once", async () => {
   const { stage, locker, links } = await startedStage({ ttlMs: 60_000 });
   await stage.wait(Promise.all(Array.from({ length: 1_001 }, (_, i) => locker.acquire(`key-${i}`))));
 

@@ -1,7 +1,7 @@
 /** The renewal worker warns before a job starts whenever it can't protect that job. */
 import { EventEmitter } from "node:events";
 import threads from "node:worker_threads";
-import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { createLocker, type Backend, type Locker, type LockerOptions } from "../../../../src/index.js";
 import { SLOTS } from "../../../../src/locker/hold/lease-table.js";
@@ -49,7 +49,7 @@ function watched(options: LockerOptions): { readonly locker: Locker; readonly wa
 
 const WITH_FUNCTION = { client: { password: () => "secret" } };
 
-it.each<readonly [string, () => LockerOptions, RegExp]>([
+test.each<readonly [string, () => LockerOptions, RegExp]>([
   [
     "a password function",
     () => ({ backends: [remote("a", WITH_FUNCTION)] }),
@@ -77,7 +77,7 @@ it.each<readonly [string, () => LockerOptions, RegExp]>([
   expect(warnings).toHaveLength(1);
 });
 
-it.each<readonly [string, (locker: Locker, job: () => number) => Promise<unknown>]>([
+test.each<readonly [string, (locker: Locker, job: () => number) => Promise<unknown>]>([
   ["withLock", (locker, job) => locker.withLock(["a", "b"], job)],
   ["withPermit", (locker, job) => locker.semaphore("a", { permits: 2 }).withPermit(job)],
   ["withRead", (locker, job) => locker.readWriteLock("a").withRead(job)],
@@ -87,7 +87,7 @@ it.each<readonly [string, (locker: Locker, job: () => number) => Promise<unknown
   expect(await wait(call(locker, () => warnings.length))).toBe(1);
 });
 
-it.each<readonly [string, () => LockerOptions]>([
+test.each<readonly [string, () => LockerOptions]>([
   ["memory()", () => ({ backends: [memory({ clock: time.backendClock() })], ttlMs: 500 })],
   ["maxBlockMs: 0", () => ({ backends: [remote("a")], maxBlockMs: 0 })],
   [
@@ -100,7 +100,7 @@ it.each<readonly [string, () => LockerOptions]>([
   expect(warnings).toEqual([]);
 });
 
-it("warns when its table is full", async () => {
+test("warns when its table is full", async () => {
   const { locker, warnings } = watched({ backends: [remote("a", {})] });
   const nested = (left: number): Promise<number> =>
     locker.withLock(`key-${left}`, () => (left === 0 || warnings.length > 0 ? left : nested(left - 1)));
@@ -125,7 +125,7 @@ async function withNewWorker() {
   return { warnings, run: (job: () => unknown = () => undefined) => wait(locker.withLock("job", job)) };
 }
 
-it("warns if the thread can't be started", async () => {
+test("warns if the thread can't be started", async () => {
   vi.mocked(threads.Worker).mockImplementation(function () {
     throw new Error("too many threads");
   } as never);
@@ -134,7 +134,7 @@ it("warns if the thread can't be started", async () => {
   expect(warnings).toEqual([expect.stringContaining("too many threads")]);
 });
 
-it.each([
+test.each([
   [false, 1],
   [true, 0],
 ])(
@@ -150,7 +150,7 @@ it.each([
   },
 );
 
-it("keeps the thread during a long job, stops it when idle, and replaces it when it has stopped", async () => {
+test("keeps the thread during a long job, stops it when idle, and replaces it when it has stopped", async () => {
   const { run } = await withNewWorker();
   const terminate = vi.spyOn(IdleThread.prototype, "terminate");
   await run(() => time.sleep(2 * IDLE_TIMEOUT_MS));
@@ -169,7 +169,7 @@ it("keeps the thread during a long job, stops it when idle, and replaces it when
   expect(startedThreads()).toHaveLength(3);
 });
 
-it("warns if Node's permission model forbids threads", async () => {
+test("warns if Node's permission model forbids threads", async () => {
   Object.assign(process, { permission: { has: (scope: string) => scope !== "worker" } });
   onTestFinished(() => void Reflect.deleteProperty(process, "permission"));
   const { warnings, run } = await withNewWorker();
@@ -177,7 +177,7 @@ it("warns if Node's permission model forbids threads", async () => {
   expect(warnings).toEqual([expect.stringContaining("may not start threads")]);
 });
 
-it("describes a locker to the thread only once while it stays the same", async () => {
+test("describes a locker to the thread only once while it stays the same", async () => {
   using sent = vi.spyOn(IdleThread.prototype, "postMessage");
   const { run } = await withNewWorker();
   await run();
@@ -186,7 +186,7 @@ it("describes a locker to the thread only once while it stays the same", async (
   expect(sent).toHaveBeenCalledOnce();
 });
 
-it("doesn't blame the worker for a list that is too short for a quorum", async () => {
+test("doesn't blame the worker for a list that is too short for a quorum", async () => {
   const backends = [remote("a", {}), remote("b", {}), remote("c", {})];
   await wait(watched({ backends }).locker.admin.bootstrap());
   const { locker, warnings } = watched({ backends: backends.slice(0, 1) });
@@ -195,7 +195,7 @@ it("doesn't blame the worker for a list that is too short for a quorum", async (
   expect(warnings).toEqual([]);
 });
 
-it("a thread that has exited is replaced once, even after its idle time", async () => {
+test("a thread that has exited is replaced once, even after its idle time", async () => {
   const { run } = await withNewWorker();
   await run();
   startedThreads()[0]?.emit("exit");

@@ -1,5 +1,5 @@
 /** Servers whose addresses change. `simulation/slow/addresses.test.ts` tries the same in random orders. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { addressIdsOf, resolveAddressIds } from "../../../../src/locker/endpoint/address-ids.js";
 import { addressOf } from "../../../../src/store/address.js";
 import { hasWork } from "../../../../src/admin/server-change-plan.js";
@@ -15,7 +15,7 @@ import type { BackendSession } from "../../../../src/store/backend.js";
 import { openSession } from "../../../../src/store/session.js";
 import { faulty, type FaultyBackend } from "../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const QUICK = { ttlMs: 2_000, maxValidityMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
 
@@ -68,7 +68,7 @@ const ABC = { a: 0, b: 1, c: 2 };
 const RENAMED = { x: 0, y: 1, z: 2 };
 
 describe("addresses that change without change-servers", () => {
-  it.each([
+  test.each([
     [RENAMED, "x, y and z by other addresses"],
     [{ a: 1, b: 0, c: 2 }, "a and b by other addresses"],
     [{ a: 0, b: 1, z: 2 }, "z by another address"],
@@ -90,7 +90,7 @@ describe("addresses that change without change-servers", () => {
     expect(await findings()).toEqual([]);
   });
 
-  it.each([RENAMED, { x: 0, y: 1, c: 2 }])(
+  test.each([RENAMED, { x: 0, y: 1, c: 2 }])(
     "are named in the error after two restarts, and its advice helps: %j",
     async (servers) => {
       const stage = createStage();
@@ -106,7 +106,7 @@ describe("addresses that change without change-servers", () => {
   );
 });
 
-it("a client that was idle during a rename gets its next lock at once", async () => {
+test("a client that was idle during a rename gets its next lock at once", async () => {
   const stage = createStage();
   await used(stage, ABC);
   const idle = await used(stage, RENAMED);
@@ -114,7 +114,7 @@ it("a client that was idle during a rename gets its next lock at once", async ()
   expect(await stage.wait(tryWithDetails(idle.locker, "job"))).toMatchObject({ acquired: true });
 });
 
-it("a client that was idle during a rename doesn't take a new server at the old address for the member", async () => {
+test("a client that was idle during a rename doesn't take a new server at the old address for the member", async () => {
   const stage = createStage({ n: 4 });
   const idle = await used(stage, ABC);
   await stage.wait(clientOf(stage, { x: 0, b: 1, c: 2 }).locker.admin.changeServers());
@@ -126,7 +126,7 @@ it("a client that was idle during a rename doesn't take a new server at the old 
   expect(await storedOn(stage, 0)).toBeUndefined();
 });
 
-it("a client with aliases doesn't give a removed server the id of the one that replaced it", async () => {
+test("a client with aliases doesn't give a removed server the id of the one that replaced it", async () => {
   const stage = createStage({ n: 4 });
   await used(stage, ABC);
   const old = await used(stage, RENAMED);
@@ -138,7 +138,7 @@ it("a client with aliases doesn't give a removed server the id of the one that r
   expect(await storedOn(stage, 0)).toBeUndefined();
 });
 
-it.each([[[1, 10, 30]], [[10, 1, 30]], [[30, 1, 10]], [[30, 10, 1]]])(
+test.each([[[1, 10, 30]], [[10, 1, 30]], [[30, 1, 10]], [[30, 10, 1]]])(
   "a client with delays of %j ms recovers after three addresses rotate while one server is frozen",
   async (delaysMs) => {
     const stage = createStage();
@@ -173,7 +173,7 @@ it.each([[[1, 10, 30]], [[10, 1, 30]], [[30, 1, 10]], [[30, 10, 1]]])(
   },
 );
 
-it("change-servers waits while two addresses lead to one server, and changes no id", async () => {
+test("change-servers waits while two addresses lead to one server, and changes no id", async () => {
   const stage = createStage();
   await used(stage, ABC);
   const [a, b] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend];
@@ -218,7 +218,7 @@ describe("an empty server that was mistaken for a member, whose address it took 
     return stage;
   }
 
-  it("doesn't vote beside that member", async () => {
+  test("doesn't vote beside that member", async () => {
     const stage = await withTwins();
     const clients = [clientOf(stage, MOVED, [1, 1, 20, 20]), clientOf(stage, MOVED, [20, 20, 1, 1])];
     for (const { locker } of clients) await stage.wait(locker.withLock("warm", () => stage.time.sleep(100)));
@@ -229,7 +229,7 @@ describe("an empty server that was mistaken for a member, whose address it took 
     expect(outcomes.filter(({ acquired }) => acquired)).toHaveLength(1);
   });
 
-  it("causes a warning that names change-servers, in the client and in check", async () => {
+  test("causes a warning that names change-servers, in the client and in check", async () => {
     const stage = createStage();
     await used(stage, ABC);
     stage.memoryBackends[0]?.restart("lost");
@@ -242,7 +242,7 @@ describe("an empty server that was mistaken for a member, whose address it took 
     expect(findings.filter(({ topic }) => topic === "membership")).toHaveLength(1);
   });
 
-  it("forms no quorum with that member, whichever of them replies first", async () => {
+  test("forms no quorum with that member, whichever of them replies first", async () => {
     const stage = await withTwins();
     for (const delaysMs of [
       [1, 0, 0, 2],
@@ -254,7 +254,7 @@ describe("an empty server that was mistaken for a member, whose address it took 
     }
   });
 
-  it("is told apart by change-servers, and a client that remembers the old id doesn't write it back", async () => {
+  test("is told apart by change-servers, and a client that remembers the old id doesn't write it back", async () => {
     const stage = await withTwins();
     const before = await storedOn(stage, 0);
     await stage.wait(clientOf(stage, MOVED).locker.admin.changeServers());
@@ -274,7 +274,7 @@ describe("an empty server that was mistaken for a member, whose address it took 
   });
 });
 
-it("change-servers has work to do while a member has no vote, and says so if it can't help", async () => {
+test("change-servers has work to do while a member has no vote, and says so if it can't help", async () => {
   const stage = createStage({ n: 5 });
   await used(stage, ABC);
   stage.memoryBackends[2]?.restart("lost");
@@ -286,7 +286,7 @@ it("change-servers has work to do while a member has no vote, and says so if it 
   expect((await stage.error(locker.admin.changeServers())).message).toContain("run quorum-lock quarantine c");
 });
 
-it("check describes the deployment that clients follow, while a server of another one is quarantined", async () => {
+test("check describes the deployment that clients follow, while a server of another one is quarantined", async () => {
   const stage = createStage();
   await used(stage, ABC);
   stage.memoryBackends[0]?.restart("lost");
@@ -315,7 +315,7 @@ describe("a member that stores an abandoned deployment", () => {
     }
   }
 
-  it.each([
+  test.each([
     { what: "a failed bootstrap on one server", servers: [2], version: 1 },
     { what: "a failed bootstrap on two servers", servers: [1, 2], version: 1 },
     { what: "an earlier deployment on one server", servers: [2], version: 2 },
@@ -330,7 +330,7 @@ describe("a member that stores an abandoned deployment", () => {
     if (servers.length === 1) expect((await sessionOn(stage, 2).status()).kind).toBe("quarantined");
   });
 
-  it("is not taken by a late request, if its bootstrap has completed meanwhile", async () => {
+  test("is not taken by a late request, if its bootstrap has completed meanwhile", async () => {
     const stage = createStage();
     await used(stage, ABC);
     const ours = await storedOn(stage, 2);
@@ -345,7 +345,7 @@ describe("a member that stores an abandoned deployment", () => {
   });
 });
 
-it("a client that only reveals its address later gets the same id, or keeps its first one if that fails", async () => {
+test("a client that only reveals its address later gets the same id, or keeps its first one if that fails", async () => {
   const [a, b] = [addressOf({ server: "a", namespace: [] }), addressOf({ server: "b", namespace: [] })];
   const backend = { ...(createStage().memoryBackends[0] as MemoryBackend), address: a };
   const idsWith = (resolveAddress: () => Promise<typeof a>) =>
@@ -357,7 +357,7 @@ it("a client that only reveals its address later gets the same id, or keeps its 
   );
 });
 
-it("two backends behind one address get different ids", () => {
+test("two backends behind one address get different ids", () => {
   const address = addressOf({ server: "proxy", namespace: [] });
   expect(
     new Set(

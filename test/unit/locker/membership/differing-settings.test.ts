@@ -1,5 +1,5 @@
 /** A client whose namespace or settings differ from those of the deployment is told so. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker, type Locker } from "../../../../src/index.js";
@@ -38,7 +38,7 @@ describe("a client with another namespace", () => {
     return createLocker({ backends, maxValidityMs: 60_000, system: stage.time.process() });
   }
 
-  it("on most backends is told to compare it, before any advice to change the servers", async () => {
+  test("on most backends is told to compare it, before any advice to change the servers", async () => {
     const stage = await inUse();
     const locker = differingOn(stage, 2);
     const { code, message } = await stage.error(locker.acquire("job"));
@@ -47,7 +47,7 @@ describe("a client with another namespace", () => {
     expect((await check(stage, locker)).join("\n").split("change-servers")[0]).toMatch(COMPARE);
   });
 
-  it("on one backend gets the same advice in its warning", async () => {
+  test("on one backend gets the same advice in its warning", async () => {
     const stage = await inUse();
     const locker = differingOn(stage, 1);
     const warnings: string[] = [];
@@ -56,7 +56,7 @@ describe("a client with another namespace", () => {
     expect(warnings.join().split("change-servers")[0]).toMatch(COMPARE);
   });
 
-  it("is not suspected of a client that only lists an additional server", async () => {
+  test("is not suspected of a client that only lists an additional server", async () => {
     const stage = createStage({ n: 4 });
     await stage.wait(stage.client({ of: [0, 1, 2] }).locker.admin.bootstrap());
     const client = stage.client({ waitMs: 10_000 });
@@ -78,7 +78,7 @@ describe("a quorum that differs from the stored one", () => {
     return client.events("warning").map(({ code, message }) => `${code}: ${message}`);
   }
 
-  it("causes one warning, and a problem in check", async () => {
+  test("causes one warning, and a problem in check", async () => {
     const stage = await inUse(5);
     const client = stage.client({ quorum: 4 });
     expect(await warningsOf(stage, client)).toEqual([
@@ -87,7 +87,7 @@ describe("a quorum that differs from the stored one", () => {
     expect(await check(stage, client.locker)).toContainEqual(expect.stringContaining(`problem: ${IGNORED}`));
   });
 
-  it("is stored by change-servers, after which only a client that sets the old one is warned", async () => {
+  test("is stored by change-servers, after which only a client that sets the old one is warned", async () => {
     const stage = await inUse(5);
     await stage.wait(stage.client({ quorum: 4 }).locker.admin.changeServers());
     expect(await warningsOf(stage, stage.client({ quorum: 4 }))).toEqual([]);
@@ -105,7 +105,7 @@ describe("schedule", () => {
     return stage.wait(locker.schedule("report", EVERY_MINUTE, job));
   }
 
-  it("rejects if the servers store another maxValidityMs, and leaves no job behind", async () => {
+  test("rejects if the servers store another maxValidityMs, and leaves no job behind", async () => {
     const stage = await inUse();
     const client = stage.client({ maxValidityMs: 10_000 });
     for (const link of client.links) link.setDelay({ toMs: [200, 200], backMs: [200, 200] });
@@ -115,14 +115,14 @@ describe("schedule", () => {
     expect(await stage.atRest()).toBe(true);
   });
 
-  it("rejects if the only server that replies stores other settings", async () => {
+  test("rejects if the only server that replies stores other settings", async () => {
     const stage = await inUse();
     const client = stage.client({ restartGuard: "off" });
     for (const link of client.links.slice(1)) link.kill();
     await expect(schedule(stage, client)).rejects.toMatchObject({ code: "DEPLOYMENT_MISMATCH" });
   });
 
-  it.for(["kill", "hang"] as const)("resolves within four seconds if all servers %s", async (fault) => {
+  test.for(["kill", "hang"] as const)("resolves within four seconds if all servers %s", async (fault) => {
     const stage = await inUse();
     const client = stage.client({ maxValidityMs: 10_000 });
     for (const link of client.links) link[fault]();
@@ -131,13 +131,13 @@ describe("schedule", () => {
     expect(stage.time.trueMs() - startedMs).toBeLessThanOrEqual(4_000);
   });
 
-  it("resolves if a single stray server stores other settings", async () => {
+  test("resolves if a single stray server stores other settings", async () => {
     const stage = await inUse();
     await stage.wait(stage.client({ of: [0], maxValidityMs: 10_000 }).locker.admin.quarantine("b1"));
     await expect(schedule(stage, stage.client())).resolves.toMatchObject({ name: "report" });
   });
 
-  it("runs the job with a new maxValidityMs after the steps in docs/configuration.md", async () => {
+  test("runs the job with a new maxValidityMs after the steps in docs/configuration.md", async () => {
     const stage = await inUse();
     for (const name of ["b1", "b2", "b3"]) {
       const { locker } = stage.client({ maxValidityMs: 10_000 });
@@ -162,7 +162,7 @@ describe("a client that allows for worse clocks than the one that started a quar
     await stage.wait(other.locker.withLock("other", () => undefined));
   }
 
-  it("doesn't restore its lock any sooner", async () => {
+  test("doesn't restore its lock any sooner", async () => {
     for (const cautious of CAUTIOUS) {
       const stage = createStage();
       makeVolatile(stage);
@@ -181,7 +181,7 @@ describe("a client that allows for worse clocks than the one that started a quar
     }
   });
 
-  it("doesn't cut the bootstrap pause short", async () => {
+  test("doesn't cut the bootstrap pause short", async () => {
     const stage = createStage();
     makeVolatile(stage);
     const other = stage.client(USUAL);
@@ -194,7 +194,7 @@ describe("a client that allows for worse clocks than the one that started a quar
   });
 });
 
-it("two clients that bootstrap at once with different quorums agree on the smaller one", async () => {
+test("two clients that bootstrap at once with different quorums agree on the smaller one", async () => {
   const stage = createStage();
   makeVolatile(stage);
   const clients = [2, 3].map((quorum) => {

@@ -1,5 +1,5 @@
 /** Clients whose endpoint list differs from the membership, in its addresses or in its servers. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { openSession } from "../../../../src/store/session.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import type { FaultyBackend } from "../../../../src/testing/index.js";
@@ -11,7 +11,7 @@ import {
   type Client,
   type Stage,
 } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const OPTIONS = { ttlMs: 30_000, maxValidityMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
 
@@ -40,7 +40,7 @@ describe.each([
   { n: 3, failing: [2], aliases: [2] },
   { n: 5, failing: [1, 4], aliases: [0, 1, 2, 3, 4] },
 ])("a new process with aliases for $aliases of $n servers", ({ n, failing, aliases }) => {
-  it.each(Object.entries(FAULTS))(
+  test.each(Object.entries(FAULTS))(
     "gets a lock at once, and takes no server for a non-member, while a minority %s",
     async (_, fail) => {
       const stage = createForgetfulStage(n);
@@ -71,13 +71,13 @@ describe("a client that wrongly presumes a silent endpoint to be a member", () =
     return { stage, client };
   }
 
-  it("stops taking locks and warns when the endpoint turns out to serve another deployment", async () => {
+  test("stops taking locks and warns when the endpoint turns out to serve another deployment", async () => {
     const { stage, client } = await presuming();
     expect((await stage.error(client.locker.acquire("other"))).code).toBe("DEPLOYMENT_MISMATCH");
     expect(warningsOf(client)).toEqual([expect.stringContaining("b4 belongs to another deployment")]);
   });
 
-  it("goes on repairing its deployment for the lease that it holds", async () => {
+  test("goes on repairing its deployment for the lease that it holds", async () => {
     const { stage } = await presuming();
     stage.memoryBackends[0]?.restart("lost");
     await stage.time.advance(2_000);
@@ -95,14 +95,14 @@ describe("a client that lists three servers while one votes", () => {
     return { stage, client };
   }
 
-  it("warns once, and names change-servers", async () => {
+  test("warns once, and names change-servers", async () => {
     const { client } = await grown();
     expect(warningsOf(client)).toEqual([
       expect.stringMatching(/b2 and b3 are not known members.*change-servers/),
     ]);
   });
 
-  it("names change-servers when that server is down, also in a new process", async () => {
+  test("names change-servers when that server is down, also in a new process", async () => {
     const { stage, client } = await grown();
     for (const { locker, links } of [client, stage.client(OPTIONS)]) {
       links[0]?.kill();
@@ -110,7 +110,7 @@ describe("a client that lists three servers while one votes", () => {
     }
   });
 
-  it("names change-servers when a new process waits for one of the other two", async () => {
+  test("names change-servers when a new process waits for one of the other two", async () => {
     const { stage } = await grown();
     const { locker, links } = stage.client(OPTIONS);
     links[2]?.kill();
@@ -119,14 +119,14 @@ describe("a client that lists three servers while one votes", () => {
     );
   });
 
-  it("lets a new process get a free lock in its only try", async () => {
+  test("lets a new process get a free lock in its only try", async () => {
     const { stage } = await grown();
     const { locker, links } = stage.client(OPTIONS);
     for (const link of links) link.setDelay({ toMs: [2, 2], backMs: [2, 2] });
     expect(await stage.wait(tryWithDetails(locker, "job"))).toMatchObject({ acquired: true });
   });
 
-  it("does not warn during change-servers, or after it", async () => {
+  test("does not warn during change-servers, or after it", async () => {
     const { stage } = await grown();
     const operator = stage.client(OPTIONS);
     await stage.wait(operator.locker.admin.changeServers());
@@ -135,7 +135,7 @@ describe("a client that lists three servers while one votes", () => {
   });
 });
 
-it("a client that lists two members of three is warned too", async () => {
+test("a client that lists two members of three is warned too", async () => {
   const stage = createForgetfulStage(3);
   await startedClient(stage, OPTIONS);
   const client = stage.client({ ...OPTIONS, of: [0, 1] });
@@ -143,7 +143,7 @@ it("a client that lists two members of three is warned too", async () => {
   expect(warningsOf(client)).toEqual([expect.stringContaining("lists 2 backends and the membership has 3")]);
 });
 
-it("two clients whose requests cross two separate bootstraps do not join different deployments", async () => {
+test("two clients whose requests cross two separate bootstraps do not join different deployments", async () => {
   const stage = createStage({ n: 2 });
   const clients = [stage.client(OPTIONS), stage.client(OPTIONS)];
   clients[0]?.links[1]?.setDelay({ toMs: [100, 100], backMs: [1, 1] });
@@ -161,7 +161,7 @@ it("two clients whose requests cross two separate bootstraps do not join differe
 });
 
 describe("a client with aliases that started while a member was dead", () => {
-  it("goes on after that member is removed, and so does a new process", async () => {
+  test("goes on after that member is removed, and so does a new process", async () => {
     const stage = createForgetfulStage(3);
     await startedClient(stage, OPTIONS);
     const [running, later] = [0, 1].map(() => stage.client({ ...OPTIONS, aliases: [0, 1, 2] })) as [
@@ -181,7 +181,7 @@ describe("a client with aliases that started while a member was dead", () => {
     }
   });
 
-  it("takes no server for a removed one if the other clients have switched to new addresses", async () => {
+  test("takes no server for a removed one if the other clients have switched to new addresses", async () => {
     const stage = createForgetfulStage(3);
     await startedClient(stage, OPTIONS);
     await stage.wait(stage.client({ ...OPTIONS, aliases: [0, 1, 2] }).locker.admin.changeServers());
@@ -193,7 +193,7 @@ describe("a client with aliases that started while a member was dead", () => {
 });
 
 describe("a new process that has to ask a non-member twice", () => {
-  it("reclaims a member that was tried alone, instead of being refused", async () => {
+  test("reclaims a member that was tried alone, instead of being refused", async () => {
     const stage = createForgetfulStage(4);
     await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
     await startedClient(stage, OPTIONS);
@@ -205,7 +205,7 @@ describe("a new process that has to ask a non-member twice", () => {
     expect(await stage.wait(locker.acquire("job"))).toMatchObject({ key: "job" });
   });
 
-  it("gives up soon, and names that server, if it dies between the two requests", async () => {
+  test("gives up soon, and names that server, if it dies between the two requests", async () => {
     const stage = createStage({ n: 2 });
     await startedClient(stage, { ...OPTIONS, of: [0] });
     const { locker, links } = stage.client(OPTIONS);
@@ -219,7 +219,7 @@ describe("a new process that has to ask a non-member twice", () => {
   });
 });
 
-it("a client that still lists a dead server after its replacement is warned, although the counts match", async () => {
+test("a client that still lists a dead server after its replacement is warned, although the counts match", async () => {
   const stage = createForgetfulStage(4);
   await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
   await stage.wait(

@@ -1,5 +1,5 @@
 /** Every error about the membership names a remedy, and following that remedy leads to a lock. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { QuarantinedError } from "../../../../src/index.js";
 import { diagnose, findingsOf } from "../../../../src/summary/diagnose.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "../stage.js";
@@ -238,7 +238,7 @@ const REFUSALS: readonly AcquireFailure[] = [
   },
 ];
 
-it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follow }) => {
+test.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follow }) => {
   const stage = createStage();
   const refused = await arrange(stage);
   const error = await stage.error(call?.(refused) ?? refused.locker.acquire("job"));
@@ -247,7 +247,7 @@ it.each(REFUSALS)("the advice helps: $name", async ({ arrange, call, says, follo
   await stage.wait(locker.withLock("job", () => undefined));
 });
 
-it("check finds a problem if clients are refused because the servers were bootstrapped separately", async () => {
+test("check finds a problem if clients are refused because the servers were bootstrapped separately", async () => {
   const stage = createStage();
   for (const i of [0, 1]) await used(stage, [i]);
   const report = diagnose(
@@ -258,7 +258,7 @@ it("check finds a problem if clients are refused because the servers were bootst
   expect(findingsOf(report).map(({ finding }) => finding.level)).toContain("problem");
 });
 
-it.each([
+test.each([
   [0, 1, 2],
   [2, 1, 0],
   [1, 2, 0],
@@ -289,7 +289,7 @@ it.each([
   },
 );
 
-it("doesn't just blame a restart if a new backend is too slow to be bootstrapped", async () => {
+test("doesn't just blame a restart if a new backend is too slow to be bootstrapped", async () => {
   const stage = createStage({ n: 1 });
   const { locker, links } = stage.client({ ttlMs: 10_000, waitMs: 20_000 });
   links[0]?.setDelay({ toMs: [1_500, 3_000], backMs: [1_500, 3_000] });
@@ -302,7 +302,7 @@ it("doesn't just blame a restart if a new backend is too slow to be bootstrapped
   expect(quarantined[0]?.message).toContain("if these backends are new, they are initialized as soon as");
 });
 
-it("doesn't count down to the end of a quarantine while new backends wait for one that is down", async () => {
+test("doesn't count down to the end of a quarantine while new backends wait for one that is down", async () => {
   const stage = createStage({ n: 3 });
   const { locker, links } = stage.client({ waitMs: 5_000 });
   links[1]?.kill();

@@ -1,5 +1,5 @@
 /** A server restarts empty, and a client with a stale endpoint list bootstraps it before the others reclaim it. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { openSession } from "../../../../src/store/session.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import type { Backend } from "../../../../src/store/backend.js";
@@ -13,7 +13,7 @@ import {
   type LockHeldError,
 } from "../../../../src/index.js";
 import { ANY_DEPLOYMENT, createStage, makeVolatile, startedClient, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const OPTIONS = { ttlMs: 30_000, maxValidityMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
 
@@ -25,7 +25,7 @@ function createForgetfulStage(seed = 1): Stage {
 }
 
 // A client that holds a lease extends it there.
-it.each([false, true])(
+test.each([false, true])(
   "nobody else gets the stale client's lock; the others hold a lease: %s",
   async (holds) => {
     const stage = createForgetfulStage();
@@ -48,7 +48,7 @@ it.each([false, true])(
   },
 );
 
-it("a client that waits for that lock asks about once a second", async () => {
+test("a client that waits for that lock asks about once a second", async () => {
   const stage = createForgetfulStage();
   const { locker, links } = await startedClient(stage, OPTIONS);
   stage.memoryBackends[0]?.restart("lost");
@@ -60,7 +60,7 @@ it("a client that waits for that lock asks about once a second", async () => {
   expect(attempts).toBeLessThan(50);
 });
 
-it("a new client installs the membership on the server before it wins, even if that server replies first", async () => {
+test("a new client installs the membership on the server before it wins, even if that server replies first", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
   stage.memoryBackends[0]?.restart("lost");
@@ -72,7 +72,7 @@ it("a new client installs the membership on the server before it wins, even if t
 });
 
 describe("a client that is far from that server", () => {
-  it.each([false, true])(
+  test.each([false, true])(
     "loses the lock as soon as it learns of the other holder; the server was reclaimed: %s",
     async (isReclaimed) => {
       const stage = createForgetfulStage();
@@ -93,7 +93,7 @@ describe("a client that is far from that server", () => {
     },
   );
 
-  it("keeps the lock if nobody holds it there", async () => {
+  test("keeps the lock if nobody holds it there", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
     stage.memoryBackends[0]?.restart("lost");
@@ -105,7 +105,7 @@ describe("a client that is far from that server", () => {
     expect(lease.remainingMs).toBeGreaterThan(0);
   });
 
-  it("keeps the lock if the other holder has released it since that reply", async () => {
+  test("keeps the lock if the other holder has released it since that reply", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
     stage.memoryBackends[0]?.restart("lost");
@@ -121,7 +121,7 @@ describe("a client that is far from that server", () => {
   });
 });
 
-it("a refused client gets no lock when the server in use restarts, and only the tried ones keep their data", async () => {
+test("a refused client gets no lock when the server in use restarts, and only the tried ones keep their data", async () => {
   const stage = createForgetfulStage();
   const lease = await stage.wait(
     stage.client({ ...OPTIONS, of: [0] }).locker.acquire("job", { keepAlive: true }),
@@ -134,7 +134,7 @@ it("a refused client gets no lock when the server in use restarts, and only the 
   expect(lease.remainingMs).toBeGreaterThan(0);
 });
 
-it("a removed server that was bootstrapped again revokes a lease by its late reply, and no other lease follows", async () => {
+test("a removed server that was bootstrapped again revokes a lease by its late reply, and no other lease follows", async () => {
   const stage = createForgetfulStage();
   await stage.wait((await startedClient(stage, OPTIONS)).locker.admin.changeServers({ without: ["b1"] }));
   stage.memoryBackends[0]?.restart("lost");
@@ -147,7 +147,7 @@ it("a removed server that was bootstrapped again revokes a lease by its late rep
   expect((await stage.error(locker.acquire("job"))).message).toContain("bootstrapped separately");
 });
 
-it("a holder stays with its only server when that restarts, although others have bootstrapped the rest of its list", async () => {
+test("a holder stays with its only server when that restarts, although others have bootstrapped the rest of its list", async () => {
   const stage = createForgetfulStage();
   const old = await startedClient(stage, { ...OPTIONS, of: [0] });
   await stage.wait(stage.client(OPTIONS).locker.acquire("job", { keepAlive: true }));
@@ -157,7 +157,7 @@ it("a holder stays with its only server when that restarts, although others have
   expect((await stage.error(old.locker.acquire("job", { waitMs: 60_000 }))).code).toBe("LOCK_HELD");
 });
 
-it.each([false, true])(
+test.each([false, true])(
   "there is one holder when the server in use restarts beside a tried one; the rival is new: %s",
   async (isNew) => {
     const stage = createForgetfulStage();
@@ -177,7 +177,7 @@ it.each([false, true])(
   },
 );
 
-it("a holder that probes only after the pause stays with its only server", async () => {
+test("a holder that probes only after the pause stays with its only server", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, { ...OPTIONS, of: [0] });
   const holder = stage.client(OPTIONS);
@@ -194,7 +194,7 @@ it("a holder that probes only after the pause stays with its only server", async
   expect((await session.status()).identity.membership).toBeDefined();
 });
 
-it("a client does not join by what a server said long ago", async () => {
+test("a client does not join by what a server said long ago", async () => {
   const stage = createForgetfulStage();
   const both = { ...OPTIONS, of: [0, 1] };
   const idle = await startedClient(stage, both);
@@ -206,7 +206,7 @@ it("a client does not join by what a server said long ago", async () => {
   expect((await stage.error(idle.locker.acquire("job"))).message).toContain("bootstrapped separately");
 });
 
-it("a server that was tried alone under another address is reclaimed, even if it replies first", async () => {
+test("a server that was tried alone under another address is reclaimed, even if it replies first", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
   stage.memoryBackends[0]?.restart("lost");
@@ -219,7 +219,7 @@ it("a server that was tried alone under another address is reclaimed, even if it
   expect((await stage.error(alone.acquire("job"))).message).toContain("the membership now has 3 backends");
 });
 
-it("an operator overrules the membership that an overlooked client brings back", async () => {
+test("an operator overrules the membership that an overlooked client brings back", async () => {
   const stage = createForgetfulStage();
   const figures = { maxValidityMs: 2_000, clockSkewMs: 0, waitMs: 10_000 };
   const overlooked = stage.client(figures).locker;
@@ -246,7 +246,7 @@ it("an operator overrules the membership that an overlooked client brings back",
   await lock(team);
 });
 
-it("the bootstrap of a restarted server by an operator overrules nobody, and waits for holders", async () => {
+test("the bootstrap of a restarted server by an operator overrules nobody, and waits for holders", async () => {
   for (const holds of [false, true]) {
     const stage = createForgetfulStage();
     const { locker } = await startedClient(stage, OPTIONS);
@@ -265,7 +265,7 @@ it("the bootstrap of a restarted server by an operator overrules nobody, and wai
   }
 });
 
-it.each([1, 5, 20, 60])(
+test.each([1, 5, 20, 60])(
   "an idle client gets no lock that a stale client holds on a restarted server, %i ms away",
   async (ms) => {
     for (const at of [0, 1, 2]) {
@@ -288,7 +288,7 @@ it.each([1, 5, 20, 60])(
   },
 );
 
-it("a client that repaired the server before its votes were counted sees that lock too", async () => {
+test("a client that repaired the server before its votes were counted sees that lock too", async () => {
   const stage = createForgetfulStage();
   const { locker, links } = await startedClient(stage, OPTIONS);
   stage.memoryBackends[1]?.restart("lost");
@@ -300,7 +300,7 @@ it("a client that repaired the server before its votes were counted sees that lo
   expect(second?.acquired === true && lease.remainingMs > 0).toBe(false);
 });
 
-it.each([0, 2, 20])(
+test.each([0, 2, 20])(
   "with a distant server, a win waits as long again as the quorum took (%i ms), at least 5 ms",
   async (quorumMs) => {
     const stage = createForgetfulStage();
@@ -313,7 +313,7 @@ it.each([0, 2, 20])(
   },
 );
 
-it("running clients get locks after other listed servers were quarantined manually, and the one in use restarts", async () => {
+test("running clients get locks after other listed servers were quarantined manually, and the one in use restarts", async () => {
   const stage = createForgetfulStage();
   const figures = { maxValidityMs: 2_000, clockSkewMs: 0 };
   // Each new server was tried alone.
@@ -330,7 +330,7 @@ it("running clients get locks after other listed servers were quarantined manual
   await stage.wait(locker.withLock("job", { waitMs: 10_000 }, () => undefined));
 });
 
-it("a new client gets no lock that a stale client holds, in whatever order the replies arrive", async () => {
+test("a new client gets no lock that a stale client holds, in whatever order the replies arrive", async () => {
   for (let seed = 0; seed < 60; seed++) {
     const stage = createForgetfulStage(seed);
     await startedClient(stage, OPTIONS);
@@ -347,7 +347,7 @@ it("a new client gets no lock that a stale client holds, in whatever order the r
   }
 });
 
-it.each([0, 1_900])(
+test.each([0, 1_900])(
   "after all servers restart at once, a holder that reaches one of them keeps its lock, won %i ms late",
   async (lateMs) => {
     const stage = createForgetfulStage();
@@ -376,7 +376,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     await stage.wait(old.locker.acquire("job", { waitMs: 60_000, keepAlive: true }));
   }
 
-  it("is awaited, although a request to it once timed out", async () => {
+  test("is awaited, although a request to it once timed out", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, OPTIONS);
     links[0]?.refuse(new BackendError("BACKEND_TIMEOUT", { backend: "b1", detail: "timed out" }));
@@ -389,7 +389,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
   });
 
-  it("is awaited by a client whose own bootstrap pause is longer", async () => {
+  test("is awaited by a client whose own bootstrap pause is longer", async () => {
     const stage = createForgetfulStage();
     const { locker, links } = await startedClient(stage, { ...OPTIONS, clockSkewMs: 10_000 });
     await stage.wait(locker.withLock("other", () => undefined));
@@ -460,7 +460,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     ["is being opened", (client) => client.disconnect(DIALING)],
     ["is closed", (client) => client.disconnect({ kind: "closed" })],
   ])("with a connection that %s", (state, change) => {
-    it(`is awaited for longer if its connection ${state}`, async () => {
+    test(`is awaited for longer if its connection ${state}`, async () => {
       const stage = createForgetfulStage();
       const client = await idleClient(stage);
       change(client);
@@ -470,7 +470,7 @@ describe("a restarted server whose reply trails the quorum", () => {
       expect(await stage.wait(client.locker.tryAcquire("job"))).toBeUndefined();
     });
 
-    it("delays only one lock if it hangs", async () => {
+    test("delays only one lock if it hangs", async () => {
       const stage = createForgetfulStage();
       const client = await idleClient(stage);
       change(client);
@@ -481,7 +481,7 @@ describe("a restarted server whose reply trails the quorum", () => {
       expect(await stage.lasting(client.locker.acquire("second"))).toBe(0);
     });
 
-    it(`doesn't delay every lock if it keeps failing, and its connection ${state}`, async () => {
+    test(`doesn't delay every lock if it keeps failing, and its connection ${state}`, async () => {
       const stage = createForgetfulStage();
       const client = await idleClient(stage);
       change(client);
@@ -493,7 +493,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     });
   });
 
-  it("is awaited for longer once its refusal is old enough for a stale client to have taken it", async () => {
+  test("is awaited for longer once its refusal is old enough for a stale client to have taken it", async () => {
     const stage = createForgetfulStage();
     const client = await idleClient(stage);
     client.disconnect({ kind: "closed" });
@@ -504,7 +504,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.lasting(client.locker.acquire("next"))).toBe(100);
   });
 
-  it("is awaited for longer by a process that has never heard from it", async () => {
+  test("is awaited for longer by a process that has never heard from it", async () => {
     const stage = createForgetfulStage();
     await startedClient(stage, OPTIONS);
     await takeOver(stage);
@@ -514,7 +514,7 @@ describe("a restarted server whose reply trails the quorum", () => {
     expect(await stage.wait(locker.tryAcquire("job"))).toBeUndefined();
   });
 
-  it("delays no lock for long if it hangs on a connection over which it has replied", async () => {
+  test("delays no lock for long if it hangs on a connection over which it has replied", async () => {
     const stage = createForgetfulStage();
     const { locker, link } = await idleClient(stage);
     link.hang();
@@ -523,7 +523,7 @@ describe("a restarted server whose reply trails the quorum", () => {
   });
 });
 
-it("a new client respects a stale client's lock that it has seen long before its quorum", async () => {
+test("a new client respects a stale client's lock that it has seen long before its quorum", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, OPTIONS);
   stage.memoryBackends[0]?.restart("lost");

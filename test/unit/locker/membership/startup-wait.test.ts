@@ -1,5 +1,5 @@
 /** What clients do, and say, when all servers are empty and one has just started. `restart-world.ts` judges its safety. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createStage, makeVolatile, type Client, type Stage } from "../stage.js";
 
 const DEFAULTS = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined } as const;
@@ -16,7 +16,7 @@ function justStarted(): Stage {
 const warningsOf = ({ events }: Client): readonly string[] => events("warning").map(({ code }) => code);
 
 describe("on servers that have just started", () => {
-  it("a call says at once how long it will wait, says nothing else, and gets its lock", async () => {
+  test("a call says at once how long it will wait, says nothing else, and gets its lock", async () => {
     const stage = justStarted();
     const client = stage.client(DEFAULTS);
     const acquiring = client.locker.acquire("k");
@@ -28,7 +28,7 @@ describe("on servers that have just started", () => {
     expect(warningsOf(client)).toEqual(["LONG_WAIT"]);
   });
 
-  it("the error of a call that can't wait says the same, also in a later process", async () => {
+  test("the error of a call that can't wait says the same, also in a later process", async () => {
     const stage = justStarted();
     for (const { locker } of [stage.client(DEFAULTS), stage.client(DEFAULTS)]) {
       const error = await stage.error(locker.tryAcquire("k"));
@@ -39,7 +39,7 @@ describe("on servers that have just started", () => {
     }
   });
 
-  it("bootstrap() ends the wait of a call in another process, and knows that all backends vote", async () => {
+  test("bootstrap() ends the wait of a call in another process, and knows that all backends vote", async () => {
     const stage = justStarted();
     const acquiring = stage.client(DEFAULTS).locker.acquire("k");
     await stage.time.advance(5_000);
@@ -50,7 +50,7 @@ describe("on servers that have just started", () => {
     expect(await stage.lasting(acquiring)).toBeLessThan(1_000);
   });
 
-  it("a running client explains the wait again after the next restart", async () => {
+  test("a running client explains the wait again after the next restart", async () => {
     const stage = justStarted();
     const client = stage.client(DEFAULTS);
     for (let restarts = 0; restarts < 2; restarts++) {
@@ -61,7 +61,7 @@ describe("on servers that have just started", () => {
     expect(warningsOf(client)).toEqual(["LONG_WAIT", "LONG_WAIT"]);
   });
 
-  it("nobody is told to run init once a holder has shown that they aren't new", async () => {
+  test("nobody is told to run init once a holder has shown that they aren't new", async () => {
     const stage = justStarted();
     await stage.wait(stage.client(DEFAULTS).locker.acquire("held", { keepAlive: true }));
     for (const backend of stage.memoryBackends) backend.restart("lost");
@@ -73,7 +73,7 @@ describe("on servers that have just started", () => {
   });
 });
 
-it.for([
+test.for([
   [29_000, "waits for a quarantine", 32_300],
   [33_000, "starts after the pause", 2_500],
 ] as const)("a server that has been up for %i ms %s", async ([uptimeMs, , expectedMs]) => {
@@ -84,7 +84,7 @@ it.for([
   expect(await stage.lasting(stage.client(DEFAULTS).locker.acquire("k"))).toBeCloseTo(expectedMs, -3);
 });
 
-it("a server that reports no uptime counts as just started", async () => {
+test("a server that reports no uptime counts as just started", async () => {
   const stage = createStage();
   makeVolatile(stage);
   const [first = expect.fail("no backend")] = stage.memoryBackends;
@@ -97,7 +97,7 @@ it("a server that reports no uptime counts as just started", async () => {
   expect(await stage.lasting(stage.client(DEFAULTS).locker.acquire("k"))).toBeGreaterThan(32_000);
 });
 
-it.for([{ durable: true }, { inProcess: true }])(
+test.for([{ durable: true }, { inProcess: true }])(
   "a new store with %o adds no wait beside old servers",
   async (kind) => {
     const stage = createStage();
@@ -110,7 +110,7 @@ it.for([{ durable: true }, { inProcess: true }])(
 );
 
 describe.for(["kill", "hang"] as const)("if all servers restart, and one stays down (%s)", (fault) => {
-  it.for(["new", "running"])("the error of a %s client doesn't count down", async (which) => {
+  test.for(["new", "running"])("the error of a %s client doesn't count down", async (which) => {
     const stage = justStarted();
     const running = stage.client(DEFAULTS);
     await stage.wait(running.locker.withLock("k", () => undefined));

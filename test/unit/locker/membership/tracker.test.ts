@@ -1,13 +1,13 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import type { FastPath } from "../../../../src/store/store.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { createLocker, type Backend } from "../../../../src/index.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { createStage, startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
-it.each([
+test.each([
   ["both answer first", 5],
   ["an independent majority answers sooner", 0],
   ["the other server is dead", undefined],
@@ -42,7 +42,7 @@ it.each([
 );
 
 describe("clients with different settings", () => {
-  it.each([
+  test.each([
     ["a shorter maxValidityMs", { maxValidityMs: 30_000 }, "maxValidityMs 30000"],
     ["a longer maxValidityMs", { maxValidityMs: 70_000 }, "maxValidityMs 70000"],
   ])("are refused with DEPLOYMENT_MISMATCH: %s", async (_what, options, named) => {
@@ -55,14 +55,14 @@ describe("clients with different settings", () => {
     expect((error.cause as { code: string }).code).toBe("BACKEND_METADATA_MISMATCH");
   });
 
-  it("get the same error from bootstrap()", async () => {
+  test("get the same error from bootstrap()", async () => {
     const stage = createStage();
     await stage.wait(tryWithDetails(stage.client({ maxValidityMs: 2_000, clockSkewMs: 0 }).locker, "key"));
     const { locker } = stage.client({ maxValidityMs: 3_000, clockSkewMs: 0 });
     expect((await stage.error(locker.admin.bootstrap())).code).toBe("DEPLOYMENT_MISMATCH");
   });
 
-  it("are refused while it lasts, with a fresh error each time, and served once all agree again", async () => {
+  test("are refused while it lasts, with a fresh error each time, and served once all agree again", async () => {
     const stage = createStage();
     const other = stage.client({ maxValidityMs: 3_000, clockSkewMs: 0 });
     await stage.wait(tryWithDetails(other.locker, "key"));
@@ -81,12 +81,15 @@ describe("clients with different settings", () => {
     expect((await stage.wait(locker.acquire("key", { waitMs: 5_000 }))).remainingMs).toBeGreaterThan(0);
   });
 
-  it.each([0, 1, 2])("hear of it from their very first attempt, though backend %i is down", async (down) => {
-    const { stage } = await startedStage();
-    const { locker, links } = stage.client({ maxValidityMs: 30_000 });
-    links[down]?.kill();
-    expect((await stage.error(locker.tryAcquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
-  });
+  test.each([0, 1, 2])(
+    "hear of it from their very first attempt, though backend %i is down",
+    async (down) => {
+      const { stage } = await startedStage();
+      const { locker, links } = stage.client({ maxValidityMs: 30_000 });
+      links[down]?.kill();
+      expect((await stage.error(locker.tryAcquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
+    },
+  );
 });
 
 describe("one backend with another client's settings", () => {
@@ -101,7 +104,7 @@ describe("one backend with another client's settings", () => {
     return { stage, ...client };
   }
 
-  it("has no vote, the others go on, and one warning says what to do", async () => {
+  test("has no vote, the others go on, and one warning says what to do", async () => {
     const { stage, locker, events } = await strayed();
     for (let i = 0; i < 10; i++) {
       const lease = await stage.wait(locker.acquire(`job ${i}`));
@@ -115,7 +118,7 @@ describe("one backend with another client's settings", () => {
     expect(events("backendRecovered")).toEqual([]);
   });
 
-  it("is a DEPLOYMENT_MISMATCH if another backend is down too, but a wait continues until that one is back", async () => {
+  test("is a DEPLOYMENT_MISMATCH if another backend is down too, but a wait continues until that one is back", async () => {
     const { stage, locker, links } = await strayed();
     links[1]?.kill();
     const error = await stage.error(locker.acquire("key"));
@@ -128,7 +131,7 @@ describe("one backend with another client's settings", () => {
     expect((await stage.wait(waiting)).remainingMs).toBeGreaterThan(0);
   });
 
-  it("is no DEPLOYMENT_MISMATCH if the lock is held, or a quarantine has to pass", async () => {
+  test("is no DEPLOYMENT_MISMATCH if the lock is held, or a quarantine has to pass", async () => {
     const { stage, locker } = await strayed();
     const lease = await stage.wait(locker.acquire("key"));
     expect(await stage.wait(tryWithDetails(locker, "key"))).toMatchObject({ reason: "held" });
@@ -137,7 +140,7 @@ describe("one backend with another client's settings", () => {
     expect(await stage.wait(tryWithDetails(locker, "key"))).toMatchObject({ reason: "quarantined" });
   });
 
-  it("prevents a bootstrap, since its clients may still be running", async () => {
+  test("prevents a bootstrap, since its clients may still be running", async () => {
     const stage = createStage();
     await stage.wait(stage.client({ of: [0] }).locker.withLock("test", async () => undefined));
     const { locker, events } = stage.client({ maxValidityMs: 2_000, clockSkewMs: 0 });
@@ -148,7 +151,7 @@ describe("one backend with another client's settings", () => {
     expect((await stage.error(locker.acquire("key"))).code).toBe("DEPLOYMENT_MISMATCH");
   });
 
-  it("keeps its locks when another deployment's locks are force-released", async () => {
+  test("keeps its locks when another deployment's locks are force-released", async () => {
     const { stage, locker } = await strayed();
     const other = stage.client({ of: [0] }).locker;
     const theirs = await stage.wait(other.acquire("key"));
@@ -157,7 +160,7 @@ describe("one backend with another client's settings", () => {
     expect((await stage.wait(other.admin.inspect("key"))).token).toBe(theirs.token);
   });
 
-  it("votes again one quarantine after its metadata record was corrected", async () => {
+  test("votes again one quarantine after its metadata record was corrected", async () => {
     const { stage, locker, links, events } = await strayed();
     await stage.wait(locker.withLock("key", async () => undefined));
     const { remainingMs } = await stage.wait(locker.admin.quarantine("b1"));
@@ -171,7 +174,7 @@ describe("one backend with another client's settings", () => {
 });
 
 describe("a read-only command", () => {
-  it("leaves an empty backend unchanged, whichever client runs it", async () => {
+  test("leaves an empty backend unchanged, whichever client runs it", async () => {
     const { stage, locker } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const newcomer = stage.client({ of: [0] }).locker;
@@ -186,7 +189,7 @@ describe("a read-only command", () => {
     expect((await stage.wait(locker.acquire("key"))).remainingMs).toBeGreaterThan(0);
   });
 
-  it("installs the membership on no backend", async () => {
+  test("installs the membership on no backend", async () => {
     const { stage, locker } = await startedStage();
     stage.memoryBackends[0]?.restart("lost");
     const session = stage.session(0);
@@ -202,7 +205,7 @@ describe("a read-only command", () => {
 });
 
 describe("a backend whose address starts to lead to another backend's server", () => {
-  it("does not count twice in an extension, in whatever order the replies arrive", async () => {
+  test("does not count twice in an extension, in whatever order the replies arrive", async () => {
     const { stage, locker: other } = await startedStage();
     let moved = false;
     const process = stage.time.process();
@@ -244,7 +247,7 @@ describe("a backend whose address starts to lead to another backend's server", (
   });
 });
 
-it("a backend that replies isn't called unresponsive because this process has too many requests in flight", async () => {
+test("a backend that replies isn't called unresponsive because this process has too many requests in flight", async () => {
   const { stage, locker } = await startedStage();
   const [endpoint] = QuorumLocker.coreOf(locker).endpoints;
   const codes = new Set<string>();
@@ -261,7 +264,7 @@ it("a backend that replies isn't called unresponsive because this process has to
 });
 
 describe("a silent backend", () => {
-  it("has a bounded number of requests in flight, and is used again once it answers", async () => {
+  test("has a bounded number of requests in flight, and is used again once it answers", async () => {
     const { stage, locker, links, events } = await startedStage();
     links[0]?.hang();
     const before = links[0]?.calls;
@@ -288,7 +291,7 @@ describe("a silent backend", () => {
     expect(owners.flat().filter((owner) => owner !== undefined)).toEqual([]);
   });
 
-  it("is probed occasionally, and used again although the lost requests never settle", async () => {
+  test("is probed occasionally, and used again although the lost requests never settle", async () => {
     const { stage, locker, links, events } = await startedStage();
     links[0]?.loseReplies(1);
     for (let i = 0; i < 600; i++) {
@@ -325,7 +328,7 @@ describe("a malformed reply", () => {
     return { stage, locker };
   }
 
-  it.for([
+  test.for([
     { what: "an empty object", acquire: async () => ({}) as never },
     { what: "null", acquire: async () => null as never },
   ])(
@@ -340,7 +343,7 @@ describe("a malformed reply", () => {
     },
   );
 
-  it("to an extension prevents neither the next extension nor the release", async () => {
+  test("to an extension prevents neither the next extension nor the release", async () => {
     const { stage, locker } = await besideOneThat({ extend: () => undefined as never });
     const lease = await stage.wait(locker.acquire("key"));
     for (let i = 0; i < 2; i++) expect(await stage.wait(lease.extend())).toBeGreaterThan(0);

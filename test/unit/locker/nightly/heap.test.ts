@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 
 const SCRIPT = fileURLToPath(new URL("heap-of-attempts.mjs", import.meta.url));
 
@@ -10,7 +10,7 @@ const SCRIPT = fileURLToPath(new URL("heap-of-attempts.mjs", import.meta.url));
  */
 const MAX_OVER_BYTES = 3_000;
 
-it.each([0, 1_000])(
+test.each([0, 1_000])(
   "finished attempts are collected with the young generation, with a wait of %i ms",
   (waitMs) => {
     const flags = ["--expose-gc", "--min-semi-space-size=8", "--max-semi-space-size=8"];

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { CommandLineError, EXIT } from "../../../../src/cli/exit-codes.js";
 import { explainedByOutage } from "../../../../src/cli/quorum-warning.js";
 import { BackendError, createLocker } from "../../../../src/index.js";
@@ -14,7 +14,7 @@ import { ANY_DEPLOYMENT, createStage, startedClient, startedStage, type Stage } 
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
 
-it("an error names mixed causes first, and the healthy backend last", async () => {
+test("an error names mixed causes first, and the healthy backend last", async () => {
   const { stage, locker, links } = await startedStage();
   links[1]?.kill();
   links[2]?.hang();
@@ -25,7 +25,7 @@ it("an error names mixed causes first, and the healthy backend last", async () =
   );
 });
 
-it("an outage causes one warning, however many jobs are scheduled", async () => {
+test("an outage causes one warning, however many jobs are scheduled", async () => {
   const { stage, locker, links } = await startedStage();
   const warnings: string[] = [];
   locker.on("warning", ({ message }) => warnings.push(message));
@@ -39,7 +39,7 @@ it("an outage causes one warning, however many jobs are scheduled", async () => 
   ]);
 });
 
-it("a second outage with the same cause gets its own warning", async () => {
+test("a second outage with the same cause gets its own warning", async () => {
   const { stage, locker, links, events } = await startedStage();
   await locker.schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
 
@@ -52,7 +52,7 @@ it("a second outage with the same cause gets its own warning", async () => {
   }
 });
 
-it("a leader candidate is told of a cause that turns up after the first warning", async () => {
+test("a leader candidate is told of a cause that turns up after the first warning", async () => {
   const { stage } = await startedStage({ n: 1 });
   const { locker, links, events } = stage.client();
   links[0]?.hang();
@@ -69,7 +69,7 @@ it("a leader candidate is told of a cause that turns up after the first warning"
   await stage.wait(Promise.allSettled([leading, locker.close()]));
 });
 
-it.for<[string, (link: FaultyBackend) => void]>([
+test.for<[string, (link: FaultyBackend) => void]>([
   ["the call", (link) => link.hang()],
   ["the adapter", (link) => link.refuse(SLOW_LOGIN)],
 ])("a login that %s stops waiting for doesn't hide that the last one was rejected", async ([, stall]) => {
@@ -94,7 +94,7 @@ it.for<[string, (link: FaultyBackend) => void]>([
   expect((await stage.error(locker.acquire("k", { waitMs: 100 }))).message).toContain("b1: wrong password");
 });
 
-it("a backend that can't list its keys is not down, and an empty partial listing gives no count", async () => {
+test("a backend that can't list its keys is not down, and an empty partial listing gives no count", async () => {
   const { stage, links } = await startedStage({ n: 1 });
   const link = links[0] as FaultyBackend;
   const list = () =>
@@ -108,7 +108,7 @@ it("a backend that can't list its keys is not down, and an empty partial listing
   expect([outageOf(locker), faults]).toEqual([undefined, []]);
 });
 
-it("a new process doesn't blame a distant server whose first reply is still on its way", async () => {
+test("a new process doesn't blame a distant server whose first reply is still on its way", async () => {
   const { stage } = await startedStage();
   const { locker, links } = stage.client();
   links[0]?.setDelay({ toMs: [200, 200], backMs: [200, 200] });
@@ -118,7 +118,7 @@ it("a new process doesn't blame a distant server whose first reply is still on i
   expect(message).toContain("b2 and b3: connection refused; b1 was not waited for");
 });
 
-it("the first warning names a known cause once, and before a server that is only slow", async () => {
+test("the first warning names a known cause once, and before a server that is only slow", async () => {
   const { stage } = await startedStage();
   const { locker, links, events } = stage.client();
   links[0]?.refuse(SLOW_LOGIN);
@@ -128,7 +128,7 @@ it("the first warning names a known cause once, and before a server that is only
   expect(events("warning")[0]?.message).toContain("first lock: b2 and b3: not connected: refused; b1: ");
 });
 
-it("a statement to copy stays at the end of the line", async () => {
+test("a statement to copy stays at the end of the line", async () => {
   const { stage, locker, links } = await startedStage({ n: 1 });
   links[0]?.refuse(
     new BackendError("BACKEND_NO_PERMISSION", { backend: "b1", detail: "denied", statement: "GRANT ALL" }),
@@ -139,7 +139,7 @@ it("a statement to copy stays at the end of the line", async () => {
   expect(String(error)).toMatch(/b1: denied.*locks may be missing.*GRANT ALL$/);
 });
 
-it.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly string[]]>([
+test.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly string[]]>([
   ["is healthy", () => undefined, ["voting", "voting", "not-awaited"]],
   ["is down", (_, link) => link.kill(), ["unreachable", "faulty", "fault"]],
   ["rejects the password", (_, link) => link.refuse(WRONG_PASSWORD), ["refused", "faulty", "fault"]],
@@ -164,7 +164,7 @@ it.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly string[
   );
 });
 
-it("status() doesn't call a listed server of another deployment a voter", async () => {
+test("status() doesn't call a listed server of another deployment a voter", async () => {
   const stage = createStage({ n: 2 });
   await startedClient(stage, { of: [0] });
   const { locker } = await startedClient(stage);
@@ -175,7 +175,7 @@ it("status() doesn't call a listed server of another deployment a voter", async 
   expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "faulty"]);
 });
 
-it("a member that another deployment has taken doesn't count towards the quorum", async () => {
+test("a member that another deployment has taken doesn't count towards the quorum", async () => {
   const stage = createStage();
   const { locker } = await startedClient(stage);
   stage.memoryBackends[0]?.restart("lost");

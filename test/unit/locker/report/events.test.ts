@@ -1,9 +1,9 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Logger } from "../../../../src/index.js";
 import type { LockerEventName } from "../../../../src/locker/report/events.js";
 import { secretOf } from "../../../../src/protocol/owner.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 interface Line {
   readonly level: string;
@@ -21,7 +21,7 @@ function loggerOf(lines: Line[]): Logger {
 }
 
 describe("events", () => {
-  it("come with the documented fields", async () => {
+  test("come with the documented fields", async () => {
     const stage = createStage();
     const first = stage.client({ label: "web 1" });
     const lease = await stage.wait(first.locker.acquire("key", { keepAlive: false }));
@@ -87,7 +87,7 @@ describe("events", () => {
     ]);
   });
 
-  it("report a backend's fault once until it recovers", async () => {
+  test("report a backend's fault once until it recovers", async () => {
     const { stage, locker, links, events } = await startedStage();
     links[0]?.kill();
     for (const key of ["a", "b", "c"]) await stage.wait(locker.acquire(key));
@@ -99,7 +99,7 @@ describe("events", () => {
     expect(events("backendError")).toHaveLength(2);
   });
 
-  it("reach a listener until it stops listening", async () => {
+  test("reach a listener until it stops listening", async () => {
     const { stage, locker } = await startedStage();
     const heard: number[] = [];
     const stop = locker.on("acquired", ({ token }) => heard.push(token));
@@ -109,7 +109,7 @@ describe("events", () => {
     expect(heard).toEqual([lease.token]);
   });
 
-  it("break nothing when a listener or the logger throws, or an async one rejects", async () => {
+  test("break nothing when a listener or the logger throws, or an async one rejects", async () => {
     const stage = createStage();
     const thrown = new Error("mine");
     const bad = (): never => {
@@ -129,7 +129,7 @@ describe("events", () => {
     expect(events("lost")).toHaveLength(1);
   });
 
-  it("with an unknown name are rejected", () => {
+  test("with an unknown name are rejected", () => {
     const { locker } = createStage().client();
     expect(() => locker.on("aquired" as LockerEventName, () => undefined)).toThrow(
       expect.objectContaining({
@@ -142,7 +142,7 @@ describe("events", () => {
 });
 
 describe("the logger", () => {
-  it("shows why a lock was lost, and only at debug level who held which lock for how long", async () => {
+  test("shows why a lock was lost, and only at debug level who held which lock for how long", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links } = await startedClient(stage, { logger: loggerOf(lines), label: "web-1" });
@@ -189,7 +189,7 @@ describe("the logger", () => {
     ]);
   });
 
-  it("says once that a lease is at risk, however often its renewal fails", async () => {
+  test("says once that a lease is at risk, however often its renewal fails", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links, events } = await startedClient(stage, { logger: loggerOf(lines), ttlMs: 10_000 });
@@ -200,7 +200,7 @@ describe("the logger", () => {
     expect(lines.filter(({ text }) => text.startsWith('lease at risk: "key"'))).toHaveLength(1);
   });
 
-  it("is silent about a flapping backend from its second fault until it has been healthy for a while", async () => {
+  test("is silent about a flapping backend from its second fault until it has been healthy for a while", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links, events } = await startedClient(stage, { logger: loggerOf(lines) });
@@ -224,7 +224,7 @@ describe("the logger", () => {
     expect(logged()).toHaveLength(5);
   });
 
-  it.each([
+  test.each([
     ["an outage", false],
     ["a restart", true],
   ])("tells the story of %s, and says that the backend votes only once it does", async (_, losesData) => {
@@ -252,7 +252,7 @@ describe("the logger", () => {
     ]);
   });
 
-  it("is not called for levels that are off", async () => {
+  test("is not called for levels that are off", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const logger = { ...loggerOf(lines), isLevelEnabled: (level: string) => level !== "debug" };
@@ -261,7 +261,7 @@ describe("the logger", () => {
     expect(lines.filter(({ level }) => level === "debug")).toEqual([]);
   });
 
-  it("gets one JSON-serializable line per event, and never the owner", async () => {
+  test("gets one JSON-serializable line per event, and never the owner", async () => {
     const stage = createStage();
     const lines: Line[] = [];
     const { locker, links, heard } = stage.client({ logger: loggerOf(lines) });
@@ -298,7 +298,7 @@ describe("the logger", () => {
     expect(new Set(lines.map(({ level }) => level))).toEqual(new Set(["debug", "info", "warn", "error"]));
   });
 
-  it("is off by default", async () => {
+  test("is off by default", async () => {
     const stage = createStage();
     const { locker } = stage.client();
     await stage.wait(locker.acquire("key"));
@@ -306,7 +306,7 @@ describe("the logger", () => {
 });
 
 describe("an error", () => {
-  it("can be written as JSON, tokens included", async () => {
+  test("can be written as JSON, tokens included", async () => {
     const { stage, locker, links } = await startedStage();
     const lease = await stage.wait(locker.acquire("key"));
     await stage.wait(lease.release());

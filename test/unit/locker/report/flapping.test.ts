@@ -1,9 +1,9 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { BackendError } from "../../../../src/errors/errors.js";
 import { Flapping } from "../../../../src/locker/report/flapping.js";
 import { createStage } from "../stage.js";
 
-it("the log shows a backend's first fault, and a fault that needs an operator once", () => {
+test("the log shows a backend's first fault, and a fault that needs an operator once", () => {
   const flapping = new Flapping(createStage().time.process());
   const codes = ["BACKEND_TIMEOUT", "BACKEND_TIMEOUT", "BACKEND_AUTH", "BACKEND_AUTH"] as const;
   const news = codes.map((code) =>

@@ -1,5 +1,5 @@
 /** A bug in this library must end a lease, not the process. These tests violate each invariant from the outside. */
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { broken as violate, brokenBy, type Promised } from "../../../../src/protocol/assert.js";
 import { formatMembership, parseMembership } from "../../../../src/protocol/membership.js";
@@ -19,7 +19,7 @@ const SOUND: Promised = {
   validUntil: instant(1_100),
 };
 
-it.each<[string, Partial<Promised>]>([
+test.each<[string, Partial<Promised>]>([
   ["any two quorums share a server", { size: 4 }],
   ["the token is at least as high as the fence of every vote", { fence: 8n }],
   ["a lease ends before its records do", { validUntil: instant(1_101) }],
@@ -44,7 +44,7 @@ async function letOneServerDecide(stage: Stage): Promise<void> {
   }
 }
 
-it("no lease is extended or granted if the stored quorum is one of three", async () => {
+test("no lease is extended or granted if the stored quorum is one of three", async () => {
   const { stage, locker } = await startedStage();
   const lease = await stage.wait(locker.acquire("key"));
   await stage.time.advance(100);
@@ -53,7 +53,7 @@ it("no lease is extended or granted if the stored quorum is one of three", async
   await stage.error(locker.acquire("other", { waitMs: 100 }));
 });
 
-it("no lease is granted on a backend that overstates how long its records last", async () => {
+test("no lease is granted on a backend that overstates how long its records last", async () => {
   const stage = createStage({ n: 1 });
   for (const memory of stage.memoryBackends) {
     Object.assign(memory, { capabilities: { ...memory.capabilities, earlyByMs: -500 } });
@@ -63,7 +63,7 @@ it("no lease is granted on a backend that overstates how long its records last",
   expect(events("warning").at(-1)?.message).toContain("a lease ends before its records do");
 });
 
-it("a volatile store pauses before its bootstrap, even if it needs no round trips", async () => {
+test("a volatile store pauses before its bootstrap, even if it needs no round trips", async () => {
   const stage = createStage({ n: 1 });
   for (const memory of stage.memoryBackends) {
     const capabilities = { ...memory.capabilities, inProcess: undefined, acquireRoundTrips: 0 };
@@ -75,7 +75,7 @@ it("a volatile store pauses before its bootstrap, even if it needs no round trip
   expect(stage.time.trueMs() - startedMs).toBeGreaterThan(100);
 });
 
-it("a violated invariant of the membership view warns once", async () => {
+test("a violated invariant of the membership view warns once", async () => {
   const stage = createStage();
   const { locker, events } = stage.client();
   vi.mocked(brokenInvariantOf).mockReturnValue("a pinned client has a membership");
@@ -89,7 +89,7 @@ it("a violated invariant of the membership view warns once", async () => {
   ]);
 });
 
-it("an invariant that is violated during a request warns, and is not just a backend's fault", async () => {
+test("an invariant that is violated during a request warns, and is not just a backend's fault", async () => {
   const stage = createStage({ n: 1 });
   for (const memory of stage.memoryBackends) {
     const open = memory.open.bind(memory);
@@ -103,7 +103,7 @@ it("an invariant that is violated during a request warns, and is not just a back
   ]);
 });
 
-it("a client whose membership view has violated an invariant installs its membership nowhere", async () => {
+test("a client whose membership view has violated an invariant installs its membership nowhere", async () => {
   const { stage, locker } = await startedStage();
   await stage.wait(locker.acquire("key", { ttlMs: 60_000 }));
   stage.memoryBackends[0]?.restart("lost");

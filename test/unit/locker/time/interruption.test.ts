@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/locker/time/deadline.js";
 import { createInterruption, sleep } from "../../../../src/locker/time/interruption.js";
 import { createVirtualTime, type VirtualProcess, type VirtualTime } from "../../../../src/testing/index.js";
@@ -21,7 +21,7 @@ function started(deadlineMs: number): Started {
   return { time, process, deadline, overAt };
 }
 
-it("a deadline fires once, on time", async () => {
+test("a deadline fires once, on time", async () => {
   const { time, overAt } = started(100);
   await time.advance(99);
   expect(overAt).toEqual([]);
@@ -29,14 +29,14 @@ it("a deadline fires once, on time", async () => {
   expect(overAt).toEqual([100]);
 });
 
-it("a deadline that passed during a stall fires one tick later, after replies were read", async () => {
+test("a deadline that passed during a stall fires one tick later, after replies were read", async () => {
   const { time, process, overAt } = started(100);
   process.stall(200);
   await time.advance(500);
   expect(overAt).toEqual([201]);
 });
 
-it("a cancelled deadline never fires, even while replies are being read", async () => {
+test("a cancelled deadline never fires, even while replies are being read", async () => {
   const early = started(100);
   await early.time.advance(50);
   early.deadline.cancel();
@@ -51,7 +51,7 @@ it("a cancelled deadline never fires, even while replies are being read", async 
   expect(late.overAt).toEqual([]);
 });
 
-it("a sleep that was interrupted before it began takes no time", async () => {
+test("a sleep that was interrupted before it began takes no time", async () => {
   const time = createVirtualTime({ seed: 1, drain });
   const interruption = createInterruption();
   interruption.interrupt();
@@ -59,7 +59,7 @@ it("a sleep that was interrupted before it began takes no time", async () => {
   expect(time.trueMs()).toBe(0);
 });
 
-it("a deadline that is cancelled while it asks for more time never fires", async () => {
+test("a deadline that is cancelled while it asks for more time never fires", async () => {
   const { time, process } = started(100);
   const moreMs = (): number => (deadline.cancel(), 0);
   let hasFired = false;

@@ -1,5 +1,5 @@
 /** The process's clocks, with a fake Linux boot clock: a reading must be cheap, and still never miss a suspend. */
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { System } from "../../../../src/protocol/time.js";
 
 const clocks = { monotonicMs: 0, wallMs: 0, bootMs: 0, reads: 0, stallMs: 0 };
@@ -53,7 +53,7 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     vi.unstubAllGlobals();
   });
 
-  it("reads the boot clock once per ten milliseconds while the wall clock keeps pace with the monotonic clock", () => {
+  test("reads the boot clock once per ten milliseconds while the wall clock keeps pace with the monotonic clock", () => {
     const from = clocks.reads;
     for (let i = 0; i < 40; i++) {
       pass(0.25);
@@ -65,7 +65,7 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     expect(clocks.reads - from).toBe(1);
   });
 
-  it("notices a suspend at once, however recent the last reading was", () => {
+  test("notices a suspend at once, however recent the last reading was", () => {
     const before = system.nowIncludingSuspend();
     suspend(30);
     expect(system.nowIncludingSuspend() - before).toBe(30);
@@ -74,7 +74,7 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     expect(Math.abs(system.nowIncludingSuspend() - before - 3_600_030.1)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
-  it("notices a suspend within ten milliseconds even if the wall clock was set back to hide it", () => {
+  test("notices a suspend within ten milliseconds even if the wall clock was set back to hide it", () => {
     const before = system.nowIncludingSuspend();
     suspend(500);
     clocks.wallMs -= 500;
@@ -82,7 +82,7 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     expect(Math.abs(system.nowIncludingSuspend() - before - 510.5)).toBeLessThanOrEqual(GRAIN_MS);
   });
 
-  it("does not mistake a stall between its readings of two clocks for a suspend", () => {
+  test("does not mistake a stall between its readings of two clocks for a suspend", () => {
     clocks.stallMs = 3_000;
     for (let i = 0; i < 3; i++) {
       pass(100);
@@ -90,14 +90,14 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
     }
   });
 
-  it("does not mistake the grain of the boot clock for a suspend", () => {
+  test("does not mistake the grain of the boot clock for a suspend", () => {
     for (let i = 0; i < 10; i++) {
       pass(GRAIN_MS + 3);
       expect(system.nowIncludingSuspend()).toBe(clocks.monotonicMs);
     }
   });
 
-  it("does not mistake a change of the wall clock for a suspend", () => {
+  test("does not mistake a change of the wall clock for a suspend", () => {
     const before = system.nowIncludingSuspend();
     clocks.wallMs += 10_000;
     pass(1);
@@ -105,7 +105,7 @@ describe.runIf(process.platform === "linux")("reading the clocks", () => {
   });
 });
 
-it.each([
+test.each([
   [100, 0],
   [101, 101],
   [3_600_000, 3_600_000],
@@ -127,7 +127,7 @@ it.each([
   },
 );
 
-it("a wall clock beyond the highest token proposes none, and doesn't spoil later proposals", async () => {
+test("a wall clock beyond the highest token proposes none, and doesn't spoil later proposals", async () => {
   const system = await startSystem();
   const { wallMs } = clocks;
   clocks.wallMs = Math.ceil(2 ** 53 / 1_000);

@@ -1,8 +1,8 @@
 /** A default wait outlasts a quarantine (`src/locker/time/wait.ts`). */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import type { Locker } from "../../../../src/index.js";
 import { startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const DEFAULTS = { ttlMs: undefined, waitMs: undefined, maxValidityMs: undefined } as const;
 const QUARANTINE_MS = 32_304;
@@ -30,7 +30,7 @@ const CALLS: Readonly<Record<string, (locker: Locker) => Promise<unknown>>> = {
   },
 };
 
-it.each(Object.entries(CALLS))("%s waits out a restart, as do the calls behind it", async (_, call) => {
+test.each(Object.entries(CALLS))("%s waits out a restart, as do the calls behind it", async (_, call) => {
   const { stage, locker } = await restarted();
   const startedAt = stage.time.trueMs();
   await stage.wait(Promise.all([call(locker), call(locker), call(locker)]));
@@ -38,7 +38,7 @@ it.each(Object.entries(CALLS))("%s waits out a restart, as do the calls behind i
   expect(stage.time.trueMs() - startedAt).toBeLessThan(QUARANTINE_MS + 3_000);
 });
 
-it.each(Object.entries(CALLS).filter(([name]) => name !== "a short withLock"))(
+test.each(Object.entries(CALLS).filter(([name]) => name !== "a short withLock"))(
   "%s ends after 40 seconds, however often the backend restarts",
   async (_, call) => {
     const { stage, locker } = await restarted();
@@ -55,14 +55,14 @@ it.each(Object.entries(CALLS).filter(([name]) => name !== "a short withLock"))(
   },
 );
 
-it("an explicit wait is not extended, whether the call or the locker sets it", async () => {
+test("an explicit wait is not extended, whether the call or the locker sets it", async () => {
   const byCall = await restarted();
   expect(await byCall.stage.lasting(byCall.locker.acquire("k", { waitMs: 20_000 }))).toBeLessThan(20_001);
   const byLocker = await restarted({ waitMs: 20_000 });
   expect(await byLocker.stage.lasting(byLocker.locker.acquire("k"))).toBeLessThan(20_001);
 });
 
-it("tryAcquire still doesn't wait, and its advice works", async () => {
+test("tryAcquire still doesn't wait, and its advice works", async () => {
   const { stage, locker } = await restarted();
   expect(await stage.lasting(tryWithDetails(locker, ["a", "b"]))).toBeLessThan(100);
   const failure = await stage.wait(tryWithDetails(locker, "k"));
@@ -73,7 +73,7 @@ it("tryAcquire still doesn't wait, and its advice works", async () => {
   expect((await stage.wait(tryWithDetails(locker, "k"))).acquired).toBe(true);
 });
 
-it.each([
+test.each([
   [10_000, 40_000],
   [3_600_000, 40_000],
 ])(
@@ -85,7 +85,7 @@ it.each([
   },
 );
 
-it("a run that waits for an earlier one on its host outlasts a restart too", async () => {
+test("a run that waits for an earlier one on its host outlasts a restart too", async () => {
   const { stage, locker } = await startedStage({ n: 1, ...DEFAULTS });
   const hanging = locker.runOnce("k", { everyMs: 1_000 }, () => stage.time.sleep(45_000));
   hanging.catch(() => undefined);

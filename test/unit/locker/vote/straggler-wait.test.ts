@@ -1,10 +1,10 @@
 /** How long an acquire waits for a crashed holder, for distant backends, and for a broken connection. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../src/index.js";
 import { createStage, startedClient, startedStage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
-it.each([1_000, 10_000, 60_000])(
+test.each([1_000, 10_000, 60_000])(
   "a wait of the default length outlives the crash of a holder with a TTL of %i ms",
   async (ttlMs) => {
     const { stage, ...holder } = await startedStage({ ttlMs });
@@ -22,7 +22,7 @@ it.each([1_000, 10_000, 60_000])(
   },
 );
 
-it("a key is reserved for dead waiters for at most a second and a half", async () => {
+test("a key is reserved for dead waiters for at most a second and a half", async () => {
   const stage = createStage();
   const [holder, next] = [await startedClient(stage), await startedClient(stage)];
   const lease = await stage.wait(holder.locker.acquire("hot", { ttlMs: 60_000 }));
@@ -43,7 +43,7 @@ it("a key is reserved for dead waiters for at most a second and a half", async (
 });
 
 describe("a broken connection to a healthy server", () => {
-  it("is reopened within the attempt, so that one try is enough", async () => {
+  test("is reopened within the attempt, so that one try is enough", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
     const tried = tryWithDetails(locker, "order");
@@ -55,7 +55,7 @@ describe("a broken connection to a healthy server", () => {
     expect((await stage.wait(tried)).acquired).toBe(true);
   });
 
-  it("is tried once more, and then its server counts as dead", async () => {
+  test("is tried once more, and then its server counts as dead", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links.slice(1)) link.kill();
     const before = links[1]?.calls.acquire ?? 0;
@@ -67,7 +67,7 @@ describe("a broken connection to a healthy server", () => {
   });
 });
 
-it("an error says so if this process holds the lock itself", async () => {
+test("an error says so if this process holds the lock itself", async () => {
   const { stage, locker } = await startedStage();
   const nested = locker.withLock("report", () => locker.acquire("report", { waitMs: 300 }));
   const error = await stage.error(nested);
@@ -77,7 +77,7 @@ it("an error says so if this process holds the lock itself", async () => {
   expect(refusal).toMatchObject({ acquired: false, reason: "held" });
 });
 
-it("a backend's fault is reported although a later attempt did not wait for that backend", async () => {
+test("a backend's fault is reported although a later attempt did not wait for that backend", async () => {
   const { stage, locker, links } = await startedStage();
   links.forEach((link, i) => {
     link.refuse(new Error(`no Redis 7: ${i}`));

@@ -2,9 +2,9 @@
  * An attempt yields to a rival if backends have fallen silent, but not if they are far away or their replies are
  * unread.
  */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { startedStage, type Client, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const delay = (roundTripMs: number): { toMs: [number, number]; backMs: [number, number] } => ({
   toMs: [roundTripMs / 2, roundTripMs / 2],
@@ -28,7 +28,7 @@ async function tries(stage: Stage, client: Client, key: string): Promise<boolean
 }
 
 describe("an attempt that two of three backends would grant, and the first one refuses", () => {
-  it.each([
+  test.each([
     ["near, the others far", [20, 300, 300]],
     ["as far as the others", [150, 160, 170]],
   ] as const)(
@@ -42,7 +42,7 @@ describe("an attempt that two of three backends would grant, and the first one r
     },
   );
 
-  it("wins after a stall during which all backends replied", async () => {
+  test("wins after a stall during which all backends replied", async () => {
     const { stage, ...client } = await startedStage();
     setRoundTrips(client, [4, 5, 6]);
     await heldOnFirst(stage, "k");
@@ -52,7 +52,7 @@ describe("an attempt that two of three backends would grant, and the first one r
     expect((await stage.wait(attempt)).acquired).toBe(true);
   });
 
-  it.each([
+  test.each([
     ["has been silent", false],
     ["has never answered", true],
   ] as const)("gives up long before its deadline if one of those two %s", async (_what, isNew) => {
@@ -69,7 +69,7 @@ describe("an attempt that two of three backends would grant, and the first one r
   });
 });
 
-it("of two new processes that try once at the same time, far away, one wins", async () => {
+test("of two new processes that try once at the same time, far away, one wins", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { stage } = await startedStage({ seed });
     const clients = [stage.client({ ttlMs: 10_000 }), stage.client({ ttlMs: 10_000 })];

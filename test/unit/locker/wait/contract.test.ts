@@ -1,5 +1,5 @@
 /** What `docs/timeouts.md` promises about `waitMs`, for every kind of call. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { BackendError, type Locker, type QuorumLockError } from "../../../../src/index.js";
 import type { Backend } from "../../../../src/store/backend.js";
 import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
@@ -50,7 +50,7 @@ function withFailingReleases({ memoryBackends, time }: Stage): (forMs: number) =
 }
 
 describe.each(Object.entries(CALLS))("%s", (name, call) => {
-  it.each([0, 500, 2_500])("outlasts a pause of three seconds with a wait of %i ms", async (waitMs) => {
+  test.each([0, 500, 2_500])("outlasts a pause of three seconds with a wait of %i ms", async (waitMs) => {
     const stage = createStage();
     const { locker, links } = await nearbyClient(stage);
     for (const link of links) link.hang();
@@ -58,7 +58,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
     expect(await stage.wait(call(locker, { waitMs }))).toBe("ran");
   });
 
-  it.each([490, 1_500])(
+  test.each([490, 1_500])(
     "gets a free lock without a wait if a round trip takes %i ms",
     async (roundTripMs) => {
       const stage = createStage();
@@ -68,7 +68,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
     },
   );
 
-  it.each([1_000, 4_900, 6_000])(
+  test.each([1_000, 4_900, 6_000])(
     "doesn't report a free key as held after a pause of %i ms in its second step",
     async (pauseMs) => {
       const stage = createStage();
@@ -82,7 +82,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
   );
 
   // Only a writer and a job have a second step.
-  it.each(/writer|runOnce/.test(name) ? [0, 2.5] : [0])(
+  test.each(/writer|runOnce/.test(name) ? [0, 2.5] : [0])(
     "ends at its signal if the servers hang after %s ms, and leaves no lock behind",
     async (hangsAfterMs) => {
       const stage = createStage();
@@ -100,7 +100,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
   );
 
   // A reader moves on to another slot, and a writer's first lock expires within five seconds.
-  it.skipIf(/reader|writer/.test(name)).each([
+  test.skipIf(/reader|writer/.test(name)).each([
     [0, 3_000, "ran"],
     [2_500, 3_000, "ran"],
     [0, 60_000, "NO_QUORUM"],
@@ -124,7 +124,7 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
   );
 });
 
-it("names the holder although a hung server's circuit breaker is open", async () => {
+test("names the holder although a hung server's circuit breaker is open", async () => {
   const stage = createStage();
   const holder = await startedClient(stage, { ...DEFAULTS, label: "web-1" });
   const { locker, links } = await nearbyClient(stage);
@@ -135,7 +135,7 @@ it("names the holder although a hung server's circuit breaker is open", async ()
   expect(error).toMatchObject({ code: "LOCK_HELD", holder: { label: "web-1" } });
 });
 
-it("a wait that ends behind a semaphore's other waiters still gets a free permit", async () => {
+test("a wait that ends behind a semaphore's other waiters still gets a free permit", async () => {
   const stage = createStage();
   const [holder, stuck, caller] = [
     await nearbyClient(stage),
@@ -155,7 +155,7 @@ it("a wait that ends behind a semaphore's other waiters still gets a free permit
   expect(await stage.wait(waiting)).toHaveProperty("token");
 });
 
-it.each([1, 3])(
+test.each([1, 3])(
   "while %i servers are silent, a stream of tries fails after about five seconds each",
   async (n) => {
     const stage = createStage({ n });
@@ -172,7 +172,7 @@ it.each([1, 3])(
   },
 );
 
-it.each([{}, { clockSkewMs: 20_000 }, { driftPpm: 100_000 }, { maxValidityMs: 120_000 }])(
+test.each([{}, { clockSkewMs: 20_000 }, { driftPpm: 100_000 }, { maxValidityMs: 120_000 }])(
   "the default wait outlasts the startup wait with %o",
   async (settings) => {
     const stage = createStage();

@@ -1,5 +1,5 @@
 /** A call may only report its key as held, or skip its job, if a quorum has replied. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Locker, QuorumLockError } from "../../../../src/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../stage.js";
 
@@ -36,7 +36,7 @@ function loseQuorum({ links: [first, second] }: Client): void {
 }
 
 describe.each(Object.entries(CALLS))("%s", (_name, call) => {
-  it.each([0, 20, 3_000])("reports an outage on a free key, with a wait of %i ms", async (waitMs) => {
+  test.each([0, 20, 3_000])("reports an outage on a free key, with a wait of %i ms", async (waitMs) => {
     const { stage, hosts } = await twoHosts();
     hosts.forEach(loseQuorum);
     // The last server grants one hopeless attempt and refuses the others. The later calls queue behind the patient ones.
@@ -46,7 +46,7 @@ describe.each(Object.entries(CALLS))("%s", (_name, call) => {
   });
 });
 
-it("a lock is still reported as held if one server is down, and the second refusal is slow", async () => {
+test("a lock is still reported as held if one server is down, and the second refusal is slow", async () => {
   const { stage, hosts } = await twoHosts();
   const [holder, { locker, links }] = hosts;
   await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000 }));
@@ -55,7 +55,7 @@ it("a lock is still reported as held if one server is down, and the second refus
   expect(await stage.wait(locker.tryWithLock("k", { ttlMs: 30_000 }, job))).toBeUndefined();
 });
 
-it.each(["withLock", "reader"])(
+test.each(["withLock", "reader"])(
   "a %s that queues behind a call learns from its first attempt",
   async (name) => {
     const { stage, hosts } = await twoHosts();
@@ -74,7 +74,7 @@ it.each(["withLock", "reader"])(
   },
 );
 
-it("overlapping calls stop passing on a refusal from before an outage", async () => {
+test("overlapping calls stop passing on a refusal from before an outage", async () => {
   const { stage, hosts } = await twoHosts();
   const [holder, waiter] = hosts;
   await stage.wait(holder.locker.acquire("k", { ttlMs: 30_000 }));
@@ -94,7 +94,7 @@ it("overlapping calls stop passing on a refusal from before an outage", async ()
   expect([await before, ...new Set(during)]).toEqual(["LOCK_HELD", "NO_QUORUM"]);
 });
 
-it("a reader reports a writer if the reader before it only waits behind other writers of its process", async () => {
+test("a reader reports a writer if the reader before it only waits behind other writers of its process", async () => {
   const { stage, hosts } = await twoHosts();
   const lock = hosts[0].locker.readWriteLock("k");
   for (let i = 0; i < 3; i++, await stage.time.advance(100))

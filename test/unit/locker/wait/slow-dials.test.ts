@@ -1,5 +1,5 @@
 /** Which calls wait for a connection that is slow to open, and for how long. */
-import { expect, it, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker } from "../../../../src/index.js";
 import { notConnectedFault } from "../../../../src/store/backend-errors.js";
@@ -7,7 +7,7 @@ import type { Backend } from "../../../../src/store/backend.js";
 import type { ConnectionState } from "../../../../src/store/connectivity.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { createStage, startedClient, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 const NEVER = Infinity;
@@ -55,7 +55,7 @@ async function lockerWith(connectMs: readonly number[], { areNew = false } = {})
   return { stage, locker, heard };
 }
 
-it.for([
+test.for([
   [[3_000, 3_000, 3_000], 3_000],
   [[0, 3_000, 9_000], 3_000],
   [[0, 3_000, NEVER], 3_000],
@@ -70,20 +70,20 @@ it.for([
   },
 );
 
-it("once a dial has timed out, the next call doesn't wait for the next dial", async () => {
+test("once a dial has timed out, the next call doesn't wait for the next dial", async () => {
   const { stage, locker } = await lockerWith([NEVER, NEVER, NEVER]);
   expect(await stage.lasting(tryWithDetails(locker, "key"))).toBeCloseTo(CONNECT_TIMEOUT_MS, -2);
   expect(await stage.lasting(tryWithDetails(locker, "key"))).toBeLessThan(100);
 });
 
-it("the first lock on new servers waits for all of them", async () => {
+test("the first lock on new servers waits for all of them", async () => {
   const { stage, locker } = await lockerWith([0, 0, 5_000], { areNew: true });
   const trying = tryWithDetails(locker, "key");
   expect(await stage.lasting(trying)).toBeCloseTo(5_000, -2);
   expect(await trying).toHaveProperty("token");
 });
 
-it("a quorum that says the key is held settles the call without the slow server", async () => {
+test("a quorum that says the key is held settles the call without the slow server", async () => {
   const { stage, locker } = await lockerWith([0, 0, NEVER]);
   await stage.wait(locker.acquire("key"));
   const trying = tryWithDetails(locker, "key");
@@ -91,7 +91,7 @@ it("a quorum that says the key is held settles the call without the slow server"
   expect(await trying).toMatchObject({ reason: "held" });
 });
 
-it("the retry for a late connection doesn't run into the lock of the first attempt", async () => {
+test("the retry for a late connection doesn't run into the lock of the first attempt", async () => {
   const stage = createStage({ n: 1 });
   await startedClient(stage);
   const { time } = stage;
@@ -117,7 +117,7 @@ it("the retry for a late connection doesn't run into the lock of the first attem
   expect(await stage.wait(locker.tryAcquire("key"))).toHaveProperty("token");
 });
 
-it("a dead server doesn't keep a call from waiting for a slow connection", async () => {
+test("a dead server doesn't keep a call from waiting for a slow connection", async () => {
   const stage = createStage();
   await startedClient(stage);
   const [fast, slow, dead] = stage.memoryBackends.map((each) => faulty(each));
@@ -127,7 +127,7 @@ it("a dead server doesn't keep a call from waiting for a slow connection", async
   expect(await stage.wait(locker.tryAcquire("key"))).toHaveProperty("token");
 });
 
-it("nor does it wait for a frozen server that the quorum doesn't need", async () => {
+test("nor does it wait for a frozen server that the quorum doesn't need", async () => {
   const stage = createStage();
   await startedClient(stage);
   const [fast, slow, frozen] = stage.memoryBackends.map((each) => faulty(each));
@@ -139,7 +139,7 @@ it("nor does it wait for a frozen server that the quorum doesn't need", async ()
   expect(await trying).toHaveProperty("token");
 });
 
-it.for([
+test.for([
   ["opened during the attempt gets another attempt", 500, "granted"],
   ["was already open gets one too, as after any pause", -500, "granted"],
 ] as const)("a grant that is too late to count, on a connection that %s", async ([, opensInMs, outcome]) => {
@@ -171,12 +171,12 @@ it.for([
   expect(await stage.wait(locking.catch(({ code }) => code))).toBe(outcome);
 });
 
-it.for([50, 2_500])("a wait of %i ms outlasts a slow dial too", async (waitMs) => {
+test.for([50, 2_500])("a wait of %i ms outlasts a slow dial too", async (waitMs) => {
   const { stage, locker } = await lockerWith([9_000, 9_000, 9_000]);
   expect(await stage.lasting(locker.acquire("key", { waitMs }))).toBeCloseTo(9_000, -2);
 });
 
-it("an abort and close() end the wait at once", async () => {
+test("an abort and close() end the wait at once", async () => {
   const { stage, locker } = await lockerWith([NEVER, NEVER, NEVER]);
   const abort = new AbortController();
   const calls = [tryWithDetails(locker, "a", { signal: abort.signal }), locker.admin.inspect("b")] as const;
@@ -188,7 +188,7 @@ it("an abort and close() end the wait at once", async () => {
   expect(await stage.lasting(calls[1])).toBeLessThan(10);
 });
 
-it.for([
+test.for([
   ["inspect", [3_000, 3_000, 3_500], 3_500],
   ["inspect", [0, 0, NEVER], 1_000],
   ["checkHealth", [0, 0, 6_000], 6_000],
@@ -197,7 +197,7 @@ it.for([
   expect(await stage.lasting(locker.admin[call]("key"))).toBeCloseTo(ms, -2);
 });
 
-it("a slow connection is explained after a second, and only one that fails is reported as an error", async () => {
+test("a slow connection is explained after a second, and only one that fails is reported as an error", async () => {
   const { stage, locker, heard } = await lockerWith([0, 3_000, NEVER]);
   const trying = tryWithDetails(locker, "key");
   await stage.time.advance(900);
@@ -212,7 +212,7 @@ it("a slow connection is explained after a second, and only one that fails is re
   expect(heard).toEqual([...warnings, `failed: ${third}`]);
 });
 
-it("a long wait doesn't blame servers that are only slow to reconnect", async () => {
+test("a long wait doesn't blame servers that are only slow to reconnect", async () => {
   const stage = createStage();
   const { locker, links, events } = await startedClient(stage);
   for (const link of links)

@@ -1,5 +1,5 @@
 /** How long calls and leases wait for a slow server. The worlds of `simulation/slow/weather.test.ts` add load. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createStage, startedClient, type ClientOptions } from "../stage.js";
 
 async function slowStage({
@@ -18,7 +18,7 @@ async function slowStage({
   return { stage, delayReplies, ...client };
 }
 
-it.each([
+test.each([
   { n: 1, durable: true, ttlMs: 30_000 },
   { n: 1, durable: false, ttlMs: 10_000 },
   { n: 3, durable: true, ttlMs: 10_000 },
@@ -29,7 +29,7 @@ it.each([
 });
 
 describe("a grant", () => {
-  it.each([
+  test.each([
     { n: 1, durable: true, tookMs: 14_000, wins: true },
     { n: 1, durable: true, tookMs: 16_000, wins: false },
     { n: 1, durable: false, tookMs: 2_100, wins: false },
@@ -44,7 +44,7 @@ describe("a grant", () => {
     },
   );
 
-  it("that comes late leaves most of a lease that nobody renews", async () => {
+  test("that comes late leaves most of a lease that nobody renews", async () => {
     const { stage, locker, delayReplies } = await slowStage();
     delayReplies(8_000);
     const acquired = locker.acquire("key", { ttlMs: 30_000, keepAlive: false });
@@ -55,7 +55,7 @@ describe("a grant", () => {
 });
 
 describe("a renewal on one durable server", () => {
-  it("is reported as at risk at the usual deadline, and still counts afterwards", async () => {
+  test("is reported as at risk at the usual deadline, and still counts afterwards", async () => {
     const { stage, locker, links, events } = await slowStage();
     const [link = expect.fail()] = links;
     await stage.wait(locker.acquire("key"));
@@ -69,7 +69,7 @@ describe("a renewal on one durable server", () => {
   });
 });
 
-it("a call without a wait doesn't blame the server for the time that its process was blocked", async () => {
+test("a call without a wait doesn't blame the server for the time that its process was blocked", async () => {
   const { stage, locker, delayReplies, process } = await slowStage();
   delayReplies(6_500);
   const acquired = locker.tryAcquire("key");
@@ -79,7 +79,7 @@ it("a call without a wait doesn't blame the server for the time that its process
   expect(await stage.wait(acquired)).not.toBeUndefined();
 });
 
-it("a query doesn't time out while its server answers other requests", async () => {
+test("a query doesn't time out while its server answers other requests", async () => {
   const { stage, locker, delayReplies, events } = await slowStage();
   delayReplies(8_000);
   const inspected = locker.admin.inspect("key");
@@ -93,7 +93,7 @@ it("a query doesn't time out while its server answers other requests", async () 
   expect(events("backendError")).toEqual([]);
 });
 
-it("a forced release that has failed isn't sent later, when it would free the next holder's lock", async () => {
+test("a forced release that has failed isn't sent later, when it would free the next holder's lock", async () => {
   const { stage, locker, links } = await slowStage();
   const [link = expect.fail()] = links;
   const next = stage.client({ ttlMs: 60_000 }).locker;

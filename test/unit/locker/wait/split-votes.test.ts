@@ -1,10 +1,10 @@
 /** If several calls that don't wait split the votes, one of them still wins. */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import type { FaultyBackend } from "../../../../src/testing/index.js";
 import { startedClient, startedStage, type Client, type Stage } from "../stage.js";
-import { tryWithDetails } from "../../../tools/try-with-details.ts";
+import { tryWithDetails } from "../../../tools/try-with-details.js";
 
-it("a vote that stays split is reported as contention, not as a held lock", async () => {
+test("a vote that stays split is reported as contention, not as a held lock", async () => {
   const { stage, locker } = await startedStage();
   // A dead process has one vote; another backend cannot be reached.
   await stage.session(0).acquire({ key: "job", owner: "dead", ttlMs: 60_000, proposal: 1n });
@@ -60,7 +60,7 @@ async function failingSeeds(isRight: (stage: Stage) => Promise<boolean>): Promis
 }
 
 // This is how cron starts `quorum-lock run`: new processes, which don't know yet how fast each backend replies.
-it.each(
+test.each(
   [1_000, 30_000].flatMap((ttlMs) =>
     [0, 300, 1_500].flatMap((waitMs) => [2, 5].map((callers) => ({ ttlMs, waitMs, callers }))),
   ),
@@ -74,7 +74,7 @@ it.each(
   },
 );
 
-it.each([
+test.each([
   { ttlMs: 30_000, nearMs: 50, farMs: 400 },
   { ttlMs: 1_000, nearMs: 20, farMs: 100 },
 ])(
@@ -89,7 +89,7 @@ it.each([
   },
 );
 
-it("one caller wins a split vote if the hung backend has been very slow before", async () => {
+test("one caller wins a split vote if the hung backend has been very slow before", async () => {
   const seeds = await failingSeeds(async (stage) => {
     const rivals = createRivals(stage, 2, LAN);
     await hasWinner(stage, rivals, ({ locker }) => locker.withLock("earlier", () => undefined));
@@ -102,7 +102,7 @@ it("one caller wins a split vote if the hung backend has been very slow before",
   expect(seeds).toEqual([]);
 });
 
-it.each([0, 5, 300])("one caller wins a split vote on several keys (waitMs %i)", async (waitMs) => {
+test.each([0, 5, 300])("one caller wins a split vote on several keys (waitMs %i)", async (waitMs) => {
   const seeds = await failingSeeds((stage) =>
     hasWinner(stage, createRivals(stage, 2, LAN), ({ locker }) =>
       locker.acquire(["a", "b", "c"], { waitMs }),
@@ -111,7 +111,7 @@ it.each([0, 5, 300])("one caller wins a split vote on several keys (waitMs %i)",
   expect(seeds).toEqual([]);
 });
 
-it("a backend that was down earlier still gets time for a slow new connection", async () => {
+test("a backend that was down earlier still gets time for a slow new connection", async () => {
   const { stage } = await startedStage();
   await stage.session(0).acquire({ key: "job", owner: "dead", ttlMs: 60_000, proposal: 1n });
   const { locker, links } = stage.client({ ttlMs: 30_000 });

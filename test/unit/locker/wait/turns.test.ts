@@ -1,8 +1,8 @@
 /** Nobody starves, and waiting is cheap, with or without a wait queue. */
 import { once } from "node:events";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { Locker } from "../../../../src/index.js";
-import { createStage, type Client, type Stage } from "../stage.ts";
+import { createStage, type Client, type Stage } from "../stage.js";
 
 type Lock = (locker: Locker, job: () => unknown) => Promise<unknown>;
 
@@ -40,7 +40,7 @@ describe.for([
   { name: "one backend without a wait queue", n: 1, polled: [0] },
   { name: "three backends, of which only one has a wait queue", n: 3, polled: [1, 2] },
 ])("on $name", (setup) => {
-  it.for(Object.entries(LOCKS))(
+  test.for(Object.entries(LOCKS))(
     "a host that takes %s in a loop lets another have a turn",
     async ([, lock]) => {
       const stage = createStage(setup);
@@ -53,7 +53,7 @@ describe.for([
     },
   );
 
-  it.for([6_000, 12_000, 30_000])(
+  test.for([6_000, 12_000, 30_000])(
     "a waiter that has slowed down gets its turn after one hold of %i ms",
     async (holdMs) => {
       const stage = createStage(setup);
@@ -66,7 +66,7 @@ describe.for([
     },
   );
 
-  it("a long wait for one holder costs at most 1.5 polls per second", async () => {
+  test("a long wait for one holder costs at most 1.5 polls per second", async () => {
     const stage = createStage(setup);
     const [holder, waiter] = [await host(stage), await host(stage)];
     await stage.wait(holder.locker.acquire("k", { keepAlive: true }));
@@ -75,7 +75,7 @@ describe.for([
     expect(await pollsPerSecond(stage, waiter)).toBeLessThanOrEqual(1.5);
   });
 
-  it("an idle candidate sends at most 1.5 polls per second, and replaces a departing leader within a second", async () => {
+  test("an idle candidate sends at most 1.5 polls per second, and replaces a departing leader within a second", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const stage = createStage({ ...setup, seed });
       const [leader, candidate] = [await host(stage), await host(stage)];
@@ -91,7 +91,7 @@ describe.for([
     }
   });
 
-  it("an idle candidate replaces a dead leader as soon as its lock expires", async () => {
+  test("an idle candidate replaces a dead leader as soon as its lock expires", async () => {
     const stage = createStage(setup);
     const [leader, candidate] = [await host(stage), await host(stage)];
     await stage.wait(leader.locker.acquire("k", { ttlMs: 10_000, keepAlive: false }));
@@ -101,7 +101,7 @@ describe.for([
   });
 });
 
-it.for([
+test.for([
   { polled: [], lostMs: 0 },
   { polled: [0], lostMs: 0 },
   { polled: [0, 1], lostMs: 450 },
@@ -117,7 +117,7 @@ it.for([
   },
 );
 
-it("with more hosts than the wait queue holds, nobody waits much longer than the others", async () => {
+test("with more hosts than the wait queue holds, nobody waits much longer than the others", async () => {
   const stage = createStage({ n: 1 });
   const hosts: Client[] = [];
   while (hosts.length < 100) hosts.push(await host(stage));

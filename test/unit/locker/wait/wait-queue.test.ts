@@ -1,6 +1,6 @@
 /** The tickets and delays of waiters in the backends' queues. */
 import { openSession } from "../../../../src/store/session.js";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { WaitQueue } from "../../../../src/locker/wait/wait-queue.js";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
@@ -24,7 +24,7 @@ function namesOf(random: number): readonly string[] {
 }
 
 describe("the names of waiters", () => {
-  it("are digits, and those of one locker all sort before those of another, on any backend", () => {
+  test("are digits, and those of one locker all sort before those of another, on any backend", () => {
     const [one, other] = [namesOf(0.000_000_012_3), namesOf(0.2)] as const;
     for (const name of [...one, ...other]) expect(name).toMatch(/^\d{10,}$/);
     expect(new Set([...one, ...other]).size).toBe(2 * TICKETS);
@@ -33,7 +33,7 @@ describe("the names of waiters", () => {
 });
 
 describe("an attempt that is lost", () => {
-  it("releases its votes with its ticket while its wait continues", async () => {
+  test("releases its votes with its ticket while its wait continues", async () => {
     const released: (Ticket | undefined)[] = [];
     const seen = (backend: Backend): Backend => ({
       ...backend,
@@ -81,7 +81,7 @@ describe("an attempt that is lost", () => {
 });
 
 describe("a sleep in the queue", () => {
-  it("takes a millisecond, even if only a rounding error is left of the wait", () => {
+  test("takes a millisecond, even if only a rounding error is left of the wait", () => {
     const started: number[] = [];
     const system = {
       ...processSystem,
@@ -97,7 +97,7 @@ describe("a sleep in the queue", () => {
     expect(started).toEqual([expect.closeTo(1, 6)]);
   });
 
-  it("ends with the previous waiter's reservation, even if this waiter has retried in the meantime", async () => {
+  test("ends with the previous waiter's reservation, even if this waiter has retried in the meantime", async () => {
     const time = createVirtualTime({ seed: 1, drain });
     const system = time.process();
     const wait = new WaitQueue([LINK], { quorum: 1 }, system).enter("k", system.now());
@@ -108,7 +108,7 @@ describe("a sleep in the queue", () => {
   });
 });
 
-it("a waiter backs off if its grants come back as errors, although each of its releases wakes it", async () => {
+test("a waiter backs off if its grants come back as errors, although each of its releases wakes it", async () => {
   const stage = createStage({ n: 1 });
   const holder = await startedClient(stage);
   const link = faulty(stage.memoryBackends[0] as Backend, { sleep: (ms) => stage.time.sleep(ms) });
@@ -138,7 +138,7 @@ it("a waiter backs off if its grants come back as errors, although each of its r
   expect(link.calls.acquire).toBeLessThan(60);
 });
 
-it("a waiter in a mixed quorum still relies on wake-ups while one of the two backends that send them is down", async () => {
+test("a waiter in a mixed quorum still relies on wake-ups while one of the two backends that send them is down", async () => {
   const stage = createStage({ polled: [2] });
   const [holder, waiter] = [await startedClient(stage), await startedClient(stage)];
   for (const { links } of [holder, waiter]) links[0]?.kill();
@@ -156,7 +156,7 @@ it("a waiter in a mixed quorum still relies on wake-ups while one of the two bac
   expect((waiter.links[2]?.calls.acquire ?? 0) - before).toBeLessThanOrEqual(4);
 });
 
-it.each([1, 2, 3, 4, 5])(
+test.each([1, 2, 3, 4, 5])(
   "waiters don't keep a holder from the server that it needs after a crash (seed %i)",
   async (seed) => {
     const stage = createStage({ seed });

@@ -2,11 +2,11 @@
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
 import { expect, onTestFinished, test } from "vitest";
-import { createLocker } from "../../../../src/api/create-locker.ts";
-import { memory } from "../../../../src/backends/memory.ts";
-import { mongodb } from "../../../../src/backends/mongodb.ts";
-import { redis } from "../../../../src/backends/redis.ts";
-import { useVirtualProcess } from "../virtual-process.ts";
+import { createLocker } from "../../../../src/api/create-locker.js";
+import { memory } from "../../../../src/backends/memory.js";
+import { mongodb } from "../../../../src/backends/mongodb.js";
+import { redis } from "../../../../src/backends/redis.js";
+import { useVirtualProcess } from "../virtual-process.js";
 
 const LIMIT = { limitMs: 60_000 };
 

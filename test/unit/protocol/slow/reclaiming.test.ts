@@ -3,7 +3,7 @@
  * holders: it wipes a backend right after a grant, blocks each holder's extensions to one backend, and slows
  * attempts down. It never succeeds with all rules in place, and soon does if any one is removed.
  */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { dueRaises } from "../../../../src/protocol/tally.js";
 import { createDice, type Dice } from "../../../simulation/kernel.js";
 import { layTable, type Player, type Table, type TableOptions } from "../table.js";
@@ -22,11 +22,11 @@ interface Contender {
   holds: boolean;
 }
 
-it("never makes two holders", async () => {
+test("never makes two holders", async () => {
   expect(await firstOverlap({}, WORLDS)).toBeUndefined();
 });
 
-it.each(["age of a win", "age from the start", "wait before locks are restored"] as const)(
+test.each(["age of a win", "age from the start", "wait before locks are restored"] as const)(
   "makes two holders within 1,000 worlds without the rule: %s",
   async (without) => {
     expect(await firstOverlap({ without }, 1_000)).toBeDefined();

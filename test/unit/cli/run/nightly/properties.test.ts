@@ -1,3 +1,3 @@
-import { itKeepsItsPromises } from "../properties.cases.ts";
+import { itKeepsItsPromises } from "../properties.cases.js";
 
 itKeepsItsPromises(5_000);

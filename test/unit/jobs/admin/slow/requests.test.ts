@@ -1,5 +1,5 @@
 /** Running a job on request, and pausing it for a while. `simulation/slow/requests.test.ts` adds the faults. */
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { QuorumLocker } from "../../../../../src/api/quorum-locker.js";
 import { JobLocks } from "../../../../../src/jobs/run/job-locks.js";
 import { startManualRun } from "../../../../../src/jobs/run/run-tracker.js";
@@ -7,8 +7,8 @@ import type { HeldLease } from "../../../../../src/locker/hold/held-lease.js";
 import { BackendError, createLocker, type Backend, type ScheduledRun } from "../../../../../src/index.js";
 import type { RequestRunOptions } from "../../../../../src/admin/index.js";
 import { changed } from "../../../../tools/vitest/changed.js";
-import { HOUR, LIMIT, START, text, world, type Host } from "../../world.ts";
-import { createWorld, MINUTE } from "../../run/ways.ts";
+import { HOUR, LIMIT, START, text, world, type Host } from "../../world.js";
+import { createWorld, MINUTE } from "../../run/ways.js";
 
 const HOURLY = { cron: "0 * * * *" };
 const at = (time: string): Date => new Date(`2027-01-20T${time}Z`);
@@ -33,7 +33,7 @@ async function hourlyJob(failing: string[], options: Parameters<ReturnType<typeo
 }
 
 describe("requestRun", () => {
-  it("repeats a failed run with the same inputs, and records who asked", async () => {
+  test("repeats a failed run with the same inputs, and records who asked", async () => {
     const failing = ["02:00"];
     const { time, periods, request, report, locker, until } = await hourlyJob(failing);
     await time.advance(2 * HOUR);
@@ -56,7 +56,7 @@ describe("requestRun", () => {
     expect(periods).toEqual(["never..01:00", ...Array(3).fill("01:00..02:00"), "02:00..03:00"]);
   });
 
-  it("starts a manual run after a success, from which the next run continues", async () => {
+  test("starts a manual run after a success, from which the next run continues", async () => {
     const { time, periods, request } = await hourlyJob([]);
     await time.advance(HOUR);
     expect(await request()).toMatchObject({ outcome: "succeeded", repeatOf: undefined });
@@ -64,7 +64,7 @@ describe("requestRun", () => {
     expect(periods).toEqual(["never..01:00", "01:00..01:30", "01:30..02:00"]);
   });
 
-  it("waits for the result of a run that takes ten minutes", async () => {
+  test("waits for the result of a run that takes ten minutes", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     await host().schedule(HOURLY, () => time.sleep(600_000));
     await time.advance(60_000);
@@ -72,7 +72,7 @@ describe("requestRun", () => {
     expect(await time.until(result, { limitMs: HOUR })).toMatchObject({ outcome: "succeeded" });
   });
 
-  it("doesn't deny a run that has left the history while its sender was frozen", async () => {
+  test("doesn't deny a run that has left the history while its sender was frozen", async () => {
     const { time, host, periods } = await hourlyJob([]);
     await time.advance(60_000);
     const operator = host();
@@ -86,7 +86,7 @@ describe("requestRun", () => {
     expect(await time.until(result, LIMIT)).toMatchObject({ reason: "unknown" });
   });
 
-  it("doesn't deny a run whose record was lost while its sender was frozen", async () => {
+  test("doesn't deny a run whose record was lost while its sender was frozen", async () => {
     const { time, host, hosts, backends, periods, until } = await hourlyJob([]);
     await time.advance(60_000);
     const operator = host();
@@ -102,7 +102,7 @@ describe("requestRun", () => {
     expect(await until(result)).toMatchObject({ reason: "unknown" });
   });
 
-  it("repeats a manual run that failed", async () => {
+  test("repeats a manual run that failed", async () => {
     const { time, periods, request } = await hourlyJob(["01:30"]);
     await time.advance(HOUR);
     await request();
@@ -111,7 +111,7 @@ describe("requestRun", () => {
     expect(periods.slice(1)).toEqual(["01:00..01:30", "01:00..01:30"]);
   });
 
-  it("repeats a success only by force, and that doesn't hide a later failure or rewind the next run", async () => {
+  test("repeats a success only by force, and that doesn't hide a later failure or rewind the next run", async () => {
     const { time, periods, request, report } = await hourlyJob(["03:00"]);
     await time.advance(3 * HOUR);
     await expect(request({ scheduledAt: at("01:00") })).rejects.toMatchObject({
@@ -123,7 +123,7 @@ describe("requestRun", () => {
     expect(periods.slice(3)).toEqual(["never..01:00", "02:00..04:00"]);
   });
 
-  it("repeats a skipped run, which no host starts afterwards", async () => {
+  test("repeats a skipped run, which no host starts afterwards", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     const [first, operator, second] = [host(), host(), host()];
     const runs: string[] = [];
@@ -145,7 +145,7 @@ describe("requestRun", () => {
     expect((await time.until(operator.locker.admin.job("report"), LIMIT))?.problems).toEqual([]);
   });
 
-  it("reports the result of a long run of a frequent job", async () => {
+  test("reports the result of a long run of a frequent job", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     await host().schedule({ cron: "*/2 * * * * *" }, ({ scheduledAt }) =>
       time.sleep(+scheduledAt % 2_000 && 60_000),
@@ -156,7 +156,7 @@ describe("requestRun", () => {
     });
   });
 
-  it("reports a run whose host dies, or that times out", async () => {
+  test("reports a run whose host dies, or that times out", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     const [worker, { locker }] = [host(), host()];
     await worker.schedule({ ...HOURLY, timeoutMs: 1_000 }, () => time.sleep(2_000), "slow");
@@ -168,7 +168,7 @@ describe("requestRun", () => {
     });
   });
 
-  it("is left to other hosts by one whose earlier run is hanging without its lock", async () => {
+  test("is left to other hosts by one whose earlier run is hanging without its lock", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     const { locker } = host();
     let calls = 0;
@@ -189,7 +189,7 @@ describe("requestRun", () => {
     });
   });
 
-  it("doesn't repeat an old failure whose repair has left the history", async () => {
+  test("doesn't repeat an old failure whose repair has left the history", async () => {
     const failing = ["01:00"];
     const { time, request } = await hourlyJob(failing);
     await time.advance(HOUR);
@@ -199,7 +199,7 @@ describe("requestRun", () => {
     await expect(request({ scheduledAt: at("01:00") })).rejects.toMatchObject({ reason: "not-found" });
   });
 
-  it("works on backends that have only just started", async () => {
+  test("works on backends that have only just started", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     await host(900).schedule(HOURLY);
     await time.advance(1_200);
@@ -207,7 +207,7 @@ describe("requestRun", () => {
     expect(run.outcome).toBe("succeeded");
   });
 
-  it("lets one of two simultaneous requests through", async () => {
+  test("lets one of two simultaneous requests through", async () => {
     const { time, host, periods, until } = await hourlyJob([]);
     await time.advance(60_000);
     const results = await until(
@@ -218,7 +218,7 @@ describe("requestRun", () => {
     expect(periods).toHaveLength(1);
   });
 
-  it.for<[string, number, (hosts: readonly Host[]) => void, RegExp]>([
+  test.for<[string, number, (hosts: readonly Host[]) => void, RegExp]>([
     [
       "no host is alive",
       10_000,
@@ -243,7 +243,7 @@ describe("requestRun", () => {
     expect(periods).toEqual([]);
   });
 
-  it("refuses a second request while the first is waiting for a host", async () => {
+  test("refuses a second request while the first is waiting for a host", async () => {
     const { time, host, request } = await hourlyJob([], { jobPollIntervalMs: 0 });
     await time.advance(60_000);
     host()
@@ -256,7 +256,7 @@ describe("requestRun", () => {
     });
   });
 
-  it("starts nothing if its signal aborts before a host has polled", async () => {
+  test("starts nothing if its signal aborts before a host has polled", async () => {
     const { time, locker, periods, until } = await hourlyJob([]);
     await time.advance(60_000);
     const stop = new AbortController();
@@ -268,7 +268,7 @@ describe("requestRun", () => {
     expect(periods).toEqual([]);
   });
 
-  it("rejects at once if the backends refuse its writes, and starts nothing later", async () => {
+  test("rejects at once if the backends refuse its writes, and starts nothing later", async () => {
     const { time, hosts, backends, periods, until } = await hourlyJob([]);
     await time.advance(60_000);
     const denied = new BackendError("BACKEND_NO_PERMISSION", { backend: "db", detail: "read-only" });
@@ -287,7 +287,7 @@ describe("requestRun", () => {
     expect(periods).toEqual([]);
   });
 
-  it("refuses what it can't run", async () => {
+  test("refuses what it can't run", async () => {
     const { time, host, locker, until, request } = await hourlyJob([]);
     await host().schedule({ cron: "29 1 * * *" }, () => time.sleep(HOUR), "long");
     await time.advance(HOUR);
@@ -322,7 +322,7 @@ describe("requestRun", () => {
     ]);
   });
 
-  it("costs the same while nobody asks, however many jobs there are", async () => {
+  test("costs the same while nobody asks, however many jobs there are", async () => {
     const requestsWith = async (jobs: number): Promise<number> => {
       let requests = 0;
       const { time, host } = world("2027-01-20T12:00Z", () => requests++);
@@ -355,34 +355,34 @@ describe("the sender of a request", () => {
     return { ...stage, job, worker, sender, starts, request };
   }
 
-  it("doesn't deny a run if it loses the backends before the start", async () => {
+  test("doesn't deny a run if it loses the backends before the start", async () => {
     const { worker, sender, starts, request, error } = await idleJob();
     worker.at("read", 1, () => sender.outage(HOUR));
     expect((await error(request())).message).toMatch(/may have started, but there is no quorum/);
     expect(starts).toHaveLength(1);
   });
 
-  it("stops waiting for the result if it loses the backends during the run", async () => {
+  test("stops waiting for the result if it loses the backends during the run", async () => {
     const { sender, request, error } = await idleJob();
     const { message } = await error(request({ onStart: () => sender.outage(HOUR) }));
     expect(message).toMatch(/has started on web-2, but the backends don't show its result/);
   });
 
-  it("is told why a host withdrew the run", async () => {
+  test("is told why a host withdrew the run", async () => {
     const { worker, sender, starts, request, error } = await idleJob();
     worker.at("claim", 1, () => (worker.system.suspend(MINUTE), sender.system.suspend(2 * MINUTE)));
     expect((await error(request())).message).toMatch(/was not started: on web-2, the request expired/);
     expect(starts).toEqual([]);
   });
 
-  it("is told of a quarantine if no host takes the request", async () => {
+  test("is told of a quarantine if no host takes the request", async () => {
     const { worker, memoryBackends, request, error } = await idleJob();
     worker.system.crash();
     memoryBackends[0]?.restart("kept");
     expect((await error(request({ waitMs: 11_000 }))).message).toMatch(/a backend is quarantined/);
   });
 
-  it.for([
+  test.for([
     ["keep restarting", /the backends keep losing data/],
     ["restart and then stop responding", /b1/],
   ] as const)("asks for nothing if the backends %s", async ([how, message]) => {
@@ -399,7 +399,7 @@ describe("the sender of a request", () => {
     expect(starts).toEqual([]);
   });
 
-  it("is told that the lock is held if the host stops while it waits for that lock", async () => {
+  test("is told that the lock is held if the host stops while it waits for that lock", async () => {
     const { worker, sender, job, starts, request, error, wait, time } = await idleJob();
     await wait(sender.locker.acquire("job"));
     const requesting = request();
@@ -409,7 +409,7 @@ describe("the sender of a request", () => {
     expect([starts, worker.warnings]).toEqual([[], []]);
   });
 
-  it("can't repeat a run by quorum-lock run, which has no scheduled time, or hide its failure", async () => {
+  test("can't repeat a run by quorum-lock run, which has no scheduled time, or hide its failure", async () => {
     const { sender, job, admin, request, error, wait, time } = await idleJob();
     await wait(job.trigger(new Date(START)));
     const failByHand = async (lease: HeldLease): Promise<void> => {
@@ -426,19 +426,19 @@ describe("the sender of a request", () => {
     expect((await wait(admin.job("job")))?.problems).toEqual(["failed"]);
   });
 
-  it("finds the reason in the host's log if taking the lock has thrown an error", async () => {
+  test("finds the reason in the host's log if taking the lock has thrown an error", async () => {
     const { worker, request, error } = await idleJob();
     using _ = vi.spyOn(JobLocks.prototype, "acquire").mockRejectedValue(new Error("wrong settings"));
     await error(request({ requestedBy: "alice" }));
     expect(worker.messages[0]).toMatch(/could not start the run that alice requested.*wrong settings/);
   });
 
-  it("is told that the job has no run to repeat", async () => {
+  test("is told that the job has no run to repeat", async () => {
     const { request, error } = await idleJob();
     expect((await error(request({ scheduledAt: at("00:00") }))).message).toMatch(/history, which is empty/);
   });
 
-  it("is given a command that is safe to paste for a job that cron starts", async () => {
+  test("is given a command that is safe to paste for a job that cron starts", async () => {
     const { worker, admin, wait, error } = await idleJob();
     await wait(worker.locker.runOnce("a; b", { cron: "* * * * *" }, () => undefined));
     expect((await error(admin.requestRun("a; b"))).message).toMatch(
@@ -448,7 +448,7 @@ describe("the sender of a request", () => {
 });
 
 describe("previousRunAt", () => {
-  it("stays at the last success through more failures than the history holds", async () => {
+  test("stays at the last success through more failures than the history holds", async () => {
     const failing = Array.from({ length: 12 }, (_, i) => `${`${i + 2}`.padStart(2, "0")}:00`);
     const { time, periods, job, until } = await hourlyJob(failing);
     await time.advance(13 * HOUR);
@@ -458,7 +458,7 @@ describe("previousRunAt", () => {
     expect(periods.slice(-2)).toEqual(["01:00..14:00", "14:00..15:00"]);
   });
 
-  it("ignores a run that returned early because it had lost its lock", async () => {
+  test("ignores a run that returned early because it had lost its lock", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     const previous: string[] = [];
     await host().schedule(HOURLY, async ({ previousRunAt, signal }) => {
@@ -471,7 +471,7 @@ describe("previousRunAt", () => {
     expect(previous).toEqual(["never", "01-20T01:00", "01-20T01:00"]);
   });
 
-  it("ignores a manual run for a time that had not come yet", async () => {
+  test("ignores a manual run for a time that had not come yet", async () => {
     const { time, periods, job, until } = await hourlyJob([]);
     await time.advance(HOUR);
     await until(job.trigger(at("01:45")));
@@ -481,7 +481,7 @@ describe("previousRunAt", () => {
 });
 
 describe("a retry", () => {
-  it("follows although the job was triggered for that time beforehand", async () => {
+  test("follows although the job was triggered for that time beforehand", async () => {
     const { time, host } = world("2027-01-20T00:30Z");
     const [first, attempts] = [host(), [] as number[]];
     const work = ({ attempt }: ScheduledRun): unknown =>
@@ -495,7 +495,7 @@ describe("a retry", () => {
     expect(attempts).toEqual([1, 1, 2]);
   });
 
-  it("that succeeds while a request for its run is waiting for a host is not repeated", async () => {
+  test("that succeeds while a request for its run is waiting for a host is not repeated", async () => {
     const { time, host } = world("2027-01-20T00:59Z");
     const attempts: number[] = [];
     const options = { ...HOURLY, retries: 1, retryDelayMs: 5_000 };
@@ -511,7 +511,7 @@ describe("a retry", () => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  it("doesn't follow once an operator has repeated the run", async () => {
+  test("doesn't follow once an operator has repeated the run", async () => {
     const { time, host } = world("2027-01-20T00:59Z");
     const [first, second] = [host(), host()];
     const attempts: number[] = [];
@@ -531,7 +531,7 @@ describe("a retry", () => {
 });
 
 describe("a pause with an end", () => {
-  it.for([10_000, 0])(
+  test.for([10_000, 0])(
     "ends by itself, without catching up, with jobPollIntervalMs %i",
     async (jobPollIntervalMs) => {
       const { time, hosts, locker, until, report, periods } = await hourlyJob([], { jobPollIntervalMs });
@@ -548,7 +548,7 @@ describe("a pause with an end", () => {
     },
   );
 
-  it("is not overdue afterwards if its hosts were stopped for it", async () => {
+  test("is not overdue afterwards if its hosts were stopped for it", async () => {
     const { time, hosts, locker, until, report } = await hourlyJob([]);
     await time.advance(60_000);
     await until(locker.admin.pauseJob("report", { forMs: 2 * HOUR }));
@@ -559,7 +559,7 @@ describe("a pause with an end", () => {
     expect(await report()).toMatchObject({ problems: [], runs: [] });
   });
 
-  it("outlasts a jump of one host's clock", async () => {
+  test("outlasts a jump of one host's clock", async () => {
     const { time, hosts, locker, until, periods } = await hourlyJob([]);
     await time.advance(60_000);
     await until(locker.admin.pauseJob("report", { forMs: 6 * HOUR }));
@@ -571,7 +571,7 @@ describe("a pause with an end", () => {
     expect(periods).toEqual(["never..07:00"]);
   });
 
-  it("becomes permanent if the job is paused again without one, and keeps its reason", async () => {
+  test("becomes permanent if the job is paused again without one, and keeps its reason", async () => {
     const { time, locker, until, report, periods } = await hourlyJob([]);
     await time.advance(60_000);
     await until(locker.admin.pauseJob("report", { forMs: 600_000, reason: "migration" }));
@@ -586,7 +586,7 @@ describe("a pause with an end", () => {
     expect(periods).toEqual([]);
   });
 
-  it.for([{ forMs: 5 }, { forMs: 41 * 24 * HOUR }, { reason: "" }, { until: 1 }])(
+  test.for([{ forMs: 5 }, { forMs: 41 * 24 * HOUR }, { reason: "" }, { until: 1 }])(
     "rejects %j",
     async (options) => {
       const { locker } = world("2027-01-20T00:30Z").host();
@@ -597,7 +597,7 @@ describe("a pause with an end", () => {
   );
 });
 
-it.for([
+test.for([
   [3_000, { ran: true }],
   [8_000, { ran: false, reason: "clock-ahead" }],
 ] as const)("runOnce on a host that knows that its clock is %i ms ahead", async ([aheadMs, expected]) => {

@@ -2,7 +2,7 @@
  * Closing a locker releases the lock of a run that hasn't started. So a run must check its lease and count as started in one
  * step. If there were an `await` in between, a close at that very moment would leave a job running on a free key.
  */
-import { expect, it } from "vitest";
+import { expect, test } from "vitest";
 import { createWorld, MINUTE, OTHER_WAYS, WAYS, type Way } from "../ways.js";
 
 /** More microtasks than lie between the reply to a claim and the start of its job. */
@@ -31,7 +31,7 @@ async function closeAfter(way: Way, steps: number) {
   return { startedAtStep, isUnlocked: startedAtStep !== undefined && owners[0] === undefined };
 }
 
-it.each(Object.entries({ ...WAYS, ...OTHER_WAYS }))(
+test.each(Object.entries({ ...WAYS, ...OTHER_WAYS }))(
   "%s never runs a job whose lock a close has released, whenever the close comes",
   async (_, way) => {
     const { startedAtStep = MAX_STEPS } = await closeAfter(way, MAX_STEPS);

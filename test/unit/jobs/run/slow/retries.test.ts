@@ -1,5 +1,5 @@
 /** What counts as a success, and when and where a run that didn't succeed is tried again. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { StaleTokenError } from "../../../../../src/errors/errors.js";
 import { guardInProcess, memoryMarks } from "../../../../../src/guard/in-process.js";
 import type { JobReport } from "../../../../../src/jobs/records/job-report.js";
@@ -41,7 +41,7 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
     return { world, host, job, billed };
   }
 
-  it.each(Object.entries({ ...WAYS, ...OTHER_WAYS }))("needs attention with %s", async (_name, way) => {
+  test.each(Object.entries({ ...WAYS, ...OTHER_WAYS }))("needs attention with %s", async (_name, way) => {
     const { world, host, billed } = await stopHalfway(way, {});
     expect(billed()).toBeLessThan(60);
     expect(await reportOf(world)).toMatchObject({
@@ -52,7 +52,7 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
     expect(host.messages.join()).not.toMatch(/finish/);
   });
 
-  it.each(Object.entries(WAYS))("is retried with %s", async (_name, way) => {
+  test.each(Object.entries(WAYS))("is retried with %s", async (_name, way) => {
     const { world, job, billed } = await stopHalfway(way, { retries: 1 });
     await way(world, world.host().locker, { retries: 1 }, job);
     await world.time.advance(3 * MINUTE);
@@ -63,7 +63,7 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
     });
   });
 
-  it("doesn't advance previousRunAt", async () => {
+  test("doesn't advance previousRunAt", async () => {
     const { world } = await stopHalfway(WAYS["runOnce with cron"] as never, {});
     await world.time.advance(DAY);
     const next = world.host().locker.runOnce("job", { cron: CRON }, ({ previousRunAt }) => previousRunAt);
@@ -71,7 +71,7 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
   });
 });
 
-it("a job that throws after it has lost its lock was interrupted", async () => {
+test("a job that throws after it has lost its lock was interrupted", async () => {
   const world = await createWorld();
   const { locker, outage } = world.host();
   const running = locker.runOnce("job", { everyMs: DAY }, async ({ signal }) => {
@@ -83,7 +83,7 @@ it("a job that throws after it has lost its lock was interrupted", async () => {
   expect(await reportOf(world)).toMatchObject({ state: "interrupted" });
 });
 
-it("a job that has returned in time has succeeded, even if the lock is lost while that is being recorded", async () => {
+test("a job that has returned in time has succeeded, even if the lock is lost while that is being recorded", async () => {
   const { host, wait } = await createWorld();
   const { locker, outage, warnings } = host();
   const running = locker.runOnce("job", { everyMs: DAY, retries: 1 }, () => (outage(15_000), "billed"));
@@ -113,7 +113,7 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     return { ...world, world, first, attempts, addHost, gapsIn };
   }
 
-  it("each have a higher token, so a guard rejects what is left of the attempt before", async () => {
+  test("each have a higher token, so a guard rejects what is left of the attempt before", async () => {
     const { time, attempts } = await failing({ retries: 2 });
     await time.advance(2 * MINUTE);
 
@@ -127,13 +127,13 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     }
   });
 
-  it("wait twice as long each time, up to a minute, however many hosts compete for them", async () => {
+  test("wait twice as long each time, up to a minute, however many hosts compete for them", async () => {
     const { time, gapsIn } = await failing({ retries: 7 }, { hosts: 3 });
     await time.advance(10 * MINUTE);
     expect(gapsIn(1_000)).toEqual([2, 4, 8, 16, 32, 60, 60]);
   });
 
-  it("outlast an outage of hours with retryDelayMs", async () => {
+  test("outlast an outage of hours with retryDelayMs", async () => {
     const { time, world, gapsIn } = await failing(
       { retries: 10, retryDelayMs: HOUR / 2 },
       { failsForMs: 1.9 * HOUR },
@@ -143,7 +143,7 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     expect(await reportOf(world)).toMatchObject({ state: "succeeded", problems: [], retryAt: undefined });
   });
 
-  it("outlast an outage of the backends for as long", async () => {
+  test("outlast an outage of the backends for as long", async () => {
     const { time, first, attempts } = await failing(
       { retries: 4, retryDelayMs: 5 * MINUTE },
       { failsForMs: MINUTE },
@@ -154,7 +154,7 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     expect(attempts).toHaveLength(2);
   });
 
-  it("hold no lock while they are pending, and are shown with their time", async () => {
+  test("hold no lock while they are pending, and are shown with their time", async () => {
     const { time, world, owners } = await failing({ retries: 1, retryDelayMs: HOUR });
     await time.advance(5 * MINUTE);
     expect(await owners("job")).toEqual([undefined, undefined, undefined]);
@@ -169,7 +169,7 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     });
   });
 
-  it("are no longer announced once no host has turned up for them", async () => {
+  test("are no longer announced once no host has turned up for them", async () => {
     const { time, world, first } = await failing({ retries: 1, retryDelayMs: 10 * MINUTE });
     await time.advance(2 * MINUTE);
     first.system.crash();
@@ -181,7 +181,7 @@ describe.each(Object.entries(WAYS))("the retries of %s", (_, way) => {
     });
   });
 
-  it("leave the name and the token of a host that has died in a warning and in the history", async () => {
+  test("leave the name and the token of a host that has died in a warning and in the history", async () => {
     const world = await createWorld();
     const [dead, survivor] = [world.host(), world.host()];
     let token = 0;
@@ -226,7 +226,7 @@ describe("a pending retry of schedule", () => {
     return { ...world, first: host, scheduled, job, minutes, recover: () => (isDown = false) };
   }
 
-  it.each([CRON, "2 8 15 * *"])("survives a deployment with the schedule %j", async (cron) => {
+  test.each([CRON, "2 8 15 * *"])("survives a deployment with the schedule %j", async (cron) => {
     const { time, wait, first, host, job, minutes, recover } = await pending();
     await wait(first.locker.close({ drainMs: MINUTE }));
     expect(time.trueMs()).toBeLessThan(2.1 * MINUTE);
@@ -238,7 +238,7 @@ describe("a pending retry of schedule", () => {
     expect(minutes).toEqual([1, 61]);
   });
 
-  it.each([
+  test.each([
     ["goes on after a rerun that fails", false, [1, 2, 61, 121]],
     ["ends after a rerun that succeeds", true, [1, 2]],
   ])("%s", async (_, isRepaired, expected) => {
@@ -249,7 +249,7 @@ describe("a pending retry of schedule", () => {
     expect(minutes).toEqual(expected);
   });
 
-  it("outlasts more manual runs than the history has room for, and needs attention after each", async () => {
+  test("outlasts more manual runs than the history has room for, and needs attention after each", async () => {
     const { time, wait, admin, scheduled, minutes, recover } = await pending();
     recover();
     for (let i = 0; i <= MAX_RUNS; i++) await wait(scheduled.trigger());
@@ -258,14 +258,14 @@ describe("a pending retry of schedule", () => {
     expect(minutes.at(-1)).toBe(61);
   });
 
-  it.each([10_000, 0])("starts when a timed pause ends, with a jobPollIntervalMs of %i", async (pollMs) => {
+  test.each([10_000, 0])("starts when a timed pause ends, with a jobPollIntervalMs of %i", async (pollMs) => {
     const { time, wait, admin, minutes } = await pending({ ...OPTIONS, retryDelayMs: 10 * MINUTE }, pollMs);
     await wait(admin.pauseJob("job", { forMs: 40 * MINUTE }));
     await time.advance(42 * MINUTE);
     expect(minutes).toEqual([1, 42]);
   });
 
-  it("is announced although the clock jumps ahead as the attempt fails", async () => {
+  test("is announced although the clock jumps ahead as the attempt fails", async () => {
     const { time, host } = await createWorld();
     const { locker, system } = host();
     const attempts: number[] = [];
@@ -279,7 +279,7 @@ describe("a pending retry of schedule", () => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  it("that a timeout has announced is taken back with a warning if the job returns too late for it", async () => {
+  test("that a timeout has announced is taken back with a warning if the job returns too late for it", async () => {
     const { time, host } = await createWorld();
     const { locker, warnings } = host();
     const options = { cron: "1,11 8 * * *", retries: 1, retryDelayMs: 5 * MINUTE, timeoutMs: MINUTE };
@@ -288,7 +288,7 @@ describe("a pending retry of schedule", () => {
     expect(warnings).toContain("JOB_SKIPPED");
   });
 
-  it("isn't announced for a time after the next run", async () => {
+  test("isn't announced for a time after the next run", async () => {
     const { time, wait, admin, first, minutes } = await pending({ ...OPTIONS, cron: "1,31 * * * *" });
     expect(await wait(admin.job("job"))).toMatchObject({ state: "failed", retryAt: undefined });
     expect(first.messages.join()).toContain("the next run is due before a retry would be");
@@ -311,7 +311,7 @@ describe("runOnce", () => {
     return { ...world, first };
   }
 
-  it("reports another host's retry that is due after its wait", async () => {
+  test("reports another host's retry that is due after its wait", async () => {
     const { host, wait } = await failedOnFrozenHost();
     expect(await wait(host().locker.runOnce("job", OPTIONS, () => "billed"))).toEqual({
       ran: false,
@@ -319,7 +319,7 @@ describe("runOnce", () => {
     });
   });
 
-  it("takes a retry that is due within its wait, and the first host then reports no failure", async () => {
+  test("takes a retry that is due within its wait, and the first host then reports no failure", async () => {
     const { host, time, first } = await failedOnFrozenHost();
     const second = host().locker.runOnce("job", { ...OPTIONS, waitMs: 11 * MINUTE }, () => time.trueMs());
     await time.advance(20 * MINUTE);
@@ -327,21 +327,20 @@ describe("runOnce", () => {
     expect(await first).toEqual({ ran: false, reason: "already-ran", lastRunAt: DUE });
   });
 
-  it.each([{ retryDelayMs: 1_000 }, { retries: 1, retryDelayMs: 0 }, { retries: 1, retryDelayMs: 2 * DAY }])(
-    "rejects %j",
-    async (options) => {
-      const { locker } = (await createWorld()).host();
-      await expect(
-        locker.runOnce("job", { everyMs: DAY, ...options }, () => undefined),
-      ).rejects.toMatchObject({
-        code: "INVALID_OPTION",
-        option: "retryDelayMs",
-      });
-    },
-  );
+  test.each([
+    { retryDelayMs: 1_000 },
+    { retries: 1, retryDelayMs: 0 },
+    { retries: 1, retryDelayMs: 2 * DAY },
+  ])("rejects %j", async (options) => {
+    const { locker } = (await createWorld()).host();
+    await expect(locker.runOnce("job", { everyMs: DAY, ...options }, () => undefined)).rejects.toMatchObject({
+      code: "INVALID_OPTION",
+      option: "retryDelayMs",
+    });
+  });
 });
 
-it.each(Object.entries(WAYS))(
+test.each(Object.entries(WAYS))(
   "a host that has slept through a rival's failed retry waits for the next, with %s",
   async (_, way) => {
     const world = await createWorld();
@@ -372,7 +371,7 @@ it.each(Object.entries(WAYS))(
   },
 );
 
-it("a call that waits for a hung run on its own host learns that another host has done its run", async () => {
+test("a call that waits for a hung run on its own host learns that another host has done its run", async () => {
   const { host, admin, time, wait } = await createWorld();
   const [hung, other] = [host(), host()];
   await time.advance(MINUTE);
@@ -387,7 +386,7 @@ it("a call that waits for a hung run on its own host learns that another host ha
   expect(await time.until(waiting, { limitMs: 5_000 })).toMatchObject({ ran: false, reason: "already-ran" });
 });
 
-it("a call says why it couldn't retry, and still rejects with the job's own error", async () => {
+test("a call says why it couldn't retry, and still rejects with the job's own error", async () => {
   const { host, client, memoryBackends, time, wait, error } = await createWorld();
   const { locker, messages } = host();
   const running = locker.runOnce("job", { everyMs: DAY, retries: 1, retryDelayMs: HOUR }, () => {

@@ -1,5 +1,5 @@
 /** One table of faults against every way to start an attempt of a job. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { QuorumLocker } from "../../../../../src/api/quorum-locker.js";
 import { writeJob } from "../../../../../src/jobs/records/job-store.js";
 import { NO_JOB } from "../../../../../src/jobs/rules/job-record.js";
@@ -59,7 +59,7 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
   }
 
   describe.each(["read", "claim"] as const)("at its %s", (moment) => {
-    it("starts once after an outage that its lease survives", async () => {
+    test("starts once after an outage that its lease survives", async () => {
       const { starts, settle } = await strike(moment, (host) => host.outage(4_000));
       await settle();
       expect(starts).toEqual(["first"]);
@@ -69,14 +69,14 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
     const isUsedUp = way === requested && moment === "claim";
     const isTrigger = way === triggered;
 
-    it("starts once after an outage that costs it the lock", async () => {
+    test("starts once after an outage that costs it the lock", async () => {
       const { starts, settle } = await strike(moment, (host) => host.outage(15_000));
       await settle();
       // A trigger doesn't wait for a quorum to record it, so it starts while its lease is still valid.
       expect(starts).toEqual(isUsedUp ? [] : ["first"]);
     });
 
-    it("starts on another host, and only there, if its own freezes with the request in flight", async () => {
+    test("starts on another host, and only there, if its own freezes with the request in flight", async () => {
       const { starts, addHost, settle, admin, wait } = await strike(moment, ({ system }, { time }) => {
         system.stall(40_000);
         return time.sleep(39_000);
@@ -87,13 +87,13 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect(await wait(admin.job("job"))).toMatchObject({ problems: [] });
     });
 
-    it("never starts without its lock, if its host is suspended while the replies are on their way", async () => {
+    test("never starts without its lock, if its host is suspended while the replies are on their way", async () => {
       const { starts, settle } = await strike(moment, ({ system }) => system.suspend(15_000));
       await settle();
       expect(starts).toEqual(isUsedUp || isTrigger ? [] : ["first"]);
     });
 
-    it("starts once although a server loses its data", async () => {
+    test("starts once although a server loses its data", async () => {
       const { starts, addHost, settle } = await strike(moment, (_, { memoryBackends }) =>
         memoryBackends[0]?.restart("lost"),
       );
@@ -102,7 +102,7 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect(starts).toEqual(["first"]);
     });
 
-    it("starts during a drain only if it is a first attempt", async () => {
+    test("starts during a drain only if it is a first attempt", async () => {
       const { starts, first, settle, addHost } = await strike(
         moment,
         ({ locker }) => void locker.close({ drainMs: MINUTE }),
@@ -115,13 +115,13 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect(starts).toEqual([attempt === 1 ? "first" : "second"]);
     });
 
-    it.runIf(attempt === 1)("leaves no long lock if its locker is closed", async () => {
+    test.runIf(attempt === 1)("leaves no long lock if its locker is closed", async () => {
       const { starts, owners, settle } = await strike(moment, ({ locker }) => void locker.close(), HOUR);
       await settle();
       expect([starts, await owners("job")]).toEqual([[], [undefined, undefined, undefined]]);
     });
 
-    it.runIf(attempt > 1).each(["pauseJob", "forgetJob"] as const)(
+    test.runIf(attempt > 1).each(["pauseJob", "forgetJob"] as const)(
       "is stopped by %s, with a warning unless it is only postponed",
       async (call) => {
         const { starts, first, settle } = await strike(moment, (_, { admin }) => admin[call]("job"));
@@ -190,7 +190,7 @@ describe.each([
   const fail: Job = () => Promise.reject(new Error("503"));
 
   describe.each(Object.entries(WAYS))("with %s", (_name, way) => {
-    it.each<[string, Job]>([
+    test.each<[string, Job]>([
       ["succeeded", () => undefined],
       ["failed", fail],
       ["interrupted", () => new Promise(() => undefined)],
@@ -200,7 +200,7 @@ describe.each([
       expect(report).toMatchObject({ lastRun: { outcome, label: "web-2" } });
     });
 
-    it.each<[string, Job]>([
+    test.each<[string, Job]>([
       ["succeeded", () => undefined],
       ["failed", fail],
       ["lost its host", () => new Promise(() => undefined)],
@@ -212,7 +212,7 @@ describe.each([
       },
     );
 
-    it("doesn't retry a run whose success it has missed", async () => {
+    test("doesn't retry a run whose success it has missed", async () => {
       const { attempts, report } = await readStaleAfter(way, () => undefined, {
         retries: 2,
         isStartSeen: true,
@@ -221,7 +221,7 @@ describe.each([
       expect(report).toMatchObject({ state: "succeeded", problems: [] });
     });
 
-    it("doesn't exceed the limit on retries", async () => {
+    test("doesn't exceed the limit on retries", async () => {
       const { attempts } = await readStaleAfter(way, fail, { retries: 2, isStartSeen: true });
       expect(attempts).toEqual(["first 1", "first 2", "first 3"]);
     });
@@ -229,7 +229,7 @@ describe.each([
 });
 
 describe.each(Object.entries(WAYS))("confirming the read of %s", (_, way) => {
-  it("costs the host that starts the run one write, and a host that skips it none", async () => {
+  test("costs the host that starts the run one write, and a host that skips it none", async () => {
     const world = await createWorld(1);
     const [first, second] = [world.host(), world.host()];
     for (const { locker } of [first, second]) {
@@ -253,7 +253,7 @@ describe("while a run that has lost its lock is still going", () => {
     ["after", 58_000],
   ])("and lost it %s the next run was due", (_, outageAtMs) => {
     // While the lock is still held, an operator is told that the job is busy.
-    it.each(ways.filter(([, way]) => way !== requested || outageAtMs < 40_000))(
+    test.each(ways.filter(([, way]) => way !== requested || outageAtMs < 40_000))(
       "%s waits for it",
       async (_name, way) => {
         const world = await createWorld();
@@ -274,7 +274,7 @@ describe("while a run that has lost its lock is still going", () => {
     );
   });
 
-  it("a call that doesn't wait says why, and other hosts can have the lock", async () => {
+  test("a call that doesn't wait says why, and other hosts can have the lock", async () => {
     const { host, time, wait } = await createWorld();
     const { locker, outage, warnings } = host();
     void locker.runOnce("job", { everyMs: 1_000 }, () => new Promise(() => outage(11_000)));
@@ -290,7 +290,7 @@ describe("while a run that has lost its lock is still going", () => {
 });
 
 describe("the retries of runOnce", () => {
-  it.each([
+  test.each([
     [MINUTE, "ran", false],
     [5 * MINUTE, "the job's own error", true],
   ])("with waitMs: 0, after an outage of %i ms: %s", async (outageMs, expected, hasWarned) => {
@@ -312,7 +312,7 @@ describe("the retries of runOnce", () => {
     expect(warnings.includes("JOB_SKIPPED")).toBe(hasWarned);
   });
 
-  it.each([-2 * DAY, -HOUR, HOUR, 2 * DAY])(
+  test.each([-2 * DAY, -HOUR, HOUR, 2 * DAY])(
     "are all used, and no more, by a host whose clock is off by %i ms",
     async (aheadMs) => {
       const { host, error, wait } = await createWorld();
@@ -328,7 +328,7 @@ describe("the retries of runOnce", () => {
     },
   );
 
-  it.each([
+  test.each([
     [0, 2 * DAY],
     [-2 * DAY, 0],
   ])("are shared on one backend by hosts whose clocks are off by %i and %i ms", async (firstMs, secondMs) => {
@@ -348,7 +348,7 @@ describe("the retries of runOnce", () => {
 });
 
 describe("a daily job", () => {
-  it("with cron stays forgotten if that happens during the call", async () => {
+  test("with cron stays forgotten if that happens during the call", async () => {
     const { host, error, wait, admin } = await createWorld();
     const running = host().locker.runOnce("job", { cron: CRON, retries: 1 }, async () => {
       await admin.forgetJob("job");
@@ -358,7 +358,7 @@ describe("a daily job", () => {
     expect(await wait(admin.jobs())).toEqual([]);
   });
 
-  it("with cron takes a punctual trigger for today's on a host that knows its clock is behind", async () => {
+  test("with cron takes a punctual trigger for today's on a host that knows its clock is behind", async () => {
     const { host, wait, untilDue } = await createWorld();
     const { locker } = host(-HOUR);
     await wait(locker.withLock("connect", untilDue));
@@ -366,7 +366,7 @@ describe("a daily job", () => {
     expect(outcome).toEqual({ ran: true, result: DUE });
   });
 
-  it("with everyMs is due at most 30 minutes early", async () => {
+  test("with everyMs is due at most 30 minutes early", async () => {
     const { host, time, wait } = await createWorld();
     const { locker } = host();
     const ran: boolean[] = [];
@@ -377,7 +377,7 @@ describe("a daily job", () => {
     expect(ran).toEqual([true, false, true]);
   });
 
-  it("with cron runs once for each scheduled time, whether its trigger is late, repeated or a moment early", async () => {
+  test("with cron runs once for each scheduled time, whether its trigger is late, repeated or a moment early", async () => {
     const { host, time, wait, admin } = await createWorld();
     const { locker } = host();
     const schedule = { cron: "1 9 * * *", timeZone: "Europe/Berlin" };
@@ -393,7 +393,7 @@ describe("a daily job", () => {
     expect(await wait(admin.job("job"))).toMatchObject({ nextRunAt: new Date(+DUE + 3 * DAY) });
   });
 
-  it.each([
+  test.each([
     [{ cron: CRON, everyMs: DAY }, "cron"],
     [{ cron: CRON, scheduledAt: DUE }, "cron"],
     [{ cron: "daily" }, "cron"],
@@ -415,7 +415,7 @@ describe.each(Object.entries(WAYS))(
     const STEPS = ["read", "confirmation", "claim"] as const;
     const orders = STEPS.flatMap((first) => [...STEPS, "job" as const].map((second) => ({ first, second })));
 
-    it.each(orders)(
+    test.each(orders)(
       "at its $first, and it resumes at the next holder's $second",
       async ({ first, second }) => {
         const aheadOfTokens = (START + HOUR) * 1000;

@@ -1,14 +1,14 @@
 /** Timeouts, history, pauses, events and `stop()`, in virtual time. */
 import { once } from "node:events";
-import { describe, expect, it } from "vitest";
+import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../../src/api/create-locker.js";
 import type { LockerEvents } from "../../../../../src/index.js";
 import type { JobReport } from "../../../../../src/admin/index.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
 import { createMetricsExporter } from "../../../../../src/prometheus.js";
 import { DEPLOYMENT } from "../../../../conformance/virtual-context.js";
-import { createStage, startedClient } from "../../../locker/stage.ts";
-import { HOUR, LIMIT, text, world } from "../../world.ts";
+import { createStage, startedClient } from "../../../locker/stage.js";
+import { HOUR, LIMIT, text, world } from "../../world.js";
 
 const MINUTE = 60_000;
 const DAILY = { cron: "0 3 * * *" };
@@ -29,7 +29,7 @@ function operatedWorld(now: string) {
 }
 
 describe("timeoutMs", () => {
-  it("aborts the signal, and records the run as timed out", async () => {
+  test("aborts the signal, and records the run as timed out", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T02:59:30Z");
     const reasons: unknown[] = [];
     await host().schedule({ ...DAILY, timeoutMs: 20_000 }, async ({ signal }) => {
@@ -49,7 +49,7 @@ describe("timeoutMs", () => {
     });
   });
 
-  it("keeps the lock of a job that ignores its signal, and reports the job as hung", async () => {
+  test("keeps the lock of a job that ignores its signal, and reports the job as hung", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T02:59:30Z");
     let starts = 0;
     for (const each of [host(), host()])
@@ -61,7 +61,7 @@ describe("timeoutMs", () => {
     expect(await report()).toMatchObject({ state: "timed-out", problems: ["failed", "hung", "skipped"] });
   });
 
-  it("applies to each retry, and a job that waits for its retry is not hung", async () => {
+  test("applies to each retry, and a job that waits for its retry is not hung", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T02:59:30Z");
     await host().schedule({ ...DAILY, timeoutMs: 20_000, retries: 1 }, ({ attempt, signal }) =>
       attempt === 1 ? once(signal, "abort") : time.sleep(15_000),
@@ -73,7 +73,7 @@ describe("timeoutMs", () => {
     expect(await report()).toMatchObject({ state: "succeeded", problems: [], runs: [{ attempt: 2 }] });
   });
 
-  it("applies to a manual run", async () => {
+  test("applies to a manual run", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T12:00Z");
     const job = await host().schedule({ ...DAILY, timeoutMs: 20_000 }, ({ signal }) => once(signal, "abort"));
 
@@ -83,7 +83,7 @@ describe("timeoutMs", () => {
 });
 
 describe("retries", () => {
-  it.each([
+  test.each([
     ["the same schedule", "0 3 * * *"],
     ["an earlier time", "0 2 * * *"],
     ["a later time", "30 3 * * *"],
@@ -105,7 +105,7 @@ describe("retries", () => {
     expect(attempts).toEqual(["01-20T03:00 1", "01-20T03:00 2"]);
   });
 
-  it("continue after the host and all data are lost together", async () => {
+  test("continue after the host and all data are lost together", async () => {
     const { time, host, backends } = world("2027-01-20T02:59Z");
     const attempts: number[] = [];
     for (const each of [host(), host()]) {
@@ -124,7 +124,7 @@ describe("retries", () => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  it("go on when a host that was presumed dead returns after all, since it may have stopped halfway", async () => {
+  test("go on when a host that was presumed dead returns after all, since it may have stopped halfway", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const attempts: number[] = [];
     for (const each of [host(), host()]) {
@@ -143,7 +143,7 @@ describe("retries", () => {
 });
 
 describe("the history", () => {
-  it("reports a failure during the next run, and keeps it after later successes", async () => {
+  test("reports a failure during the next run, and keeps it after later successes", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T02:59:30Z");
     let runs = 0;
     await host().schedule(MINUTELY, async () => {
@@ -160,7 +160,7 @@ describe("the history", () => {
     expect(later.runs).toHaveLength(10);
   });
 
-  it.each([
+  test.each([
     ["connect to postgres://app:hunter2@db/prod", "connect to postgres://***@db/prod"],
     ["GET /v1?token=hunter2&page=2", "GET /v1?token=***&page=2"],
     ["401 for Authorization: Bearer hunter2.a-b", "401 for Authorization: Bearer ***"],
@@ -175,7 +175,7 @@ describe("the history", () => {
     expect((await report()).lastRun?.reason).toBe(`fetch failed: ${stored}`);
   });
 
-  it("shows a run in the future as blocking, until the job is forgotten", async () => {
+  test("shows a run in the future as blocking, until the job is forgotten", async () => {
     const { time, host, runs, backends, report } = operatedWorld("2027-01-20T02:59Z");
     const healthy = host();
     await healthy.schedule(HOURLY);
@@ -196,7 +196,7 @@ describe("the history", () => {
     expect((await report()).problems).toEqual([]);
   });
 
-  it("names the backend with a corrupt record, which the next run replaces", async () => {
+  test("names the backend with a corrupt record, which the next run replaces", async () => {
     const { time, host, runs, backends, report } = operatedWorld("2027-01-20T02:58Z");
     const only = host();
     await only.schedule(DAILY);
@@ -215,7 +215,7 @@ describe("the history", () => {
 });
 
 describe("a paused job", () => {
-  it("starts nothing, and its paused times are not overdue, missed or caught up", async () => {
+  test("starts nothing, and its paused times are not overdue, missed or caught up", async () => {
     const { time, host, runs, report, pause, resume } = operatedWorld("2027-01-20T02:59Z");
     const first = host();
     await first.schedule({ ...HOURLY, catchUpMs: MINUTE });
@@ -238,7 +238,7 @@ describe("a paused job", () => {
     expect([...first.warnings, ...second.warnings]).toEqual([]);
   });
 
-  it("still shows a run that was overdue before the pause", async () => {
+  test("still shows a run that was overdue before the pause", async () => {
     const { time, host, report, pause, resume } = operatedWorld("2027-01-20T02:58Z");
     const only = host();
     await only.schedule(DAILY);
@@ -253,7 +253,7 @@ describe("a paused job", () => {
     expect((await report()).problems).toEqual(["skipped"]);
   });
 
-  it("is retried after the pause, not during it", async () => {
+  test("is retried after the pause, not during it", async () => {
     const { time, host, pause, resume } = operatedWorld("2027-01-20T02:59:30Z");
     const attempts: number[] = [];
     await host().schedule({ ...DAILY, retries: 1 }, async ({ attempt }) => {
@@ -272,7 +272,7 @@ describe("a paused job", () => {
     expect(attempts).toEqual([1, 2]);
   });
 
-  it("does not start on a host that had read the record before the pause", async () => {
+  test("does not start on a host that had read the record before the pause", async () => {
     const stage = createStage();
     const [host, operator] = [await startedClient(stage), await startedClient(stage)];
     await stage.wait(host.locker.runOnce("report", { everyMs: 1 }, () => undefined));
@@ -290,14 +290,14 @@ describe("a paused job", () => {
     expect(outcome).toEqual({ ran: false, reason: "paused" });
   });
 
-  it("must exist", async () => {
+  test("must exist", async () => {
     const { pause, resume } = operatedWorld("2027-01-20T02:59Z");
     expect([await pause(), await resume()]).toEqual([undefined, undefined]);
   });
 });
 
 describe("a failed attempt", () => {
-  it("emits jobFailed, and also warns", async () => {
+  test("emits jobFailed, and also warns", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const only = host();
     const events: LockerEvents["jobFailed"][] = [];
@@ -315,7 +315,7 @@ describe("a failed attempt", () => {
     expect(only.warnings).toHaveLength(2);
   });
 
-  it("is logged with its causes and without credentials, even if the causes form a cycle", async () => {
+  test("is logged with its causes and without credentials, even if the causes form a cycle", async () => {
     const { time, backends } = world("2027-01-20T02:59:30Z");
     const lines: string[] = [];
     const log = (...values: unknown[]): void => void lines.push(JSON.stringify(values));
@@ -336,7 +336,7 @@ describe("a failed attempt", () => {
 });
 
 describe("stop()", () => {
-  it("resolves when the local run has ended, is recorded and has released its lock", async () => {
+  test("resolves when the local run has ended, is recorded and has released its lock", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T02:59:50Z");
     const only = host();
     const job = await only.schedule(DAILY, () => time.sleep(30_000));
@@ -348,7 +348,7 @@ describe("stop()", () => {
     expect((await report()).state).toBe("succeeded");
   });
 
-  it("does not wait for a run that has triggered the caller", async () => {
+  test("does not wait for a run that has triggered the caller", async () => {
     const { time, host, report } = operatedWorld("2027-01-20T02:59:50Z");
     const only = host();
     const cleanup = await only.schedule({ cron: "0 0 1 1 *" }, () => job.stop(), "cleanup");
@@ -361,7 +361,7 @@ describe("stop()", () => {
 });
 
 describe("metrics", () => {
-  it("follow what other hosts and operators do within a minute", async () => {
+  test("follow what other hosts and operators do within a minute", async () => {
     const { time, host, pause } = operatedWorld("2027-01-20T02:59Z");
     const dying = host();
     await dying.schedule(DAILY, () => (dying.process.crash(), hang()));
@@ -381,7 +381,7 @@ describe("metrics", () => {
 });
 
 describe("many jobs that are due at once", () => {
-  it("talk to the servers a few at a time, but all run at the same time", async () => {
+  test("talk to the servers a few at a time, but all run at the same time", async () => {
     const stage = createStage({ n: 1 });
     const host = await startedClient(stage);
     const [link] = host.links;

@@ -1,17 +1,17 @@
 /** Scheduled jobs in virtual time: daylight saving time, overlaps, rollouts, retries and catch-up. */
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { createLocker } from "../../../../../src/api/create-locker.js";
 import { memory } from "../../../../../src/backends/memory.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
 import { JobView } from "../../../../../src/jobs/schedule/job-view.js";
 import { BackendError } from "../../../../../src/errors/errors.js";
 import { changed } from "../../../../tools/vitest/changed.js";
-import { HOUR, LIMIT, START, text, world, type Host } from "../../world.ts";
-import { createWorld, DAY, MINUTE } from "../../run/ways.ts";
-import { tryWithDetails } from "../../../../tools/try-with-details.ts";
+import { HOUR, LIMIT, START, text, world, type Host } from "../../world.js";
+import { createWorld, DAY, MINUTE } from "../../run/ways.js";
+import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
 describe("a scheduled job", () => {
-  it("runs once at each scheduled time, including when daylight saving time starts and ends", async () => {
+  test("runs once at each scheduled time, including when daylight saving time starts and ends", async () => {
     const berlin = { cron: "30 2,14 * * *", timeZone: "Europe/Berlin" };
     const spring = world("2027-03-28T00:50Z");
     for (const host of [spring.host(), spring.host(300), spring.host(-300)]) await host.schedule(berlin);
@@ -26,7 +26,7 @@ describe("a scheduled job", () => {
     expect(autumn.runs).toEqual(["10-31T00:30"]);
   });
 
-  it("is caught up when all hosts were down, but not by a rollout", async () => {
+  test("is caught up when all hosts were down, but not by a rollout", async () => {
     const { time, runs, host } = world("2027-06-01T02:30Z");
     const before = host();
     const daily = { cron: "0 3 * * *" };
@@ -49,7 +49,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["06-01T03:00"]);
   });
 
-  it("reports how many runs were missed, and when the last one was", async () => {
+  test("reports how many runs were missed, and when the last one was", async () => {
     const { time, host } = world("2027-06-01T02:30Z");
     const hourly = { cron: "0 * * * *", catchUpMs: 60_000 };
     const first = host();
@@ -71,7 +71,7 @@ describe("a scheduled job", () => {
     expect(text(job?.nextRunAt)).toBe("06-01T08:00");
   });
 
-  it.for([20_000, 90_000, HOUR])(
+  test.for([20_000, 90_000, HOUR])(
     "runs on time on a host that starts just before, with a clock %i ms ahead",
     async (aheadMs) => {
       const { time, host } = world("2027-06-01T02:59Z");
@@ -86,7 +86,7 @@ describe("a scheduled job", () => {
     },
   );
 
-  it.for([1, 3])(
+  test.for([1, 3])(
     "doesn't count a retry that the servers couldn't record (attempts before it: %i)",
     async (failures) => {
       const { time, host, backends } = world("2027-06-01T02:59Z");
@@ -126,7 +126,7 @@ describe("a scheduled job", () => {
     },
   );
 
-  it("does not overlap with itself, and starts the latest scheduled time after a long run", async () => {
+  test("does not overlap with itself, and starts the latest scheduled time after a long run", async () => {
     const { time, host } = world("2027-06-01T02:59Z");
     const log: string[] = [];
     const job: ScheduledFunction = async ({ scheduledAt }) => {
@@ -145,7 +145,7 @@ describe("a scheduled job", () => {
     ]);
   });
 
-  it("is retried up to its limit, on whichever host is left", async () => {
+  test("is retried up to its limit, on whichever host is left", async () => {
     const { time, host } = world("2027-06-01T02:59Z");
     const attempts: number[] = [];
     const hosts = [host(), host()];
@@ -170,7 +170,7 @@ describe("a scheduled job", () => {
     expect(hosts.flatMap(({ warnings }) => warnings).join()).not.toContain("hunter2");
   });
 
-  it.each([
+  test.each([
     [0, { state: "interrupted", lastRun: { label: "web-1", reason: "late" } }],
     [1, { state: "succeeded", lastRun: { label: "web-2" } }],
   ])("reports its outcome after its host was frozen, with %i retries", async (retries, job) => {
@@ -190,14 +190,14 @@ describe("a scheduled job", () => {
     expect(hosts[0]?.locker.status().jobs).toMatchObject([job]);
   });
 
-  it("runs once, and on time, where clocks are an hour ahead and behind", async () => {
+  test("runs once, and on time, where clocks are an hour ahead and behind", async () => {
     const { time, runs, host } = world("2027-06-01T02:30Z");
     for (const each of [host(HOUR), host(), host(-HOUR)]) await each.schedule({ cron: "0 3 * * *" });
     await time.advance(HOUR);
     expect(runs).toEqual(["06-01T03:00"]);
   });
 
-  it("runs after all backends have lost their data, unless it may already have run", async () => {
+  test("runs after all backends have lost their data, unless it may already have run", async () => {
     const { time, runs, host, backends } = world("2027-06-01T02:30Z");
     for (const each of [host(), host()]) await each.schedule({ cron: "0 * * * *" });
     await time.advance(HOUR - 10_000);
@@ -215,7 +215,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["06-01T03:00", "06-01T04:00", "06-01T05:00"]);
   });
 
-  it("does not run twice when all backends lose their data just after the run and a new host starts", async () => {
+  test("does not run twice when all backends lose their data just after the run and a new host starts", async () => {
     for (const behindMs of [5_000, 12_000, 20_000]) {
       const { time, runs, host, backends } = world("2027-06-01T02:58Z");
       for (const each of [host(), host(-behindMs)]) await each.schedule({ cron: "0 3 * * *" });
@@ -229,7 +229,7 @@ describe("a scheduled job", () => {
     }
   });
 
-  it.each([
+  test.each([
     ["lose all", "lost", 3],
     ["lose all", "lost", 2],
     ["come back with what they had", "kept", 3],
@@ -247,7 +247,7 @@ describe("a scheduled job", () => {
     });
   });
 
-  it.each([
+  test.each([
     ["0 6 1 1,4,7,10 *", "2027-04-01T05:59Z"],
     ["0 6 31 * *", "2027-03-31T05:59Z"],
     ["0 6 1 1 *", "2028-01-01T05:59Z"],
@@ -258,7 +258,7 @@ describe("a scheduled job", () => {
     expect(runs).toHaveLength(1);
   });
 
-  it("runs although its host has waited for longer than servers retain a run", async () => {
+  test("runs although its host has waited for longer than servers retain a run", async () => {
     const { time, runs, host } = world("2027-04-01T06:00Z");
     const only = host();
     await only.schedule({ cron: "0 8 11 5 *" });
@@ -269,7 +269,7 @@ describe("a scheduled job", () => {
     expect([...runs, ...only.warnings]).toEqual(["05-11T08:00"]);
   });
 
-  it("continues at once after a host booted ten days ahead", async () => {
+  test("continues at once after a host booted ten days ahead", async () => {
     const { time, runs, host } = world("2027-01-20T02:50Z");
     const hourly = { cron: "0 * * * *" };
     for (const each of [host(), host()]) await each.schedule(hourly);
@@ -282,7 +282,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["01-20T03:00"]);
   });
 
-  it("runs at its first time although another application held its lock when the hosts started", async () => {
+  test("runs at its first time although another application held its lock when the hosts started", async () => {
     const { time, runs, host } = world("2027-01-20T02:55Z");
     const lease = await time.until(host().locker.acquire("report", { keepAlive: true }), { limitMs: 10_000 });
     await host().schedule({ cron: "0 3 * * *" });
@@ -292,7 +292,7 @@ describe("a scheduled job", () => {
     expect(runs).toEqual(["01-20T03:00"]);
   });
 
-  it("reports each time that a hung job blocks, even on a single host", async () => {
+  test("reports each time that a hung job blocks, even on a single host", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const only = host();
     await only.schedule({ cron: "* * * * *" }, () => new Promise(() => undefined));
@@ -305,7 +305,7 @@ describe("a scheduled job", () => {
     ]);
   });
 
-  it("starts no retry without its lock", async () => {
+  test("starts no retry without its lock", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     let [attempts, active, most] = [0, 0, 0];
     for (const each of [host(), host()]) {
@@ -323,7 +323,7 @@ describe("a scheduled job", () => {
     expect(most).toBe(1);
   });
 
-  it("can stop itself, and then frees its name", async () => {
+  test("can stop itself, and then frees its name", async () => {
     const { time, runs, host } = world("2027-01-20T02:59:30Z");
     const each = host();
     const job = await each.schedule({ cron: "* * * * *" }, () => job.stop());
@@ -335,7 +335,7 @@ describe("a scheduled job", () => {
     expect(runs.at(-1)).toBe("01-20T03:02");
   });
 
-  it("shows on every host that the host that ran it died", async () => {
+  test("shows on every host that the host that ran it died", async () => {
     const { time, host, backends } = world("2027-01-20T02:59:30Z");
     const hosts = [host(), host()];
     let died: Host | undefined;
@@ -355,7 +355,7 @@ describe("a scheduled job", () => {
     expect((await time.until(host().locker.admin.inspect("report"), LIMIT)).job?.state).toBe("interrupted");
   });
 
-  it("costs almost nothing while it waits, and spreads the work over the hosts", async () => {
+  test("costs almost nothing while it waits, and spreads the work over the hosts", async () => {
     let requests = 0;
     const { time, host, backends } = world("2027-01-20T02:50Z", () => requests++);
     expect(backends).toHaveLength(3);
@@ -380,7 +380,7 @@ describe("a scheduled job", () => {
     expect(Math.max(...ran.values())).toBeLessThan(14);
   });
 
-  it.each([
+  test.each([
     [{ cron: "0 3 31 4 *" }, "it never matches any date"],
     [{ cron: new Date(START) as unknown as string }, "must be a string"],
     [{ cron: "0 3 * * *", timeZone: "" }, "option timeZone must be"],
@@ -389,7 +389,7 @@ describe("a scheduled job", () => {
     await expect(refused).rejects.toThrow(text);
   });
 
-  it("can be run manually for any date, under its lock", async () => {
+  test("can be run manually for any date, under its lock", async () => {
     const { time, runs, host } = world("2027-01-20T02:50Z");
     const [here, other] = [host(), host()];
     let isFree: boolean | undefined;
@@ -409,7 +409,7 @@ describe("a scheduled job", () => {
       await expect(time.until(job.trigger(wrong), LIMIT)).rejects.toMatchObject({ code: "INVALID_OPTION" });
   });
 
-  it("no longer counts as failed after a manual rerun", async () => {
+  test("no longer counts as failed after a manual rerun", async () => {
     const { time, host } = world("2027-01-20T02:59Z");
     const [here, other] = [host(), host()];
     let isFull = true;
@@ -430,7 +430,7 @@ describe("a scheduled job", () => {
     }
   });
 
-  it("runs at its time by the clock that a test fakes", async () => {
+  test("runs at its time by the clock that a test fakes", async () => {
     vi.useFakeTimers({
       now: Date.parse("2027-01-20T02:59Z"),
       toFake: ["Date", "setTimeout", "clearTimeout"],
@@ -448,14 +448,14 @@ describe("a scheduled job", () => {
     }
   });
 
-  it("is refused by a closed locker", async () => {
+  test("is refused by a closed locker", async () => {
     const { time, host } = world("2027-01-20T02:59Z");
     const closed = host();
     await time.until(closed.locker.close(), { limitMs: 10_000 });
     await expect(closed.schedule({ cron: "0 3 * * *" })).rejects.toMatchObject({ code: "CLOSED" });
   });
 
-  it("warns a host whose times are taken by another schedule of the same name", async () => {
+  test("warns a host whose times are taken by another schedule of the same name", async () => {
     const { time, host } = world("2027-01-20T02:50:30Z");
     const [often, rarely] = [host(), host()];
     await often.schedule({ cron: "*/5 * * * *" });
@@ -464,7 +464,7 @@ describe("a scheduled job", () => {
     expect([...often.warnings, ...rarely.warnings].join()).toContain("has a different schedule on web-");
   });
 
-  it("shows the next time of the new version, although a host with the old version ran it last", async () => {
+  test("shows the next time of the new version, although a host with the old version ran it last", async () => {
     const { time, host } = world("2027-01-20T02:50Z");
     const [before, deployed] = [host(), host()];
     await before.schedule({ cron: "0 * * * *" });
@@ -475,7 +475,7 @@ describe("a scheduled job", () => {
     expect([text(job?.scheduledAt), text(job?.nextRunAt)]).toEqual(["01-20T03:00", "01-20T12:00"]);
   });
 
-  it.each(["a rollback", "runOnce"])("is caught up again after %s changed its record", async (cause) => {
+  test.each(["a rollback", "runOnce"])("is caught up again after %s changed its record", async (cause) => {
     const { time, runs, host } = world("2027-01-20T02:58Z");
     const [before, other] = [host(), host()];
     await before.schedule({ cron: "0 3 * * *" });
@@ -492,7 +492,7 @@ describe("a scheduled job", () => {
     expect(runs.at(-1)).toBe(cause === "runOnce" ? "01-21T03:00" : "01-22T03:00");
   });
 
-  it("keeps its next time alongside runOnce, and reports a time that a rollout does not start", async () => {
+  test("keeps its next time alongside runOnce, and reports a time that a rollout does not start", async () => {
     const { time, host } = world("2027-01-20T02:58Z");
     const [before, moved] = [host(), host()];
     await before.schedule({ cron: "0 3 * * *" });
@@ -507,7 +507,7 @@ describe("a scheduled job", () => {
     ]);
   });
 
-  it("warns once, long before its time, if too few backends answer", async () => {
+  test("warns once, long before its time, if too few backends answer", async () => {
     const { time, host } = world("2027-01-20T12:00Z", () => expect.unreachable());
     const only = host();
     await only.schedule({ cron: "0 3 * * *" });
@@ -517,7 +517,7 @@ describe("a scheduled job", () => {
     ]);
   });
 
-  it("ends its run before a locker that drains is closed", async () => {
+  test("ends its run before a locker that drains is closed", async () => {
     const { time, host } = world("2027-01-20T02:59:55Z");
     const only = host();
     await only.schedule({ cron: "0 3 * * *" }, () => time.sleep(15_000));
@@ -527,7 +527,7 @@ describe("a scheduled job", () => {
   });
 
   // The number decides whether the host registers the job again first, or tries to run it.
-  it.each([0, 1, 2, 3, 4, 5])(
+  test.each([0, 1, 2, 3, 4, 5])(
     "is skipped when neither servers nor hosts know whether it ran: %i",
     async (others) => {
       const { time, runs, host, backends } = world("2027-01-20T02:58Z");
@@ -546,7 +546,7 @@ describe("a scheduled job", () => {
   );
 });
 
-it("a scheduled job tells when it runs next, until it is stopped", async () => {
+test("a scheduled job tells when it runs next, until it is stopped", async () => {
   const { time, host } = world("2027-01-20T00:30Z");
   const job = await host().schedule({ cron: "0 * * * *" });
   expect(text(job.nextRunAt)).toBe("01-20T01:00");
@@ -557,7 +557,7 @@ it("a scheduled job tells when it runs next, until it is stopped", async () => {
 describe("a schedule with a single date", () => {
   const once = { cron: "0 0 3 1 6 * 2027" };
 
-  it("runs at that time, and never again", async () => {
+  test("runs at that time, and never again", async () => {
     const { time, runs, host } = world("2027-06-01T02:59Z");
     const worker = host();
     const job = await worker.schedule(once);
@@ -565,7 +565,7 @@ describe("a schedule with a single date", () => {
     expect([runs, job.nextRunAt, worker.warnings]).toEqual([["06-01T03:00"], undefined, []]);
   });
 
-  it("is known to be new if the servers are older than that date", async () => {
+  test("is known to be new if the servers are older than that date", async () => {
     const { time, runs, host } = world("2027-06-01T02:50Z");
     const worker = host();
     await time.until(worker.locker.admin.bootstrap(), LIMIT);
@@ -576,7 +576,7 @@ describe("a schedule with a single date", () => {
   });
 });
 
-it("a host takes its schedule back from an aborted rollout before its own next run", async () => {
+test("a host takes its schedule back from an aborted rollout before its own next run", async () => {
   const { time, host } = world("2027-06-01T03:30Z");
   const [old, aborted] = [host(), host()];
   await old.schedule({ cron: "0 3 * * *" });
@@ -588,7 +588,7 @@ it("a host takes its schedule back from an aborted rollout before its own next r
   expect(text((await time.until(old.locker.admin.job("report"), LIMIT))?.nextRunAt)).toBe("06-02T03:00");
 });
 
-it("a run is reported as skipped if a later time was claimed first", async () => {
+test("a run is reported as skipped if a later time was claimed first", async () => {
   const { time, runs, host } = world("2027-06-01T02:59Z");
   const [late, other] = [host(), host()];
   await late.schedule({ cron: "0 3 * * *" });
@@ -604,7 +604,7 @@ it("a run is reported as skipped if a later time was claimed first", async () =>
   expect(late.warnings.join()).toContain("skipped its run scheduled for 2027-06-01T03:00:00Z");
 });
 
-it("a schedule that was stored while all clocks were ahead still catches up after they are corrected", async () => {
+test("a schedule that was stored while all clocks were ahead still catches up after they are corrected", async () => {
   const { host, aheadMs, time } = await createWorld();
   const runs: string[] = [];
   const scheduleOn = ({ locker }: ReturnType<typeof host>) =>
@@ -624,7 +624,7 @@ it("a schedule that was stored while all clocks were ahead still catches up afte
   expect(runs).toEqual(["01-15T12:00"]);
 });
 
-it.for(["stop", "close"] as const)(
+test.for(["stop", "close"] as const)(
   "a schedule doesn't warn after %s, at whichever moment of an outage that comes",
   async (how) => {
     for (let afterMs = 0; afterMs < 16_000; afterMs += 1_000) {
@@ -642,7 +642,7 @@ it.for(["stop", "close"] as const)(
   },
 );
 
-it("a bug in a schedule's background work becomes a warning, and the job still runs", async () => {
+test("a bug in a schedule's background work becomes a warning, and the job still runs", async () => {
   const { time, runs, host } = world("2027-06-01T01:30Z");
   const worker = host();
   using _ = vi.spyOn(JobView.prototype, "syncAndObserve").mockRejectedValueOnce(new TypeError("a bug"));
