@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ALL_BUGS } from "../planted/stale-bugs.js";
-import FINDINGS from "../simulation/mutant-findings.json" with { type: "json" };
+import FINDINGS from "../planted/mutant-findings.json" with { type: "json" };
 import { coverage, FILES, isTrusted, linksIn, PAGE, section, SRC } from "../tools/trusted-files.js";
 
 /** The checkers of the simulation that stand for a safety guarantee. */

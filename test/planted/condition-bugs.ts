@@ -1,5 +1,5 @@
 /**
- * One bug for each condition in an adapter, a guard or a format check that protects a guarantee. `stores/nightly/condition-rules.test.ts`
+ * One bug for each condition in an adapter, a guard or a format check that protects a guarantee. `nightly/condition-rules.test.ts`
  * plants them one at a time, and expects the test that each one names to fail. All of those tests run in CI.
  */
 import type { Edit } from "./edit.js";

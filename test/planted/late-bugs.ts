@@ -3,7 +3,7 @@ import type { BugWithHistory } from "./membership-bugs.js";
 
 const ATTEMPT = "src/locker/vote/attempt";
 
-/** `planted/nightly/late-rules.test.ts` runs the history of each bug. */
+/** `nightly/late-rules.test.ts` runs the history of each bug. */
 export const LATE_BUGS: readonly BugWithHistory[] = [
   {
     without: "an acquire that was never answered is released again later",

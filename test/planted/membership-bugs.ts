@@ -25,7 +25,7 @@ const OWN_QUARANTINE_LENGTH: Edit = {
 
 const edit = (file: string, find: string, put: string): Edit => ({ file, find, put });
 
-/** `planted/nightly/membership-rules.test.ts` runs the history of each bug. */
+/** `nightly/membership-rules.test.ts` runs the history of each bug. */
 export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "all servers record a step as pending before any of them installs it",

@@ -1,4 +1,4 @@
-/** One bug for each rule of scheduled jobs. `simulation/nightly/schedule-rules.test.ts` must find them all. */
+/** One bug for each rule of scheduled jobs. `nightly/schedule-rules.test.ts` must find them all. */
 import type { Edit } from "./edit.js";
 
 const PRECHECK = "src/jobs/rules/start-precheck";

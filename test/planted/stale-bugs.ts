@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import ts from "typescript-6";
 import { SIMULATOR_EDITS } from "../../docs/.vitepress/simulator/edits.js";
-import { MUTANTS } from "../simulation/mutants.js";
+import { MUTANTS } from "./mutants.js";
 import { ADDRESS_BUGS } from "./address-bugs.js";
 import { CONDITION_BUGS } from "./condition-bugs.js";
 import { applyEdit, type Edit } from "./edit.js";

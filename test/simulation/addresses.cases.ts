@@ -1,4 +1,4 @@
-/** Judges the worlds of `address-world.ts`. `nightly/address-rules.test.ts` plants bugs, and expects them to be found here. */
+/** Judges the worlds of `address-world.ts`. `planted/nightly/address-rules.test.ts` plants bugs, and expects them to be found here. */
 import { expect, test } from "vitest";
 import { INCIDENT_NAMES, runAddressWorld } from "./address-world.js";
 

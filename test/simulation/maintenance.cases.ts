@@ -1,4 +1,4 @@
-/** Judges the worlds of `maintenance-world.ts`. `nightly/maintenance-rules.test.ts` plants bugs, and expects them to be found here. */
+/** Judges the worlds of `maintenance-world.ts`. `planted/nightly/maintenance-rules.test.ts` plants bugs, and expects them to be found here. */
 import { expect, test } from "vitest";
 import { runMaintenanceWorld } from "./maintenance-world.js";
 

@@ -1,6 +1,6 @@
 /** The edits that let a visitor of the simulator switch off two rules. */
 import type { Edit } from "../../../test/planted/edit.js";
-import { MUTANTS, NO_INVARIANTS } from "../../../test/simulation/mutants.js";
+import { MUTANTS, NO_INVARIANTS } from "../../../test/planted/mutants.js";
 
 /** Only clients whose system sets `countsFromReply` have the planted bug. All others run the shipped code. */
 function countsFromReply(): Edit {

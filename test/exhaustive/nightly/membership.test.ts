@@ -1,7 +1,7 @@
 /** Larger worlds than those of `../membership.test.ts`. */
 import { expect, test } from "vitest";
 import { EXHAUSTIVE_BUGS } from "../../planted/membership-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { failedWith } from "../../planted/run-planted.js";
 import { itKeepsThePromises } from "../promises.js";
 
 itKeepsThePromises([

@@ -1,7 +1,7 @@
 /** Removes each rule for requests that arrive late. Its scripted history must then fail. */
 import { expect, test } from "vitest";
 import { LATE_BUGS } from "../late-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { failedWith } from "../run-planted.js";
 
 const FILES = [
   "locker/vote/late-grants.test.ts",

@@ -5,7 +5,7 @@
  */
 import { expect, test } from "vitest";
 import { MEMBERSHIP_BUGS } from "../membership-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { failedWith } from "../run-planted.js";
 
 const FILES = [
   "admin/slow/change-servers.test.ts",

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { PROPERTIES } from "../../properties/properties.js";
 import { RANDOM_SEEDS } from "../../tools/fast-check.js";
-import { failuresWith } from "../../tools/vitest/run-planted.js";
+import { failuresWith } from "../run-planted.js";
 import { PROPERTY_BUGS } from "../property-bugs.js";
 
 test.each(Object.entries(PROPERTY_BUGS))("a property fails if %s", async (_, bug) => {

@@ -1,6 +1,6 @@
 /** Plants each bug in `quorum-lock run`. The properties must find it. */
 import { expect, test } from "vitest";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { failedWith } from "../run-planted.js";
 import { RUN_BUGS } from "../run-bugs.js";
 
 test.each(Object.entries(RUN_BUGS))("a property fails if %s", async (_, edit) => {

@@ -1,7 +1,7 @@
 /** Plants one bug for each rule about addresses, and expects the worlds of `addresses.test.ts` to find it. */
 import { expect, test } from "vitest";
-import { ADDRESS_BUGS } from "../../planted/address-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { ADDRESS_BUGS } from "../address-bugs.js";
+import { failedWith } from "../run-planted.js";
 
 const SIMULATION = "test/simulation/nightly/addresses.test.ts";
 

@@ -1,6 +1,6 @@
 /** Leaves a rule out of the source, so that a test can be seen to fail without it. */
 import type { Plugin } from "vite";
-import { applyEdit, type Edit } from "../../planted/edit.js";
+import { applyEdit, type Edit } from "./edit.js";
 
 /** `edits`: JSON, or undefined for the source as it stands. */
 export function plantedRule(edits: string | undefined): Plugin {

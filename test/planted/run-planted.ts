@@ -1,6 +1,6 @@
 /** Runs tests in a separate process, with one rule removed from the source. */
 import { execFile } from "node:child_process";
-import type { Edit } from "../../planted/edit.js";
+import type { Edit } from "./edit.js";
 
 /** As the JSON reporter of Vitest writes it. */
 interface Report {

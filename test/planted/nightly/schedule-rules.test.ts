@@ -1,7 +1,7 @@
 /** Plants one bug for each rule of scheduled jobs, and expects the worlds of `schedules.test.ts` or `requests.test.ts` to find it. */
 import { expect, test } from "vitest";
-import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "../../planted/schedule-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "../schedule-bugs.js";
+import { failedWith } from "../run-planted.js";
 
 const BUGS = [
   ...Object.entries(SCHEDULE_BUGS).map(([rule, edits]) => ({ rule, edits, seenBy: "schedules" })),

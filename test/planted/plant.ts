@@ -1,8 +1,8 @@
 /** Plants a mutant in a copy of the compiled tree, and loads that copy next to the original. */
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { applyEdit } from "../planted/edit.js";
-import type * as Judge from "./judge.js";
+import { applyEdit } from "./edit.js";
+import type * as Judge from "../simulation/judge.js";
 import type { Mutant } from "./mutants.js";
 
 /** The compiled tree that this file is part of. `scripts/compile.mjs` puts it two levels below the project root. */
@@ -12,7 +12,7 @@ const ROOT = new URL("../../", COMPILED);
 /** Returns the simulation of the mutated code. Throws if an edit doesn't match exactly once. */
 export async function plant({ name, edits }: Mutant): Promise<typeof Judge> {
   // The compiler takes a second to load, and a simulation without mutants doesn't need it.
-  const { transpile } = await import("../planted/transpile.js");
+  const { transpile } = await import("./transpile.js");
   const folder = new URL(`mutants/${name.replaceAll(/[^a-z0-9]+/g, "-")}/`, COMPILED);
   try {
     cpSync(new URL("src/", COMPILED), new URL("src/", folder), { recursive: true });

@@ -1,8 +1,8 @@
 /** Removes each condition from the adapters and the guards, and expects the test that needs it to fail. */
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { CONDITION_BUGS } from "../../planted/condition-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { CONDITION_BUGS } from "../condition-bugs.js";
+import { failedWith } from "../run-planted.js";
 
 vi.setConfig({ maxConcurrency: 3 });
 

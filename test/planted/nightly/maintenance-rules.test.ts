@@ -1,7 +1,7 @@
 /** Plants one bug for each rule about restarts and failovers, and expects the maintenance worlds to find it. */
 import { expect, test } from "vitest";
-import { MAINTENANCE_BUGS } from "../../planted/maintenance-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { MAINTENANCE_BUGS } from "../maintenance-bugs.js";
+import { failedWith } from "../run-planted.js";
 
 test.for(Object.entries(MAINTENANCE_BUGS))("a world goes wrong if %s", async ([, edits]) => {
   expect(await failedWith(edits, ["test/simulation/nightly/maintenance.test.ts", "--bail=1"])).not.toEqual(

@@ -3,10 +3,10 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { expect, test } from "vitest";
-import { applyEdit } from "../../../planted/edit.js";
-import { SPECIFICATION_BUGS } from "../../../planted/specification-bugs.js";
-import { transpile } from "../../../planted/transpile.js";
-import { describeWithTlc, ROOT, spec } from "../run-spec.js";
+import { applyEdit } from "../edit.js";
+import { SPECIFICATION_BUGS } from "../specification-bugs.js";
+import { transpile } from "../transpile.js";
+import { describeWithTlc, ROOT, spec } from "../../docs/specification/run-spec.js";
 
 await describeWithTlc("the specification differs from the code", () => {
   test.each(SPECIFICATION_BUGS)("after a change in $file", async ({ seenIn, ...edit }) => {

@@ -1,7 +1,7 @@
 /** Removes each mechanism that deals with time and load, and expects the test that needs it to fail. */
 import { expect, test } from "vitest";
-import { OVERLOAD_BUGS } from "../../planted/overload-bugs.js";
-import { failedWith } from "../../tools/vitest/run-planted.js";
+import { OVERLOAD_BUGS } from "../overload-bugs.js";
+import { failedWith } from "../run-planted.js";
 
 test.each(Object.entries(OVERLOAD_BUGS))(
   "without the rule that %s, a test fails",

@@ -1,9 +1,9 @@
 /** Runs every mutant until the simulation sees it, or its budget is used up. */
 import { readFileSync, writeFileSync } from "node:fs";
-import type { Violation } from "./history.js";
+import type { Violation } from "../simulation/history.js";
 import { MUTANTS, type Mutant } from "./mutants.js";
 import { plant } from "./plant.js";
-import { drawPlan } from "./plan.js";
+import { drawPlan } from "../simulation/plan.js";
 
 /** Where a mutant was seen first, from seed 1 on. */
 export interface Finding {

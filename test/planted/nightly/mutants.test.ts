@@ -5,9 +5,9 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
-import { CHECKERS } from "../checkers/all.js";
+import { CHECKERS } from "../../simulation/checkers/all.js";
 import { MUTANTS } from "../mutants.js";
-import { PROFILES } from "../profiles.js";
+import { PROFILES } from "../../simulation/profiles.js";
 import { readFindings } from "../run-mutants.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
