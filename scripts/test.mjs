@@ -106,14 +106,34 @@ async function findServers(names) {
 
 /** See test/tools/summary.ts. */
 function printSummary() {
-  for (const section of ["repeated", "skipped", "missing", "failed"]) {
-    const file = join(scratch, section);
-    if (!existsSync(file)) continue;
-    const lines = readFileSync(file, "utf8").trim().split("\n");
-    console.log(`\n${section.toUpperCase()}:`);
+  const sections = {
+    "PROPERTIES THAT HELD, with their numbers of random scenarios": joinByName(linesOf("properties")),
+    REPEATED: linesOf("repeated"),
     // Many tests are skipped for the same reason.
-    for (const line of section === "repeated" ? lines : new Set(lines)) console.log(`- ${JSON.parse(line)}`);
+    SKIPPED: [...new Set(linesOf("skipped"))],
+    MISSING: [...new Set(linesOf("missing"))],
+    FAILED: [...new Set(linesOf("failed"))],
+  };
+  for (const [title, lines] of Object.entries(sections)) {
+    if (lines.length > 0) console.log(`\n${title}:\n${lines.map((line) => `- ${line}`).join("\n")}`);
   }
+}
+
+function linesOf(section) {
+  const file = join(scratch, section);
+  if (!existsSync(file)) return [];
+  return readFileSync(file, "utf8")
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+}
+
+/** Turns the lines "a: 1" and "a: 2" into "a: 1, 2". */
+function joinByName(lines) {
+  const values = new Map();
+  for (const [name, value] of lines.map((line) => line.split(": ")))
+    values.set(name, [...(values.get(name) ?? []), value]);
+  return [...values].map(([name, all]) => `${name}: ${all.sort().join(", ")}`);
 }
 
 /**

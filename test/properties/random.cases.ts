@@ -1,6 +1,7 @@
 /** fast-check draws scenarios, and shrinks the first one that violates a property. */
 import { test } from "vitest";
 import { fc } from "../tools/fast-check.js";
+import { addToSummary } from "../tools/summary.js";
 import { CALLS, scenarios } from "./generators.js";
 import { PROPERTIES, violationsOf, type Property } from "./properties.js";
 import { report } from "./report.js";
@@ -24,7 +25,7 @@ export function itHoldsInRandomScenarios(calls: keyof typeof CALLS, numRuns: num
       // Without a bias, which would favor the smallest and the largest values.
       { numRuns, seed, unbiased: true },
     );
-    if (!failed) return;
+    if (!failed) return addToSummary("properties", `${property}: ${numRuns} with ${calls}`);
     if (counterexample === null) throw new Error("fast-check found no scenario", { cause: errorInstance });
 
     const history = await play(counterexample[0]);

@@ -6,7 +6,8 @@ import { play } from "./world/play.js";
 
 const given = process.env["QUORUM_LOCK_SCENARIO"];
 
-test.runIf(given !== undefined)("the given scenario", async () => {
+test("the given scenario", async ({ skip }) => {
+  skip(given === undefined, "QUORUM_LOCK_SCENARIO names no scenario to replay");
   const history = await play(JSON.parse(given ?? "") as Scenario);
   console.log(history.log.join("\n"));
   expect(violationsOf(history)).toEqual([]);

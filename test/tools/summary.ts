@@ -2,7 +2,10 @@
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 
-export function addToSummary(section: "repeated" | "skipped" | "missing" | "failed", text: string): void {
+export function addToSummary(
+  section: "properties" | "repeated" | "skipped" | "missing" | "failed",
+  text: string,
+): void {
   const folder = process.env["QUORUM_LOCK_SUMMARY"];
   if (folder === undefined) console.warn(`${section}: ${text}`);
   else appendFileSync(join(folder, section), `${JSON.stringify(text)}\n`);

@@ -2,7 +2,7 @@
 import { Cluster, Redis } from "ioredis";
 import { MongoClient, MongoServerSelectionError } from "mongodb";
 import pg from "pg";
-import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { postgres } from "../../../src/backends/postgres.js";
 import { redis } from "../../../src/backends/redis.js";
@@ -12,9 +12,11 @@ import { readConfig } from "../../../src/config/read-config.js";
 import { reopen } from "../../../src/config/reopen.js";
 import type { Backend, BackendData } from "../../../src/store/backend.js";
 import { certificate } from "../../tools/servers/certificates.js";
+import { captureWarnings } from "../../tools/capture-warnings.js";
 
 const [CA, CERT, KEY] = ["ca.pem", "client.pem", "client.key"].map(certificate);
 
+beforeEach(() => void captureWarnings(/certificate .* is not verified|The SSL modes/));
 afterEach(() => vi.unstubAllEnvs());
 
 async function opened(url: string): Promise<Backend> {

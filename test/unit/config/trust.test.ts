@@ -72,7 +72,9 @@ describe.skipIf(process.platform === "win32")("the file of the working directory
   });
 });
 
-describe.skipIf(!isRoot)("the file of the working directory, to root", () => {
+describe("the file of the working directory, to root", () => {
+  beforeEach(({ skip }) => skip(!isRoot, "only root can change the owner of a file"));
+
   test("is rejected if it belongs to another user", async () => {
     chownSync(file, OTHER_USER, OTHER_USER);
     await expect(found()).rejects.toThrow(new RegExp(`belongs to user ${OTHER_USER}`));

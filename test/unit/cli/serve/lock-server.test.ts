@@ -6,11 +6,14 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest"
 import { createLocker } from "../../../../src/api/create-locker.js";
 import type { Locker } from "../../../../src/api/locker.js";
 import { memory } from "../../../../src/backends/memory.js";
+import { printError } from "../../../../src/cli/output/terminal.js";
 import { createHealthCheck } from "../../../../src/cli/serve/health-check.js";
 import { createJobMetricsExporter } from "../../../../src/cli/serve/job-metrics.js";
 import { createLockServer } from "../../../../src/cli/serve/lock-server.js";
 import type { NotRun } from "../../../../src/jobs/run/run-outcome.js";
 import { faulty } from "../../../../src/testing/index.js";
+
+vi.mock("../../../../src/cli/output/terminal.js", { spy: true });
 
 let locker: Locker;
 beforeEach(() => {
@@ -263,7 +266,9 @@ test("HTTP/1.0 is no way around the check of the Host header", async () => {
 
 test("a bug gets status 500, without its details", async () => {
   vi.spyOn(locker, "withLock").mockRejectedValue(new TypeError("a test says so"));
+  vi.mocked(printError).mockReturnValueOnce();
   expect(await ask({})).toMatch(/^500 [^]*{"message":"internal error"}/);
+  expect(printError).toHaveBeenLastCalledWith(expect.stringContaining("TypeError: a test says so"));
 });
 
 test("the response ends at once if the lease is lost before its first line", async () => {

@@ -99,15 +99,16 @@ describe.each(Object.entries(CALLS))("%s", (name, call) => {
     },
   );
 
-  // A reader moves on to another slot, and a writer's first lock expires within five seconds.
-  test.skipIf(/reader|writer/.test(name)).each([
+  test.for([
     [0, 3_000, "ran"],
     [2_500, 3_000, "ran"],
     [0, 60_000, "NO_QUORUM"],
     [2_500, 60_000, "NO_QUORUM"],
-  ])(
+  ] as const)(
     "doesn't take its own attempt for a holder (wait: %i ms, releases fail for %i ms)",
-    async (waitMs, failMs, outcome) => {
+    async ([waitMs, failMs, outcome], { skip }) => {
+      // A reader moves on to another slot, and a writer's first lock expires within five seconds.
+      skip(/reader|writer/.test(name), "the case doesn't apply to read/write locks");
       const stage = createStage({ polled: [0, 1, 2] });
       const failReleases = withFailingReleases(stage);
       const { locker, links } = await nearbyClient(stage);

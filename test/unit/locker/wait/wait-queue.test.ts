@@ -13,6 +13,7 @@ import { instant } from "../../../../src/protocol/time.js";
 import type { Endpoint } from "../../../../src/locker/endpoint/endpoint.js";
 import { createVirtualTime, faulty } from "../../../../src/testing/index.js";
 import { ANY_DEPLOYMENT, createStage, drain, startedClient } from "../stage.js";
+import { captureWarnings } from "../../../tools/capture-warnings.js";
 
 const LINK = { wakes: true, overdueInMs: () => 100, watch: () => () => undefined } as unknown as Endpoint;
 const NOBODY = { interrupted: () => false, listen: () => () => undefined };
@@ -34,6 +35,7 @@ describe("the names of waiters", () => {
 
 describe("an attempt that is lost", () => {
   test("releases its votes with its ticket while its wait continues", async () => {
+    captureWarnings(/^LOST_BEFORE_RELEASE/);
     const released: (Ticket | undefined)[] = [];
     const seen = (backend: Backend): Backend => ({
       ...backend,

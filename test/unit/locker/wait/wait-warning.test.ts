@@ -7,19 +7,9 @@ import { memory } from "../../../../src/backends/memory.js";
 import { mongodb } from "../../../../src/backends/mongodb.js";
 import { redis } from "../../../../src/backends/redis.js";
 import { useVirtualProcess } from "../virtual-process.js";
+import { captureWarnings } from "../../../tools/capture-warnings.js";
 
 const LIMIT = { limitMs: 60_000 };
-
-/** Collects the process warnings about waiting. */
-function collectWarnings(): readonly string[] {
-  const messages: string[] = [];
-  const listen = ({ code, message }: Error & { readonly code?: string }): void => {
-    if (code === "LONG_WAIT") messages.push(message);
-  };
-  process.on("warning", listen);
-  onTestFinished(() => void process.off("warning", listen));
-  return messages;
-}
 
 test.each([
   ["Redis", () => redis(new Redis("redis://127.0.0.1:1", { lazyConnect: true }))],
@@ -33,7 +23,7 @@ test.each([
   ],
 ])("a user whose %s is not running is warned while the call is still waiting", async (_, open) => {
   const time = useVirtualProcess();
-  const warnings = collectWarnings();
+  const warnings = captureWarnings(/^LONG_WAIT/);
   const locker = createLocker({ backends: [open()] });
   const refused = new Promise((resolve) => locker.on("backendError", resolve));
   const end = new AbortController();
@@ -60,7 +50,7 @@ test.each([
   onTestFinished(() => void (process.stderr.isTTY = isTTY));
   process.stderr.isTTY = isTerminal;
   const time = useVirtualProcess();
-  const warnings = collectWarnings();
+  const warnings = captureWarnings(/^LONG_WAIT/);
   const backends = [memory({ clock: time.backendClock() })];
 
   await time.until(createLocker({ backends }).acquire("k", { ttlMs: 30_000 }), LIMIT);
@@ -74,7 +64,7 @@ test("a wait for a full semaphore is reported as that, although this process hol
   onTestFinished(() => void (process.stderr.isTTY = isTTY));
   process.stderr.isTTY = true;
   const time = useVirtualProcess();
-  const warnings = collectWarnings();
+  const warnings = captureWarnings(/^LONG_WAIT/);
   const encoders = createLocker({ backends: [memory({ clock: time.backendClock() })] }).semaphore("encoder", {
     permits: 2,
   });

@@ -1,11 +1,11 @@
-/** Adds each failure to the summary as soon as it happens. */
+/** Adds each failure to the summary as soon as it happens, and at the end the reasons for skipped tests. */
 import { relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import type { TestError } from "vitest";
 import type { Reporter, TestCase, TestModule } from "vitest/node";
 import { addToSummary } from "../summary.js";
 
-export default class FailureReporter implements Reporter {
+export default class SummaryReporter implements Reporter {
   onTestCaseResult(test: TestCase): void {
     const { state, errors = [] } = test.result();
     if (state !== "failed") return;
@@ -23,7 +23,19 @@ export default class FailureReporter implements Reporter {
       for (const { message } of errors) addToSummary("failed", `${module.relativeModuleId}: ${message}`);
     }
     for (const { message } of unhandled) addToSummary("failed", `outside of a test: ${message}`);
+
+    const reasons = modules.flatMap(({ children }) => [...children.allTests()]).flatMap(skipReasonOf);
+    for (const reason of new Set(reasons)) {
+      const count = reasons.filter((each) => each === reason).length;
+      addToSummary("skipped", `${count} ${count === 1 ? "test" : "tests"}: ${reason}`);
+    }
   }
+}
+
+/** What the test passed to `skip`, without any details after a colon. */
+function skipReasonOf(test: TestCase): string[] {
+  const result = test.result();
+  return result.state === "skipped" ? (result.note?.split(":", 1) ?? []) : [];
 }
 
 /** Enough to find the cause of a rare failure, when only the end of a log was kept. */
