@@ -3,7 +3,7 @@
  *
  *     QUORUM_LOCK_BACKENDS=postgres://… DATABASE_URL=postgres://… PAYMENTS_URL=https://… node billing.mjs
  *
- * It needs the package pg, and the tables from docs/a-job-that-must-happen.md.
+ * It needs the package pg, and the tables from docs/jobs/a-job-that-must-happen.md.
  */
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";

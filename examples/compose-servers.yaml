@@ -1,29 +1,22 @@
-# The servers for the README's examples. They have no passwords, so their ports are only published on 127.0.0.1.
+# The servers for docs/start.md. They have no passwords, so their ports are only published on 127.0.0.1.
 #
-#   docker compose -f compose-servers.yaml up -d
-#   docker compose -f compose-servers.yaml stop redis-3    # locking continues without it
+#   docker compose -f compose-servers.yaml up -d --wait
+#   docker compose -f compose-servers.yaml stop redis      # locking continues without it
 #   docker compose -f compose-servers.yaml down --volumes  # deletes all data
 name: quorum-lock
 
-x-redis: &redis
-  image: redis:7
-  command: [redis-server, --save, "", --protected-mode, "no"]
-
 services:
-  # "Take a lock"
-  redis-1:
-    <<: *redis
-    ports: ["127.0.0.1:7001:6379"]
-  redis-2:
-    <<: *redis
-    ports: ["127.0.0.1:7002:6379"]
-  redis-3:
-    <<: *redis
-    ports: ["127.0.0.1:7003:6379"]
+  # The protected data.
+  postgres:
+    image: postgres:15
+    environment: { POSTGRES_HOST_AUTH_METHOD: trust }
+    healthcheck: { test: [CMD, pg_isready, --host=127.0.0.1], interval: 1s, retries: 60 }
+    ports: ["127.0.0.1:5432:5432"]
 
-  # "Mix Redis, etcd and memcached"
+  # The quorum.
   redis:
-    <<: *redis
+    image: redis:7
+    command: [redis-server, --save, "", --protected-mode, "no"]
     ports: ["127.0.0.1:6379:6379"]
   etcd:
     image: quay.io/coreos/etcd:v3.5.16

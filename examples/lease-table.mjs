@@ -1,5 +1,5 @@
 /**
- * A lock without quorum-lock: a lease table on PostgreSQL. docs/comparison.md says when it is enough.
+ * A lock without quorum-lock: a lease table on PostgreSQL. docs/locking/comparison.md says when it is enough.
  *
  * `pool` is a Pool of the package "pg", with this table:
  *

@@ -5,7 +5,7 @@
  *     QUORUM_LOCK_BACKENDS=postgres://db/app node migrate-on-deploy.mjs && node server.mjs
  *
  * On MySQL, append ?table=quorum_lock_app.quorum_lock to the URL in all clients. Flyway and Prisma refuse to migrate a new
- * database that already has the lock table; see docs/recipes.md.
+ * database that already has the lock table; see docs/locking/recipes.md.
  *
  * To try it on one host, use sqlite:locks.db as the backend. If a single command runs your migrations, you
  * don't need a script: `quorum-lock run --key migrate --wait 10m --require-shared -- npx prisma migrate deploy`

@@ -1,5 +1,5 @@
 # Alerts for locks and scheduled jobs. Prometheus reads this file through `rule_files`. The metrics come from
-# `quorum-lock/prometheus` or, through OpenTelemetry, from `quorum-lock/opentelemetry`: see docs/metrics.md.
+# `quorum-lock/prometheus` or, through OpenTelemetry, from `quorum-lock/opentelemetry`: see docs/operating/monitoring.md.
 groups:
   - name: quorum-lock
     rules:

@@ -1,4 +1,4 @@
-/** `npm run screenshot`: photographs `quorum-lock dashboard --demo` for docs/dashboard.md. */
+/** `npm run screenshot`: photographs `quorum-lock dashboard --demo` for docs/operating/dashboard.md. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";

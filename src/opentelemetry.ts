@@ -26,7 +26,7 @@ const SCOPE = "quorum-lock";
 
 /**
  * Reports the metrics and spans of one or more lockers to OpenTelemetry. Start the SDK first: without one, this does
- * nothing. `docs/metrics.md` lists the metric and span names. Returns a function that stops the reporting.
+ * nothing. `docs/reference/events.md` lists the metrics. Returns a function that stops the reporting.
  *
  * @example
  * ```ts

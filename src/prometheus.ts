@@ -33,7 +33,7 @@ export interface MetricsExporter {
 }
 
 /**
- * Starts collecting metrics from one or more lockers, and renders them in the Prometheus text format. `docs/metrics.md`
+ * Starts collecting metrics from one or more lockers, and renders them in the Prometheus text format. `docs/reference/events.md`
  * lists them.
  *
  * @example

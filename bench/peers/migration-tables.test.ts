@@ -1,4 +1,4 @@
-/** Runs both cells of the main rows in docs/migration-guide.md, each on its own library, and compares the outcomes. */
+/** Runs both cells of the main rows in docs/locking/migration-guide.md, each on its own library, and compares the outcomes. */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, test } from "vitest";
@@ -7,7 +7,7 @@ import { initServers } from "../../test/tools/init-servers.js";
 import { describeWithServer } from "../../test/tools/servers/needs.js";
 import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.js";
 
-const page = readFileSync(`${root}docs/migration-guide.md`, "utf8");
+const page = readFileSync(`${root}docs/locking/migration-guide.md`, "utf8");
 
 /** A row's section and left cell, the code around that cell, the code around the right cell, and what both return. */
 type Row = readonly [library: string, cell: string, theirs: string, ours: string, outcome: unknown];

@@ -1,4 +1,4 @@
-/** Runs the code of docs/migration-guide.md in two processes, which compete for a lock or for a scheduled job. */
+/** Runs the code of docs/locking/migration-guide.md in two processes, which compete for a lock or for a scheduled job. */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,9 @@ import { describeWithServer } from "../../test/tools/servers/needs.js";
 import { startRedis, type RunningRedis } from "../../test/tools/servers/redis-server.js";
 import { initServers } from "../../test/tools/init-servers.js";
 
-const page = readFileSync(`${root}docs/migration-guide.md`, "utf8");
+const page = ["docs/locking/migration-guide.md", "docs/jobs/switching.md"]
+  .map((file) => readFileSync(root + file, "utf8"))
+  .join("\n");
 
 /** Today's release of each application. */
 const TODAY = {
@@ -185,7 +187,7 @@ function rollouts(today: string, first: string, second: string): readonly string
 /** A module with the code of the page, which exports each release of an application that skips a held lock. */
 function skippingPod(library: string, server: RunningRedis): string {
   const [setup] = program(library, "", server).split("const releases");
-  const shared = ["Code that skips a held lock", "Cron jobs"].map(
+  const shared = ["Code that skips a held lock", "From a lock library"].map(
     (heading) => /^```mjs\n(.*?)^```$/ms.exec(page.split(`### ${heading}\n`)[1] ?? "")?.[1],
   );
   // Last due half a day ago, so that no scheduled time passes during a test.

@@ -12,6 +12,7 @@ import { postgresMarksSchema } from "quorum-lock/guard/postgres";
 import { signal as sendSignal, startGuarded } from "../../test/tools/servers/guarded-process.mjs";
 import { compile } from "../compile.mjs";
 import { prepareServers } from "../servers.mjs";
+import { lineOf } from "./narration.mjs";
 
 const SERVERS = ["redis-7", "etcd-3.5", "memcached-1.6.38", "postgres"];
 const WORKER = fileURLToPath(new URL("../../examples/payment-worker.mjs", import.meta.url));
@@ -21,15 +22,6 @@ const TTL = "5s";
 const MAX_STEP_MS = 60_000;
 const POLL_MS = 10;
 const PROGRESS_MS = 5_000;
-
-const NARRATION = {
-  read: ({ token, balance }) => `holds the lock with token ${token}, and reads $${balance}`,
-  wrote: ({ balance }) => `writes $${balance}`,
-  failed: ({ code, message }) => `fails with ${code ?? "an error"}: ${message}`,
-  killed: () => "is killed (SIGKILL)",
-  frozen: () => "is frozen (SIGSTOP)",
-  resumed: () => "resumes (SIGCONT)",
-};
 
 /** Resolves to whether all servers were found. Otherwise it has printed how to install them. */
 export async function findServers() {
@@ -71,7 +63,7 @@ async function setStage(scope, balance) {
   const report = (who, details) => {
     const atMs = Math.round(performance.now() - startedMs);
     events.push({ atMs, who, ...details });
-    console.log(`${(atMs / 1_000).toFixed(1).padStart(7)} s  ${who} ${NARRATION[details.event](details)}`);
+    console.log(lineOf({ atMs, who, ...details }));
   };
 
   return {

@@ -1,4 +1,4 @@
-/** The methods for inspecting and repairing locks and jobs. See `docs/runbook.md`. */
+/** The methods for inspecting and repairing locks and jobs. See `docs/operating/runbook.md`. */
 import type { ListOptions } from "../options/calls.js";
 import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./server-change-plan.js";
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
@@ -147,7 +147,7 @@ export interface Admin {
    * backend shows earlier use, it changes nothing, and resolves with the outcome "in-use".
    *
    * Call it where you create the servers, as in a test's setup. Servers that have all just restarted look new too: see
-   * "Running `init` at startup" in `docs/common-mistakes.md`.
+   * "New servers" in `docs/operating/restarts.md`.
    *
    * Rejects with `NO_QUORUM` if the backends look new and one doesn't respond, or with `DEPLOYMENT_MISMATCH`,
    * `SAME_BACKEND` or `INVALID_OPTION`.

@@ -16,7 +16,7 @@ const OPTIONS = optionNames<OpenLockerOptions>({ ...LOAD_CONFIG_NAMES, logger: t
 
 /**
  * Opens a locker that uses the backends configured in `QUORUM_LOCK_BACKENDS` or `quorum-lock.yaml`
- * (docs/configuration.md). Its `close()` also closes the clients.
+ * (docs/reference/configuration.md). Its `close()` also closes the clients.
  *
  * It waits up to four seconds for the servers, and rejects with `DEPLOYMENT_MISMATCH` if they store other settings, such
  * as another `maxValidityMs`. Servers that are down or slower than that don't make it reject.

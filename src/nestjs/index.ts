@@ -1,4 +1,4 @@
-/** A module and a `@Cron` decorator for NestJS 11 and 12. See `docs/nestjs.md`. */
+/** A module and a `@Cron` decorator for NestJS 11 and 12. See `docs/jobs/nestjs.md`. */
 export { Cron, type CronDecorator, type CronOptions } from "./cron.js";
 export { InjectLocker, LOCKER } from "./inject-locker.js";
 export { LockModule } from "./lock-module.js";

@@ -87,7 +87,7 @@ async function startDatabase() {
     await client.connect();
     return (await client.query(sql).finally(() => client.end())).rows;
   };
-  const page = readFileSync(join(ROOT, "docs/a-job-that-must-happen.md"), "utf8");
+  const page = readFileSync(join(ROOT, "docs/jobs/a-job-that-must-happen.md"), "utf8");
   await query(/```sql\n([^`]+)```/.exec(page)?.[1] ?? "the page has no tables");
   await query(
     `INSERT INTO customers SELECT 'c' || to_char(i, 'FM000'), i FROM generate_series(1, ${CUSTOMERS}) i`,

@@ -304,7 +304,7 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
     {
       name: "a table that was not created",
       make: ({ url }) => ({ url: `${url}?table=other` }),
-      says: /it has no such table .*\(create it: \S+\/adapters\/dynamodb\.md\)$/,
+      says: /it has no such table .*\(create it: \S+\/backends\/dynamodb\.md\)$/,
     },
   ],
   zookeeper: [

@@ -23,7 +23,7 @@ describe("every adapter", () => {
   test.each(locks.filter((name) => name !== "memory"))(
     "has a page and a description for the tests of all stores: %s",
     (name) => {
-      expect(existsSync(join(ROOT, `docs/adapters/${name}.md`))).toBe(true);
+      expect(existsSync(join(ROOT, `docs/backends/${name}.md`))).toBe(true);
       expect(existsSync(join(ROOT, `test/stores/kinds/${name}.ts`))).toBe(true);
     },
   );

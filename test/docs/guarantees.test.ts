@@ -1,5 +1,5 @@
 /**
- * The tables in `docs/guarantees.md` are true, and every pause is read from that page.
+ * The tables in `docs/locking/guarantees.md` are true, and every pause is read from that page.
  *
  * The locker runs in virtual time, on memory backends with the capabilities of the real adapters. So this shows what the
  * locker does once an adapter has reported an event. `test/stores` shows that the adapters detect those events.
@@ -7,6 +7,7 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
+import { GRAIN_MS } from "../../src/backends/memcached/clock.js";
 import { loadConfig } from "../../src/config/index.js";
 import { createLocker, type LockerOptions } from "../../src/index.js";
 import type { Backend } from "../../src/store/backend.js";
@@ -20,10 +21,12 @@ import { ANY_DEPLOYMENT, drain } from "../unit/locker/stage.js";
  * - "behind": it has its metadata record but a new origin, and lacks the latest writes, like a replica or a snapshot.
  * - "empty": it has nothing.
  * - "flushed": it has nothing, and its uptime doesn't show that.
+ * - "restarted": intact if it is durable, and otherwise empty.
  */
-type Return = "intact" | "promoted" | "behind" | "empty" | "flushed";
+type Return = "restarted" | "intact" | "promoted" | "behind" | "empty" | "flushed";
 
 interface Setup {
+  /** The variants of the setup. One with different stores lists them, in the order in which events affect them. */
   readonly urls: readonly string[];
   readonly servers: number;
   /** For each row of the table: how the affected servers come back, and how many they are. */
@@ -70,9 +73,29 @@ const SETUPS: Readonly<Record<string, Setup>> = {
       "Total data loss": ["empty", 1],
     },
   },
+  "Redis, etcd and memcached": {
+    urls: ["redis://127.0.0.1:1,memcached://127.0.0.1:1,etcd://127.0.0.1:1"],
+    servers: 3,
+    events: {
+      "One restarts, fails over or loses its data": ["empty", 1],
+      "Redis and memcached both restart or are flushed": ["empty", 2],
+      "All three restart, and etcd keeps its disk": ["restarted", 3],
+      "All three are wiped while running": ["flushed", 3],
+    },
+  },
+  "Three memcached servers": {
+    urls: ["memcached://127.0.0.1:1"],
+    servers: 3,
+    events: {
+      "One restarts or is flushed": ["empty", 1],
+      "Two restart or are flushed at once": ["empty", 2],
+      "All three restart": ["empty", 3],
+      "All three are flushed, which `-F` prevents": ["flushed", 3],
+    },
+  },
 };
 
-const PAGE = readFileSync(new URL("../../docs/guarantees.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../docs/locking/guarantees.md", import.meta.url), "utf8");
 /** True time 0 of a virtual world is a full hour, so this job is first due after five minutes. */
 const CRON = "5 * * * *";
 const DUE_MS = 300_000;
@@ -115,7 +138,8 @@ describe.each(Object.entries(SETUPS))("%s", (heading, { urls, servers, events })
       expect(await hasTwoHolders(await start(), how, count)).toBe(row.holders.startsWith("**Yes"));
     });
 
-    const isInDoubt = row.runs.includes("in doubt");
+    // The rule in docs/jobs/failures.md.
+    const isInDoubt = row.pause !== "none";
 
     test(`${isInDoubt ? "skips" : "starts"} a scheduled run that is due during the outage`, async () => {
       const world = await start();
@@ -144,7 +168,7 @@ describe.each(Object.entries(SETUPS))("%s", (heading, { urls, servers, events })
       await runOnce();
 
       // Of three servers, the one that is left still has the record.
-      const mayRepeat = isInDoubt && count === servers && ifUnknown === "run";
+      const mayRepeat = isInDoubt && count === servers && how !== "restarted" && ifUnknown === "run";
       expect(runs).toBe(mayRepeat ? 2 : 1);
     });
   });
@@ -215,7 +239,7 @@ describe("the remedies for one Redis server", () => {
 
   test.each([
     [/always pauses for (\d+ s)/, "flushed", { restartGuard: "strict" }],
-    [/doesn't \[vote\]\S+ for (\d+ s)/, "behind", {}],
+    [/doesn't vote for (\d+ s)/, "behind", {}],
   ] as const)("%s", async (sentence, how, options) => {
     const world = await createWorld(REDIS, 1, options);
     const client = await world.client();
@@ -244,8 +268,8 @@ function rowsOf(heading: string) {
   const section = PAGE.split(/^## /m).find((each) => each.startsWith(`${heading}\n`)) ?? "";
   const lines = section.split("\n").filter((line) => line.startsWith("|"));
   return lines.slice(2).map((line) => {
-    const [, event = "", holders = "", runs = "", pause = ""] = line.split("|").map((cell) => cell.trim());
-    return { event, holders, runs, pause };
+    const [, event = "", holders = "", pause = ""] = line.split("|").map((cell) => cell.trim());
+    return { event, holders, pause };
   });
 }
 
@@ -270,12 +294,14 @@ type World = Awaited<ReturnType<typeof createWorld>>;
 type Client = Awaited<ReturnType<World["client"]>>;
 
 async function createWorld(url: string, count: number, options: Partial<LockerOptions> = {}) {
-  const capabilities = await capabilitiesOf(url);
+  const adapters = await Promise.all(url.split(",").map(adapterFor));
   const time = createVirtualTime({ seed: 1, drain });
   const until = <T>(promise: Promise<T>): Promise<T> => time.until(promise, { limitMs: 120_000 });
-  const servers = Array.from({ length: count }, () =>
-    Object.assign(switchable({ clock: time.backendClock() }, randomUUID), { capabilities }),
-  );
+  const servers = Array.from({ length: count }, (_, i) => {
+    const { kind, capabilities } = adapters[i % adapters.length] as Backend;
+    const server = Object.assign(switchable({ clock: time.backendClock() }, randomUUID), { capabilities });
+    return kind === "memcached" ? withUncertainClock(server) : server;
+  });
   const linksOfClients: (readonly FaultyBackend[])[] = [];
 
   /** A process that has already taken and released a lock. */
@@ -296,6 +322,7 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
     await time.advance(downMs);
 
     for (const server of servers.slice(0, affected)) {
+      if (how === "restarted" && server.capabilities.durable) continue;
       const store = server.open(ANY_DEPLOYMENT);
       const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
       if (how === "promoted") server.switchOver();
@@ -317,10 +344,25 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
   return { time, until, advanceTo, client, outage, msToLock };
 }
 
-async function capabilitiesOf(url: string): Promise<Backend["capabilities"]> {
+/** As on memcached, the true time may be later than the clock shows. */
+function withUncertainClock<Server extends Backend>(server: Server): Server {
+  const open: Backend["open"] = (deployment) => {
+    const store = server.open(deployment);
+    return {
+      ...store,
+      async read(key, intent) {
+        const { now, ...rest } = await store.read(key, intent);
+        return { ...rest, now: { ...now, atMostMs: now.atMostMs + GRAIN_MS } };
+      },
+    };
+  };
+  return { ...server, open };
+}
+
+async function adapterFor(url: string): Promise<Backend> {
   const config = await loadConfig({ file: false, env: {}, backends: [url] });
   await config.close();
   const [backend] = config.options.backends;
   if (backend === undefined) throw new Error(`${url} has no backend`);
-  return backend.capabilities;
+  return backend;
 }

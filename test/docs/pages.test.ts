@@ -20,7 +20,7 @@ test("every page that a message names is in the package", async () => {
   // `check` appends the kind of backend to this folder, when a server denies a permission.
   const servers = KINDS.filter(({ kind }) => kind !== "memory" && kind !== "noop");
   const pages = named.flatMap((page) =>
-    page.endsWith("/adapters/") ? servers.map(({ kind }) => `${page}${kind}.md`) : page,
+    page.endsWith("/backends/") ? servers.map(({ kind }) => `${page}${kind}.md`) : page,
   );
 
   const installed = (await packedFiles()).map((file) => `node_modules/quorum-lock/${file}`);
@@ -31,7 +31,7 @@ test("every error has a heading with its code, its class and something to do", (
   const source = ["errors.ts", "details.ts"]
     .map((file) => readFileSync(join(ROOT, "src/errors", file), "utf8"))
     .join("\n");
-  const page = readFileSync(join(ROOT, "docs/errors.md"), "utf8");
+  const page = readFileSync(join(ROOT, "docs/reference/errors.md"), "utf8");
   const entries = new Map(page.split(/^### /m).map((entry) => [entry.split("\n", 1)[0], entry]));
   const codes = [...source.matchAll(/^ {2}\| "([A-Z_]+)"/gm)].map(([, code = ""]) => code);
   const classes = new Map(
@@ -52,7 +52,7 @@ test("every error has a heading with its code, its class and something to do", (
 
 test("the errors page has a row for each warning code, and no others", () => {
   const source = readFileSync(join(ROOT, "src/locker/report/warning.ts"), "utf8");
-  const page = readFileSync(join(ROOT, "docs/errors.md"), "utf8");
+  const page = readFileSync(join(ROOT, "docs/reference/errors.md"), "utf8");
   const codesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, code]) => code);
   expect(codesIn(page, /^\| `([A-Z_]+)`/gm)).toEqual(codesIn(source, /^ {2}\| "([A-Z_]+)"/gm));
 });

@@ -15,14 +15,14 @@ const STEP_MS = 20;
 
 /** The end of each world, in the order of the page. */
 const PAGES = {
-  fencing: [/€20 is gone/, /^Rejected\. A has token 1/],
+  "internals/why-fencing": [/€20 is gone/, /^Rejected\. A has token 1/],
   "internals/redlock": [
     /^Rejected\. A has token 1/,
     /A and B both have the lock/,
     "nothing breaks",
     "only in the browser",
   ],
-  "scheduled-jobs": [/ran twice/, /^B skips the job/],
+  "jobs/scheduled-jobs": [/ran twice/, /^B skips the job/],
 };
 
 /** The worlds of a page, each as far as its text. */
@@ -53,7 +53,7 @@ test.each(Object.entries(PAGES))("%s", async (page, endings) => {
 
 test("the locks of a single server end with it, and those of three go on", async () => {
   const goOn: boolean[] = [];
-  for (const player of await playersOf("choosing-backends")) {
+  for (const player of await playersOf("backends/README")) {
     await player.skip(END_MS);
     const [fault] = player.world.faults;
     goOn.push(player.world.leases().some(({ wonAtMs }) => wonAtMs > (fault?.atMs ?? Infinity)));

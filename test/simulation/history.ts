@@ -275,7 +275,7 @@ export interface History {
   readonly leaks: readonly string[];
 }
 
-/** The guarantees, which `docs/internals/guarantees.md` describes in full. */
+/** The guarantees, which `docs/internals/assumptions.md` describes in full. */
 export type Promised =
   | "exclusion"
   | "order"

@@ -43,7 +43,7 @@ const REFUSALS: readonly (readonly [names: RegExp, code: BackendErrorCode, what:
       /^ResourceNotFound/,
       "BACKEND_UNSUPPORTED",
       "it has no such table",
-      `create it: ${DOCS}/adapters/dynamodb.md`,
+      `create it: ${DOCS}/backends/dynamodb.md`,
     ],
     [/^Validation/, "BACKEND_UNSUPPORTED", "its table does not have the documented key schema"],
   ];

@@ -1,6 +1,6 @@
 /**
  * The output of `--json`. The table of a command defines each field once, for the output and for
- * docs/cli.md. Within a major version, fields may be added but not renamed or removed.
+ * docs/reference/cli.md. Within a major version, fields may be added but not renamed or removed.
  */
 import type { BackendError } from "../../errors/errors.js";
 import { print } from "./terminal.js";

@@ -28,7 +28,7 @@ test("prints all steps with the library's default settings, and exits 0", async 
   );
   expect(text).toMatch(/Votes: red dead, green dead, blue yes, white yes, black yes\./);
   const guides = text.match(/\S+\.md$/gm);
-  expect(guides).toContain("docs/guarantees.md");
+  expect(guides).toContain("docs/locking/guarantees.md");
   expect(guides?.filter((page) => !existsSync(root + page))).toEqual([]);
   expect(text.split("\n").filter((line) => line.length > 80)).toEqual([]);
   // oxlint-disable-next-line no-control-regex -- there must be none where no terminal is

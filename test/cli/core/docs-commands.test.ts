@@ -47,7 +47,9 @@ describe("command lines in the docs", () => {
 
   test("are found", () => {
     expect(lines.length).toBeGreaterThan(12);
-    expect(lines.filter(({ where }) => where.startsWith("docs/runbook.md")).length).toBeGreaterThan(9);
+    expect(lines.filter(({ where }) => where.startsWith("docs/operating/runbook.md")).length).toBeGreaterThan(
+      9,
+    );
   });
 
   for (const { where, words } of lines) {

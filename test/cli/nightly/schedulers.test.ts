@@ -1,5 +1,5 @@
 /**
- * The recipes of `docs/scheduled-jobs.md` at their scheduled times, on the nights when daylight saving time
+ * The recipes of `docs/jobs/scheduled-jobs.md` at their scheduled times, on the nights when daylight saving time
  * changes.
  */
 import { execFile } from "node:child_process";

@@ -63,7 +63,7 @@ await describeWithServer("postgres", "an application whose migrations use anothe
   );
 
   test.concurrent("can lock after the migration on our page", async ({ started, lock }) => {
-    const page = readFileSync(new URL("../../../docs/adapters/postgres.md", import.meta.url), "utf8");
+    const page = readFileSync(new URL("../../../docs/backends/postgres.md", import.meta.url), "utf8");
     const [, migration = ""] = /^## Create the table in a migration$.*?```sql(.*?)```/ms.exec(page) ?? [];
     const [{ url }, { url: reference }] = await Promise.all([started(server), started(server)]);
     await askPostgres(url, `${ROLES}; ${MAY_CREATE_SCHEMAS}; SET ROLE migrator; ${migration}`);

@@ -1,4 +1,4 @@
-/** The recipes of `docs/scheduled-jobs.md`, on hosts that share their backends. */
+/** The recipes of `docs/jobs/scheduled-jobs.md`, on hosts that share their backends. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
 
 export const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url));
-const PAGE = readFileSync(join(ROOT, "docs/scheduled-jobs.md"), "utf8");
+const PAGE = readFileSync(join(ROOT, "docs/jobs/scheduled-jobs.md"), "utf8");
 
 /** The first block below a heading. */
 export function block(heading: string, page: string = PAGE): string {

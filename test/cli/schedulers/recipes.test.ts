@@ -1,8 +1,6 @@
-/** The samples of `docs/scheduled-jobs.md`, on three hosts that run them every second. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+/** The samples of `docs/jobs/scheduled-jobs.md`, on three hosts that run them every second. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { block, createHosts, ROOT, type Hosts } from "./hosts.js";
+import { block, createHosts, type Hosts } from "./hosts.js";
 
 const HOSTS = 3;
 const RUNS = 3;
@@ -13,13 +11,8 @@ beforeEach(async () => {
 });
 afterEach(() => hosts.remove());
 
-const README = readFileSync(join(ROOT, "README.md"), "utf8");
-
-test.each([
-  ["the page", block("Scheduled jobs"), "0 3 * * *"],
-  ["the README", block("Run a scheduled job once", README), "* * * * *"],
-])("%s: each scheduled time has one report", async (_, code, cron) => {
-  const program = `${code.replace(cron, "* * * * * *")}\nconsole.log("ready");`;
+test("each scheduled time has one report", async () => {
+  const program = `${block("Scheduled jobs").replace("0 3 * * *", "* * * * * *")}\nconsole.log("ready");`;
   const lines: string[] = [];
   let ready = 0;
   let runsBefore = 0;

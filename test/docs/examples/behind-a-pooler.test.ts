@@ -43,12 +43,12 @@ const calling = (call: string): string => `
 const GUARDED = {
   "examples/payment-service.mjs": read("examples/payment-service.mjs"),
   "examples/payment-worker.mjs": read("examples/payment-worker.mjs"),
-  "the steps in docs/fencing-recipes.md": blockWith("function deposit(id", read("docs/fencing-recipes.md")),
-  "the recipe for pg in docs/fencing-recipes.md":
-    blockWith('import type { Pool } from "pg"', read("docs/fencing-recipes.md")) +
+  "the steps in docs/locking/fencing.md": blockWith("function deposit(id", read("docs/locking/fencing.md")),
+  "the recipe for pg in docs/locking/fencing.md":
+    blockWith('import type { Pool } from "pg"', read("docs/locking/fencing.md")) +
     calling("await setBalance(ownPool, lease, 1)"),
-  "the detached lock in docs/working-with-locks.md":
-    blockWith("function ship(", read("docs/working-with-locks.md")) +
+  "the detached lock in docs/locking/recipes.md":
+    blockWith("function ship(", read("docs/locking/recipes.md")) +
     calling("await submit(ownLocker, async (message) => ship(ownLocker, ownPool, message))"),
   "the docstring of guardPostgresTransaction":
     blockWith("function setBalance(", read("src/guard/postgres.ts").replaceAll(/^ \* ?/gm, "")) +
@@ -56,10 +56,10 @@ const GUARDED = {
 };
 
 const UNGUARDED = {
-  "the webhook in docs/recipes.md": {
-    tables: blockWith("CREATE TABLE done", read("docs/recipes.md")),
+  "the webhook in docs/locking/recipes.md": {
+    tables: blockWith("CREATE TABLE done", read("docs/locking/recipes.md")),
     code:
-      blockWith("function once<T>", read("docs/recipes.md")) +
+      blockWith("function once<T>", read("docs/locking/recipes.md")) +
       calling(
         `console.log((await pay({ id: "1", cents: 1 })).receipt.length === 36 ? "done" : "no receipt")`,
       ),

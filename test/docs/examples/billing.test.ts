@@ -16,7 +16,7 @@ import { startPostgres } from "../../tools/servers/start-sql.js";
 import { root } from "../package/installed.js";
 
 const PROGRAM = readFileSync(join(root, "examples/billing.mjs"), "utf8");
-const PAGE = readFileSync(join(root, "docs/a-job-that-must-happen.md"), "utf8");
+const PAGE = readFileSync(join(root, "docs/jobs/a-job-that-must-happen.md"), "utf8");
 const TABLES = /```sql\n([^`]+)```/.exec(PAGE)?.[1] ?? "the page has no tables";
 const CUSTOMERS = 30;
 

@@ -1,4 +1,4 @@
-/** Two hosts run each example of docs/common-mistakes.md. Only the wrong code may overlap their work, or keep the lock. */
+/** Two hosts run each example of docs/locking/common-mistakes.md. Only the wrong code may overlap their work, or keep the lock. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { Readable, Writable } from "node:stream";
@@ -12,7 +12,11 @@ import { createStage, startedClient } from "../../unit/locker/stage.js";
 import { root } from "../package/installed.js";
 
 const WORK_MS = 8_000;
-const page = readFileSync(`${root}docs/common-mistakes.md`, "utf8");
+const [, ofJobs] = readFileSync(`${root}docs/jobs/failures.md`, "utf8").split(/^(?=## Returning early)/m);
+const page = readFileSync(`${root}docs/locking/common-mistakes.md`, "utf8").replace(
+  /^(?=## Other silent)/m,
+  ofJobs ?? "",
+);
 const mistakes = [
   ...page.matchAll(/^## (.*)\n([^]*?)```javascript\n\/\/ Wrong\n([^`]*)\/\/ Right\n([^`]*)```/gm),
 ].map(([, name, text = "", wrong = "", right = ""]) => ({

@@ -1,4 +1,4 @@
-/** The examples of docs/dashboard.md, compiled and run against the published files. Only their port is changed. */
+/** The examples of docs/operating/dashboard.md, compiled and run against the published files. Only their port is changed. */
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
@@ -8,7 +8,7 @@ import { freePort } from "../../tools/servers/free-port.js";
 import { install, root, type Installed } from "../package/installed.js";
 
 function example(title: string): string {
-  const [, section = ""] = readFileSync(`${root}docs/dashboard.md`, "utf8").split(`## ${title}\n`);
+  const [, section = ""] = readFileSync(`${root}docs/operating/dashboard.md`, "utf8").split(`## ${title}\n`);
   return /```typescript\n([^]*?)```/.exec(section)?.[1] ?? expect.fail(`no example for ${title}`);
 }
 

@@ -1,4 +1,4 @@
-/** The handler wrappers of docs/recipes.md, and the middlewares of docs/common-mistakes.md, with clients that leave. */
+/** The handler wrappers of docs/locking/recipes.md, and the middlewares of docs/locking/common-mistakes.md, with clients that leave. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
@@ -23,13 +23,13 @@ function blockUnder(heading: string, page: string): string {
 }
 
 function lockedFor(framework: Framework, waitMs: number): unknown {
-  const code = blockUnder(framework, "docs/recipes.md").replace("5_000", String(waitMs));
+  const code = blockUnder(framework, "docs/locking/recipes.md").replace("5_000", String(waitMs));
   const compiled = ts.transpile(code, { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 });
   return compileFunction(`${compiled}; return locked;`, ["exports", "require"])({}, () => library);
 }
 
 function mistake(heading: string): { readonly wrong: string; readonly right: string } {
-  const [wrong = "", right = ""] = blockUnder(heading, "docs/common-mistakes.md").split("// Right");
+  const [wrong = "", right = ""] = blockUnder(heading, "docs/locking/common-mistakes.md").split("// Right");
   return { wrong, right };
 }
 

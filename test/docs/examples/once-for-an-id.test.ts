@@ -1,4 +1,4 @@
-/** The webhook recipe in `docs/recipes.md`, in three processes that get the same events. One of them is killed. */
+/** The webhook recipe in `docs/locking/recipes.md`, in three processes that get the same events. One of them is killed. */
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -11,7 +11,7 @@ import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 
 const PAGE =
-  readFileSync(join(root, "docs/recipes.md"), "utf8")
+  readFileSync(join(root, "docs/locking/recipes.md"), "utf8")
     .split(/^## /m)
     .find((text) => text.startsWith("Handle a webhook")) ?? "";
 const IDS = 40;

@@ -29,14 +29,14 @@ beforeAll(async () => {
       "{ connection }",
       "{ connection, stalledInterval: 100 }",
     ),
-    "queue.mts": recipe("Queue workers", "docs/shutting-down.md"),
-    "order.mts": recipe("Release a lock in another process", "docs/working-with-locks.md"),
-    "retry.mts": recipe("Retrying", "docs/errors.md").replace("30_000", "0"),
+    "queue.mts": recipe("Queue workers", "docs/locking/shutting-down.md"),
+    "order.mts": recipe("Release a lock in another process", "docs/locking/recipes.md"),
+    "retry.mts": recipe("Retrying", "docs/reference/errors.md").replace("30_000", "0"),
     "throttle.mts": recipe("Throttle"),
     "cooldown.mts": recipe("Cooldown"),
     "next.mts": recipe("Next.js"),
-    "day.mts": recipe("The day or month of a run", "docs/scheduled-jobs.md"),
-    "export.mts": recipe("Incremental jobs", "docs/scheduled-jobs.md"),
+    "day.mts": recipe("The day or month of a run", "docs/jobs/scheduled-jobs.md"),
+    "export.mts": recipe("Incremental jobs", "docs/jobs/scheduled-jobs.md"),
   };
   for (const [file, code] of Object.entries(files)) await project.write(file, code);
   await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", ...Object.keys(files)]);
@@ -151,7 +151,7 @@ await describeWithServer("redis-7", "two BullMQ workers", () => {
 test("a pod without backends refuses to migrate", async () => {
   const [flags = ""] =
     /(?<=quorum-lock )run .* --(?= )/.exec(
-      readFileSync(join(root, "docs/recipes.md"), "utf8").split("\n## Run migrations")[1] ?? "",
+      readFileSync(join(root, "docs/locking/recipes.md"), "utf8").split("\n## Run migrations")[1] ?? "",
     ) ?? [];
   const args = [join(root, "./dist/bin/main.js"), ...flags.split(" "), "true"];
   const env = { QUORUM_LOCK_BACKENDS: undefined, XDG_STATE_HOME: project.dir };
@@ -286,7 +286,7 @@ test("a throttle and a cooldown last for an hour, without a request or a warning
 });
 
 /** The first block of code under the heading that starts with these words. */
-function recipe(heading: string, page = "docs/recipes.md"): string {
+function recipe(heading: string, page = "docs/locking/recipes.md"): string {
   const [, section = ""] = readFileSync(join(root, page), "utf8").split(`\n## ${heading}`);
   return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no recipe "${heading}"`);
 }

@@ -12,7 +12,7 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 
-const page = readFileSync(`${root}docs/shutting-down.md`, "utf8");
+const page = readFileSync(`${root}docs/locking/shutting-down.md`, "utf8");
 const programs = [...page.matchAll(/^## (\w+)\n\n```mjs\n([\s\S]*?)^```$/gm)].map(
   ([, name = "", code = ""]) => ({ name, code }),
 );
@@ -22,7 +22,7 @@ test("the page shows Express and Fastify", () => {
 });
 
 const [, scheduler = ""] =
-  /```ts\n([\s\S]*?)^```$/m.exec(readFileSync(`${root}docs/scheduled-jobs.md`, "utf8")) ?? [];
+  /```ts\n([\s\S]*?)^```$/m.exec(readFileSync(`${root}docs/jobs/scheduled-jobs.md`, "utf8")) ?? [];
 
 /** Work that ignores its abort signal, and keeps the event loop alive. */
 const STUCK = 'new Promise(() => setInterval(() => console.log("working"), 50))';

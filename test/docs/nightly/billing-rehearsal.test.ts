@@ -1,4 +1,4 @@
-/** The rehearsal in `docs/a-job-that-must-happen.md`, as it stands. A host takes up to 15 seconds to notice the request. */
+/** The rehearsal in `docs/jobs/a-job-that-must-happen.md`, as it stands. A host takes up to 15 seconds to notice the request. */
 import { once } from "node:events";
 import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { createServer } from "node:http";
@@ -11,7 +11,7 @@ import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { install, root } from "../package/installed.js";
 
-const PAGE = readFileSync(join(root, "docs/a-job-that-must-happen.md"), "utf8");
+const PAGE = readFileSync(join(root, "docs/jobs/a-job-that-must-happen.md"), "utf8");
 
 function block(language: string): string {
   const [, code] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(PAGE) ?? [];

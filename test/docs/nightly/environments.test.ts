@@ -15,7 +15,7 @@ const DUE = new Date(new Date().setMilliseconds(0)).toISOString();
 const pageOf = (name: string): string => readFileSync(join(root, `docs/${name}.md`), "utf8");
 
 const ADVICE = {
-  "its page": async (url: URL) => tableIn(pageOf("adapters/mysql")).replace("app", url.pathname.slice(1)),
+  "its page": async (url: URL) => tableIn(pageOf("backends/mysql")).replace("app", url.pathname.slice(1)),
   async check(url: URL) {
     const report = cli(`check --json --backend ${url.href}`);
     if (url.pathname === "/staging") return tableIn(await report);
@@ -57,7 +57,8 @@ for (const [name, product] of [
       const server = await startServer(name);
       onTestFinished(() => server.stop());
       const staging = new URL(server.url);
-      staging.search = new RegExp(`^\\|.*${product}.*\`(\\?.*)\``, "m").exec(pageOf("production"))?.[1] ?? "";
+      staging.search =
+        new RegExp(`^\\|.*${product}.*\`(\\?.*)\``, "m").exec(pageOf("operating/production"))?.[1] ?? "";
       await Promise.all([initServers([staging.href]), initServers([server])]);
       expect([await pay(staging.href), await pay(server.url)]).toEqual(["paid\n", "paid\n"]);
     });

@@ -1,4 +1,4 @@
-/** The table in docs/comparison.md that compares quorum-lock with examples/lease-table.mjs. */
+/** The table in docs/locking/comparison.md that compares quorum-lock with examples/lease-table.mjs. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import pg from "pg";

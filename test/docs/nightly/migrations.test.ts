@@ -1,4 +1,4 @@
-/** The migration recipe in docs/recipes.md, with Flyway on a new database. Prisma would download its engine from outside npm. */
+/** The migration recipe in docs/locking/recipes.md, with Flyway on a new database. Prisma would download its engine from outside npm. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished } from "vitest";
@@ -38,7 +38,7 @@ const DATABASES = {
 };
 
 const RECIPE =
-  /## Run migrations[^]*?\n## /.exec(readFileSync(join(root, "docs/recipes.md"), "utf8"))?.[0] ?? "";
+  /## Run migrations[^]*?\n## /.exec(readFileSync(join(root, "docs/locking/recipes.md"), "utf8"))?.[0] ?? "";
 
 await describeWithServers(["mariadb", "postgres"], "the migration recipe", (name) => {
   describe.runIf(hasPrograms("mvn"))("with Flyway", () => {

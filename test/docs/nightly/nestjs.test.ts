@@ -1,10 +1,10 @@
-/** The code of docs/nestjs.md in real NestJS applications with TypeORM, which listen and shut down as in production. */
+/** The code of docs/jobs/nestjs.md in real NestJS applications with TypeORM, which listen and shut down as in production. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { npmInstall, root, type Installed } from "../package/installed.js";
 
-const page = readFileSync(join(root, "docs/nestjs.md"), "utf8");
+const page = readFileSync(join(root, "docs/jobs/nestjs.md"), "utf8");
 const blocks = [...page.matchAll(/^```typescript\n([\s\S]*?)^```$/gm)].map(([, code = ""]) => code);
 const blockWith = (text: string): string => blocks.find((code) => code.includes(text)) ?? "";
 

@@ -25,7 +25,7 @@ test.runIf(isCi())(
     await site.write("app/layout.js", layout);
     await site.write("app/page.js", `import { main } from "../service.mjs";\n${page}`);
     // The recipe from the docs must build without any backend.
-    const recipes = await readFile(join(root, "docs/recipes.md"), "utf8");
+    const recipes = await readFile(join(root, "docs/locking/recipes.md"), "utf8");
     const [, recipe = ""] = /## Next\.js.*?```ts\n(.*?)```/s.exec(recipes) ?? [];
     await site.write("locker.ts", recipe);
     const route = `export const POST = async () => (await getLocker()).withLock("pay", () => new Response("paid"));`;

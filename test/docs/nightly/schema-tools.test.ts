@@ -1,4 +1,4 @@
-/** The settings in docs/production.md keep ORMs from dropping our tables. */
+/** The settings in docs/operating/production.md keep ORMs from dropping our tables. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import knex from "knex";
@@ -77,6 +77,6 @@ async function mikroUpdate(project: Installed, { dialect, url }: Database): Prom
 }
 
 function settingOf(orm: string): string {
-  const page = readFileSync(join(root, "docs/production.md"), "utf8");
+  const page = readFileSync(join(root, "docs/operating/production.md"), "utf8");
   return new RegExp(`^\\| ${orm} +\\| \`(.*)\``, "m").exec(page)?.[1] ?? "";
 }

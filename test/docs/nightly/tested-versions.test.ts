@@ -22,7 +22,7 @@ const PRODUCTS: Readonly<Record<string, string>> = {
 
 /** Such as "MySQL 8.4" and "MySQL 9.6" for the row "MySQL 8.4, 9.6 | tested". Rows of clients are skipped. */
 function claimedOn(kind: string): readonly string[] {
-  const page = readFileSync(new URL(`../../../docs/adapters/${kind}.md`, import.meta.url), "utf8");
+  const page = readFileSync(new URL(`../../../docs/backends/${kind}.md`, import.meta.url), "utf8");
   return [...page.matchAll(/^\| (\w+) (\d[^|]*)\| tested/gm)]
     .filter(([, product = ""]) => Object.values(PRODUCTS).includes(product))
     .flatMap(([, product, versions = ""]) =>

@@ -8,7 +8,7 @@ import { docsPages, install, root, type Installed } from "./installed.js";
 const SERVED = /\b(ioredis|etcd3|memjs|mysql2)\b|"pg"/;
 
 /** Its examples need ORMs, and are compiled and run by test/stores/guard/. */
-const OF_ORMS = "docs/fencing-recipes.md";
+const OF_ORMS = "docs/locking/fencing.md";
 
 /** The fenced blocks of a page in one of these languages, with the line on which each starts. */
 function blocks(page: string, languages: readonly string[]): readonly { name: string; code: string }[] {
@@ -94,9 +94,9 @@ describe("examples", () => {
       .map((file) => readFileSync(join(root, "test", file), "utf8"));
     // The migration guide's examples need our peers, which are installed with the benchmarks.
     tests.push(readFileSync(join(root, "bench/peers/migration.test.ts"), "utf8"));
-    expect(others).toContain("docs/adapters/redis.md");
+    expect(others).toContain("docs/backends/redis.md");
     // test/stores/every/example.ts reads the pages of all servers.
-    const ofStores = KINDS.map(({ kind }) => `docs/adapters/${kind}.md`);
+    const ofStores = KINDS.map(({ kind }) => `docs/backends/${kind}.md`);
     const unread = others.filter((page) => !tests.some((text) => text.includes(page)));
     // The API report is generated from declarations that have already compiled.
     const exempt = [...ofStores, "docs/internals/api.md"];
@@ -131,7 +131,7 @@ describe("examples", () => {
   });
 
   test("of the fencing page refuse the stale write", async () => {
-    await project.write("example.mjs", blocks("docs/fencing.md", ["js"])[0]?.code ?? "");
+    await project.write("example.mjs", blocks("docs/internals/why-fencing.md", ["js"])[0]?.code ?? "");
     expect(await project.run(process.execPath, ["example.mjs"])).toBe("STALE_TOKEN 120\n");
   });
 });

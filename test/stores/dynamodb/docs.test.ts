@@ -6,7 +6,7 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import { backendOn, test } from "./kit.js";
 import type { Meddle } from "./meddler.js";
 
-const PAGE = readFileSync(new URL("../../../docs/adapters/dynamodb.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../../docs/backends/dynamodb.md", import.meta.url), "utf8");
 const DETAILS = readFileSync(
   new URL("../../../docs/internals/adapters/dynamodb.md", import.meta.url),
   "utf8",
@@ -32,7 +32,7 @@ function counting(sum: Units): Meddle {
   };
 }
 
-await describeWithServer("dynamodb", "docs/adapters/dynamodb.md", () => {
+await describeWithServer("dynamodb", "docs/backends/dynamodb.md", () => {
   test("names the units and prices of the requests that are made", async ({
     place,
     meddled,

@@ -12,7 +12,7 @@ export function itsExampleRuns(store: StoreOfKind): void {
     async () => {
       if (example === undefined) return;
       const { packages, addresses, addressOf = ({ port }) => `127.0.0.1:${port}` } = example;
-      const page = readFileSync(`${root}docs/adapters/${kind}.md`, "utf8");
+      const page = readFileSync(`${root}docs/backends/${kind}.md`, "utf8");
       const [, code = ""] = /^```(?:js|ts)\n([\s\S]*?)^```$/m.exec(page) ?? [];
       const [, statement = ""] = /^```sql\n(GRANT [\s\S]*?)^```$/m.exec(page) ?? [];
       const servers = await Promise.all(Array.from({ length: example.servers }, () => start(store)));

@@ -1,4 +1,4 @@
-/** The examples of docs/fencing-recipes.md for the first steps, Redis, HTTP and a column. `nightly/` has the others. */
+/** The examples of docs/locking/fencing.md for the first steps, Redis, HTTP and a column. `nightly/` has the others. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
@@ -10,7 +10,7 @@ import { startPostgres } from "../../tools/servers/start-sql.js";
 
 /** The blocks under a heading of the page. */
 function blocksOf(heading: string): readonly string[] {
-  const page = readFileSync(join(root, "docs/fencing-recipes.md"), "utf8");
+  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
   const section = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
   return [...section.matchAll(/^```\w+\n([\s\S]*?)^```$/gm)].map(([, code = ""]) => code);
 }

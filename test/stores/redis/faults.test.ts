@@ -30,7 +30,7 @@ await describeWithServer("redis-7", "a refusal", () => {
 });
 
 test("the page lists these permissions", () => {
-  const page = readFileSync(new URL("../../../docs/adapters/redis.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../docs/backends/redis.md", import.meta.url), "utf8");
   const [, permissions = ""] = /^user locks (.*)$/m.exec(page) ?? [];
   expect(permissions.split(" ").sort()).toEqual(
     `${LEAST} ${QUEUE}`.replace("secret", "PASSWORD").split(" ").sort(),

@@ -50,7 +50,7 @@ export function clientOf(
   return new DynamoDB({ endpoint: `http://${host}:${port}`, region, credentials, ...handler });
 }
 
-/** Makes the table of docs/adapters/dynamodb.md, unless it is there. */
+/** Makes the table of docs/backends/dynamodb.md, unless it is there. */
 export async function createTable(client: DynamoDB, name: string): Promise<void> {
   await waitUntil({ what: `table ${name} ready`, timeoutMs: 30_000 }, () => isTableReady(client, name));
 }

@@ -5,7 +5,7 @@ import manifest from "../../../../package.json" with { type: "json" };
 import { docsPages } from "../../package/installed.js";
 import { BASE, SITE } from "./serve-site.js";
 
-/** Path without the base, such as `cli` or `adapters/` -> its HTML. */
+/** Path without the base, such as `start` or `backends/` -> its HTML. */
 const pages = new Map(
   readdirSync(SITE, { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".html"))

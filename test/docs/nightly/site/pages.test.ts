@@ -45,8 +45,7 @@ await describeInBrowser("the site", (open) => {
   test.each([1024, 1280, 1920])("clips no sample of its start page at a width of %i", async (width) => {
     const page = await open("/", { viewport: { ...LAPTOP, width } });
     const overflows = '[...document.querySelectorAll("pre")].map((pre) => pre.scrollWidth - pre.clientWidth)';
-    // The command that installs it, and one program.
-    expect(await page.evaluate(overflows)).toEqual([0, 0]);
+    expect(await page.evaluate(overflows)).toEqual([0]);
   });
 
   test(
@@ -71,6 +70,6 @@ await describeInBrowser("the site", (open) => {
     const search = page.locator("#localsearch-input");
     while (!(await search.isVisible())) await page.keyboard.press("Control+k");
     await search.fill("paused process");
-    await page.locator("#localsearch-list a").filter({ hasText: "Fencing" }).first().waitFor();
+    await page.locator("#localsearch-list a").filter({ hasText: "How fencing works" }).first().waitFor();
   });
 });

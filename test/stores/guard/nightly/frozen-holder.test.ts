@@ -1,4 +1,4 @@
-/** Runs each `deposit` of docs/fencing-recipes.md in processes that freeze until they have lost their lock. */
+/** Runs each `deposit` of docs/locking/fencing.md in processes that freeze until they have lost their lock. */
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -49,7 +49,7 @@ const PACKAGES = "@types/node undici-types postgres mongodb mongoose etcd3 @aws-
 let project: Installed;
 beforeAll(async () => {
   project = await install(PACKAGES.split(" "));
-  const page = readFileSync(join(root, "docs/fencing-recipes.md"), "utf8");
+  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
   for (const [name, { heading, block = 0 }] of Object.entries(RECIPES)) {
     const [, section = ""] = page.split(`\n## ${heading}\n`);
     await project.write(`${name}.mts`, [...section.matchAll(/^```ts\n(.*?)^```$/gms)][block]?.[1] ?? "");

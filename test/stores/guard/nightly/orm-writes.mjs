@@ -1,5 +1,5 @@
 /**
- * Writes to the account "7" through a driver or an ORM, as the examples of docs/fencing-recipes.md do, and prints how
+ * Writes to the account "7" through a driver or an ORM, as the examples of docs/locking/fencing.md do, and prints how
  * each write ended. Runs in a project that has the examples and the ORMs: `node orm-writes.mjs knex postgres://…`.
  */
 const [orm, url] = process.argv.slice(2);

@@ -1,4 +1,4 @@
-/** The examples of docs/fencing-recipes.md for SQL, on real servers. */
+/** The examples of docs/locking/fencing.md for SQL, on real servers. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createConnection } from "mysql2/promise";
@@ -28,10 +28,10 @@ export interface PrismaClient extends Queries {
 
 /** The example under the heading that begins with the name of the ORM or server. */
 function exampleOf(orm: string): string {
-  const page = readFileSync(join(root, "docs/fencing-recipes.md"), "utf8");
+  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
   const section = page.split(/^###? /m).find((text) => text.toLowerCase().startsWith(`${orm} `));
   const code = section === undefined ? undefined : /^```ts\n([\s\S]*?)^```$/m.exec(section)?.[1];
-  if (code === undefined) throw new Error(`docs/fencing-recipes.md has no example for ${orm}`);
+  if (code === undefined) throw new Error(`docs/locking/fencing.md has no example for ${orm}`);
   return code;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The part of a generated Prisma client that the example of docs/fencing-recipes.md uses, with errors of the shape that
+ * The part of a generated Prisma client that the example of docs/locking/fencing.md uses, with errors of the shape that
  * Prisma 7 throws with `@prisma/adapter-pg`. Prisma itself is too large to be installed for a test.
  */
 import pg from "pg";

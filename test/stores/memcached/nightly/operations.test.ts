@@ -1,4 +1,4 @@
-/** What docs/adapters/memcached.md and docs/production.md tell the operator of memcached servers. */
+/** What docs/backends/memcached.md and docs/operating/production.md tell the operator of memcached servers. */
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
@@ -30,7 +30,7 @@ async function storageLevel(locker: Locker): Promise<string | undefined> {
 
 await describeWithServer(NAME, "memcached with the documented settings", () => {
   test("holds as many keys as its page says, warns before it is full, and is a problem when it is", async () => {
-    const page = readFileSync(`${root}docs/adapters/memcached.md`, "utf8");
+    const page = readFileSync(`${root}docs/backends/memcached.md`, "utf8");
     const [, args = ""] = /^memcached (-.*)$/m.exec(page) ?? [];
     const promised = Number(/about ([\d,]+) distinct keys/.exec(page)?.[1]?.replaceAll(",", ""));
     const { locker } = await start(args.split(" "));
@@ -53,7 +53,7 @@ await describeWithServer(NAME, "memcached with the documented settings", () => {
   }, 600_000);
 
   test("the checklist's alert for jobs only fires for a job that has failed", async ({ cli }) => {
-    const checklist = readFileSync(`${root}docs/production.md`, "utf8");
+    const checklist = readFileSync(`${root}docs/operating/production.md`, "utf8");
     const [, command = "", name = ""] = /`quorum-lock (jobs ([\w-]+))`[^\n]*for each/.exec(checklist) ?? [];
     const { url, locker } = await start([]);
     const alert = (): Promise<number> =>

@@ -137,7 +137,7 @@ describe("schedule", () => {
     await expect(schedule(stage, stage.client())).resolves.toMatchObject({ name: "report" });
   });
 
-  test("runs the job with a new maxValidityMs after the steps in docs/configuration.md", async () => {
+  test("runs the job with a new maxValidityMs after the steps in docs/reference/configuration.md", async () => {
     const stage = await inUse();
     for (const name of ["b1", "b2", "b3"]) {
       const { locker } = stage.client({ maxValidityMs: 10_000 });

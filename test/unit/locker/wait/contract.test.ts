@@ -1,4 +1,4 @@
-/** What `docs/timeouts.md` promises about `waitMs`, for every kind of call. */
+/** What `docs/locking/timeouts.md` promises about `waitMs`, for every kind of call. */
 import { describe, expect, test } from "vitest";
 import { BackendError, type Locker, type QuorumLockError } from "../../../../src/index.js";
 import type { Backend } from "../../../../src/store/backend.js";

@@ -1,0 +1,86 @@
+/** Runs the code of README.md and docs/start.md as it stands. Only the ports are replaced. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import pg from "pg";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+import { initServers } from "../../tools/init-servers.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import type { RunningServer } from "../../tools/servers/running-server.js";
+import { startServer } from "../../tools/servers/start-server.js";
+import { waitUntil } from "../../tools/servers/wait-until.js";
+import { blocksOf, QUORUM, startFiles } from "../package/first-pages.js";
+import { install, type Installed } from "../package/installed.js";
+
+const SERVERS = [...QUORUM, "postgres"] as const;
+
+await describeWithAllServers(SERVERS, "the first pages", () => {
+  let servers: RunningServer[] = [];
+  let database: pg.Pool;
+  let project: Installed;
+  const ports = (): number[] => servers.map(({ port }) => port);
+  const env = () => ({ DATABASE_URL: servers[3]?.url });
+  const balance = async (): Promise<number> => (await database.query("TABLE accounts")).rows[0].balance;
+
+  beforeAll(async () => {
+    servers = await Promise.all(SERVERS.map((name) => startServer(name)));
+    database = new pg.Pool({ connectionString: env().DATABASE_URL });
+    const urls = servers.slice(0, QUORUM.length).map(({ url }) => url);
+    [project] = await Promise.all([install(["ioredis", "etcd3", "memjs", "pg", "pino"]), initServers(urls)]);
+  });
+  beforeEach(async () => {
+    await database.query("DROP TABLE IF EXISTS accounts, quorum_lock_marks");
+    await database.query(blocksOf("docs/start.md", "sql", []).join(""));
+    for (const { name, code } of startFiles(ports())) await project.write(name, code);
+  });
+  afterAll(async () => {
+    await database?.end();
+    await Promise.all(servers.map((server) => server.stop()));
+    await project?.remove();
+  });
+
+  /** Sends SIGTERM while the worker's first deposit waits for the account's row. */
+  async function expectCleanShutdown(more: NodeJS.ProcessEnv = {}): Promise<void> {
+    const blocker = await database.connect();
+    onTestFinished(() => blocker.release(true));
+    await blocker.query("BEGIN; SELECT FROM accounts FOR UPDATE");
+    const worker = spawn(process.execPath, ["worker.mjs"], { cwd: project.dir, env: { ...env(), ...more } });
+    onTestFinished(() => void worker.kill("SIGKILL"));
+    const [closed, output] = [once(worker, "close"), worker.stdout.toArray()];
+
+    await waitUntil(
+      { what: "a blocked deposit", timeoutMs: 60_000 },
+      async () => (await database.query("SELECT FROM pg_locks WHERE NOT granted")).rowCount !== 0,
+    );
+    worker.kill("SIGTERM");
+    await blocker.query("COMMIT");
+
+    expect(await closed).toEqual([0, null]);
+    expect((await output).join("")).toContain('"balance":120,"msg":"deposited"');
+    expect(await balance()).toBe(120);
+  }
+
+  test("the README's example makes its deposit, and exits", async () => {
+    await project.write("readme.mjs", blocksOf("README.md", "js", ports()).join(""));
+    await project.run(process.execPath, ["readme.mjs"], env());
+    expect(await balance()).toBe(120);
+  });
+
+  test("the stale write is rejected", async () => {
+    expect(await project.run(process.execPath, ["stale.mjs"], env())).toMatch(/^STALE_TOKEN$/m);
+    expect(await balance()).toBe(120);
+  });
+
+  test("the test passes", async () => {
+    expect(await project.run(process.execPath, ["--test"], env())).toContain("pass 1");
+  });
+
+  test("the worker finishes its deposit after SIGTERM, although Redis is down", async () => {
+    await servers[0]?.kill();
+    await expectCleanShutdown();
+  });
+
+  test("on a laptop, the worker only needs PostgreSQL", async () => {
+    await project.write("locker.mjs", blocksOf("docs/start.md", "ts", []).join(""));
+    await expectCleanShutdown({ QUORUM_LOCK_BACKENDS: env().DATABASE_URL });
+  });
+});

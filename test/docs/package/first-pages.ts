@@ -1,0 +1,20 @@
+/** The code of README.md and docs/start.md. */
+import { readFileSync } from "node:fs";
+import { root } from "./installed.js";
+
+export const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
+const STOCK_PORTS = ["6379", "2379", "11211"];
+
+/** A page's blocks in one language. `ports` replace those of {@link QUORUM}. */
+export function blocksOf(page: string, language: string, ports: readonly number[]): readonly string[] {
+  const text = readFileSync(root + page, "utf8").replaceAll(/\b\d+\b/g, (number) =>
+    String(ports[STOCK_PORTS.indexOf(number)] ?? number),
+  );
+  const blocks = [...text.matchAll(/^```(\w+)\n(.*?)^```$/gms)].filter((block) => block[1] === language);
+  return blocks.map((block) => block[2] ?? "");
+}
+
+/** The files of the start page, which name themselves in their first line. */
+export function startFiles(ports: readonly number[]): readonly { name: string; code: string }[] {
+  return blocksOf("docs/start.md", "mjs", ports).map((code) => ({ name: code.split(/\s/)[1] ?? "", code }));
+}
