@@ -167,9 +167,9 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
       for (const { process } of rest) process.suspend(15_000);
       for (const { links } of rest) links[reached]?.kill();
 
-      // After its read, and before its write.
+      // After its read and the confirmation of that read, and before its claim.
       for (const link of host.links) link.setDelay({ toMs: [3, 3], backMs: [0, 0] });
-      await world.time.sleep(4.5);
+      await world.time.sleep(7.5);
       for (const i of others) host.links[i]?.kill();
       for (const link of host.links) link.setDelay({ toMs: [1, 3], backMs: [0, 0] });
     });
