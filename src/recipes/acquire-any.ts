@@ -101,9 +101,9 @@ class Acquisition {
 
   #maxTries(): number {
     const { waiters } = this.#search;
-    // The tries may go beyond the wait, or a short wait would fail where no wait succeeds. Step 3 needs the rest of the overtime.
+    // The tries may use the overtime. Otherwise a short wait would fail where no wait succeeds.
     const lateMs = this.#wait.waitedMs() - this.#wait.limitMs;
-    if (lateMs > this.#permits.context.core.overtimeMs / 3) return 0;
+    if (lateMs > this.#permits.context.core.overtimeMs) return 0;
     if (this.#wait.limitMs === 0) return MAX_TRIES;
 
     // The more callers are queuing here, the less likely a free permit is, and the sooner they would notice one.

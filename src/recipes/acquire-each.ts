@@ -27,8 +27,10 @@ interface Missing {
 /** How long a call whose wait is over still gives its rivals to release their keys. */
 const YIELD_ROUND_TRIPS = 10;
 const YIELD_MS = { min: 10, max: 1_000 };
-/** A poller never gets a key that has a queue, so it polls for at most `forMs`, and at most half its wait. */
-const POLL = { everyMs: 50, forMs: 2_500 };
+/** A poller never gets a key that has a queue, so it polls for at most `forMs`, and keeps as long for queuing. */
+const POLL = { minCalls: 3, everyMs: 50, forMs: 2_500 };
+/** The least time that a member gets to say which keys are held. */
+const LOOK_MS = 400;
 /** If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
 const ROUNDS_BEFORE_INSISTING = 5;
 /** A call insists on a key for this multiple of its wait so far. The key may be held for hours. */
@@ -153,27 +155,28 @@ class Acquisition {
 
     const reads = Promise.all(keys.slice(0, KEYS_AT_ONCE).map((key) => seemsHeld(core, key)));
     // The member that is asked may have begun to hang, and the others can grant the keys.
-    const limitMs = Math.min(YIELD_MS.max, this.#wait.leftMs() / 2);
+    const limitMs = Math.min(Math.max(LOOK_MS, this.#briefWait().limitMs), this.#wait.leftMs() / 2);
     const areHeld = await within(core.system, limitMs, either(core.closing, this.#options.signal), reads);
     return keys.find((_, i) => areHeld?.[i] === true);
   }
 
   /**
    * A call that queues for a key often releases it unused, because another key is busy by then. Each such turn costs
-   * several writes on every member, which overloaded a quorum with etcd at 29 calls a second. So only a locker's oldest
-   * waiting call queues at once, and the others poll for a while. Resolves to false when it is time to queue.
+   * several writes on every member, which overloaded a quorum with etcd at 29 calls a second. So if several calls of a
+   * locker are waiting, the oldest queues, and the others poll for a while. Resolves to false when it is time to queue.
    */
   async #pollUntilFree(key: string): Promise<boolean> {
     const { core, waitingForKeys } = this.#context;
     const interruption = either(core.closing, this.#options.signal);
-    const untilMs = Math.min(POLL.forMs, this.#wait.limitMs / 2);
+    const untilMs = Math.min(POLL.forMs, this.#wait.limitMs - POLL.forMs);
 
     waitingForKeys.add(this.#wait);
     for (;;) {
       const [oldest = this.#wait] = waitingForKeys;
       // A locker's calls poll in step, so that their reads share a request.
       const delayMs = Math.ceil(POLL.everyMs - (oldest.waitedMs() % POLL.everyMs));
-      if (oldest === this.#wait || this.#wait.waitedMs() + delayMs > untilMs) return false;
+      const mayQueue = oldest === this.#wait || waitingForKeys.size < POLL.minCalls;
+      if (mayQueue || this.#wait.waitedMs() + delayMs > untilMs) return false;
 
       await sleep(core.system, delayMs, interruption);
       if (interruption.interrupted()) return false;
