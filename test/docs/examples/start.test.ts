@@ -39,7 +39,7 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
   });
 
   /** Sends SIGTERM while the worker's first deposit waits for the account's row. */
-  async function expectCleanShutdown(more: NodeJS.ProcessEnv = {}): Promise<void> {
+  async function stopBlockedWorker(more: NodeJS.ProcessEnv = {}) {
     const blocker = await database.connect();
     onTestFinished(() => blocker.release(true));
     await blocker.query("BEGIN; SELECT FROM accounts FOR UPDATE");
@@ -52,6 +52,11 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
       async () => (await database.query("SELECT FROM pg_locks WHERE NOT granted")).rowCount !== 0,
     );
     worker.kill("SIGTERM");
+    return { blocker, closed, output };
+  }
+
+  async function expectCleanShutdown(more?: NodeJS.ProcessEnv): Promise<void> {
+    const { blocker, closed, output } = await stopBlockedWorker(more);
     await blocker.query("COMMIT");
 
     expect(await closed).toEqual([0, null]);
@@ -77,6 +82,14 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
   test("the worker finishes its deposit after SIGTERM, although Redis is down", async () => {
     await servers[0]?.kill();
     await expectCleanShutdown();
+  });
+
+  test("the worker exits after its drain, although its deposit is stuck", async () => {
+    for (const { name, code } of startFiles(ports()))
+      await project.write(name, code.replace("10_000", "200"));
+    const { closed } = await stopBlockedWorker();
+    expect(await closed).toEqual([0, null]);
+    expect(await balance()).toBe(100);
   });
 
   test("on a laptop, the worker only needs PostgreSQL", async () => {

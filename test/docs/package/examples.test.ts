@@ -56,6 +56,7 @@ describe("examples", () => {
       "@redis/time-series",
       "etcd3",
       "memjs",
+      "pino",
       "@types/memjs",
       "pg",
       "@types/pg",
