@@ -40,8 +40,11 @@ const stuckPrograms = [...programs, { name: "schedule", code: scheduler }].map((
 test("no other example closes the locker in a signal handler", () => {
   const examples = docsPages().flatMap((file) => readFileSync(`${root}${file}`, "utf8").split("```"));
   const closing = examples.filter((code) => /process\.on(ce)?\([\s\S]*\.close\(/.test(code));
+  // A copy of a handler that is tested below needs no test of its own.
+  const [handler = "?"] = /^ *process\.once\(.*$/m.exec(scheduler) ?? [];
+  const others = closing.filter((code) => code.includes(scheduler) || !code.includes(handler));
   // `start.test.ts` does the same with the worker of the start page.
-  expect(closing.filter((code) => !code.includes("// worker.mjs"))).toHaveLength(stuckPrograms.length);
+  expect(others.filter((code) => !code.includes("// worker.mjs"))).toHaveLength(stuckPrograms.length);
 });
 
 await describeWithServer("redis-7", "a server that gets SIGTERM", (server) => {
