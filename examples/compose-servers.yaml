@@ -10,7 +10,7 @@ services:
   postgres:
     image: postgres:15
     environment: { POSTGRES_HOST_AUTH_METHOD: trust }
-    healthcheck: { test: [CMD, pg_isready, --host=127.0.0.1], interval: 1s, retries: 60 }
+    healthcheck: { test: [CMD, pg_isready, --host=127.0.0.1, --username=postgres], interval: 1s, retries: 60 }
     ports: ["127.0.0.1:5432:5432"]
 
   # The quorum.
