@@ -2,17 +2,11 @@
 // Fetches the newest Node and other JavaScript runtimes from the package registry, for the tests:
 //
 //   node scripts/runtimes.mjs node bun deno workerd
-//
-// "php" comes from conda-forge, unless it is installed.
 // @ts-check
-import { spawnSync } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { chmod, mkdir, readdir, rename } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { isCi } from "./servers.mjs";
-import { bringFromConda } from "./servers/conda.mjs";
-import { serversFolder } from "./servers/debian-packages.mjs";
 import { placeFolder, withScratch } from "./servers/place-folder.mjs";
 import { runBounded } from "./servers/run-bounded.mjs";
 
@@ -58,19 +52,6 @@ export async function runtime(name) {
   return path;
 }
 
-/**
- * The command for a PHP that can fork. CI fetches one if necessary, so the tests of the PHP client never skip there.
- * @param {boolean} [mayFetch] @returns {Promise<string | undefined>}
- */
-export async function findPhp(mayFetch = isCi()) {
-  if (spawnSync("php", ["-r", "exit(function_exists('pcntl_fork') ? 0 : 1);"]).status === 0) return "php";
-  if (!mayFetch && !existsSync(join(serversFolder, "php"))) {
-    console.warn("skipped, since php is not installed: run node scripts/runtimes.mjs php");
-    return undefined;
-  }
-  return (await bringFromConda("php", { condaPackage: "php", condaVersion: "8.5", program: "php" })).command;
-}
-
 /** @param {readonly string[]} args */
 function npm(...args) {
   return runBounded("npm", [...args, "--loglevel=error"], { timeoutMs });
@@ -78,6 +59,6 @@ function npm(...args) {
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {
   for (const name of process.argv.slice(2)) {
-    console.log(await (name === "php" ? findPhp(true) : runtime(/** @type {RuntimeName} */ (name))));
+    console.log(await runtime(/** @type {RuntimeName} */ (name)));
   }
 }

@@ -23,13 +23,8 @@ jobs:
         with:
           path: .cache/servers
           key: servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven zsh
-      # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.21"
-          cache: false
+      # Maven fetches the TLA+ model checker, and zsh tests the completions.
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven zsh
       # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -51,9 +51,9 @@ jobs:
         with:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven zsh
-      # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
+      # Maven fetches the TLA+ model checker, and zsh tests the completions.
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven zsh
+      # Go builds Porcupine, the second checker of the chaos tests.
       - uses: actions/setup-go@v5
         with:
           go-version: "1.21"
@@ -91,9 +91,9 @@ jobs:
         with:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      # Maven fetches the TLA+ model checker. The JDK compiles the Java client, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven zsh
-      # The oldest Go that examples/quorumlock.go supports. Debian 12 ships 1.19.
+      # Maven fetches the TLA+ model checker, and zsh tests the completions.
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven zsh
+      # Go builds Porcupine, the second checker of the chaos tests.
       - uses: actions/setup-go@v5
         with:
           go-version: "1.21"

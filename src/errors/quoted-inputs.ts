@@ -2,8 +2,7 @@
  * Removes the command lines, statements and values that libraries quote in their errors, and keeps the reason. Any argument
  * or parameter may be a secret, and nothing in `mysqldump -pS3CRET` or `params: S3CRET` says so.
  *
- * These rules read messages rather than fields, because applications wrap errors in their own text, and the sidecar's
- * clients only send text.
+ * These rules read messages rather than fields, because applications wrap errors in their own text.
  */
 
 /** Node's child_process and execa. The command's own output follows on the next line. */

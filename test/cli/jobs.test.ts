@@ -156,16 +156,3 @@ test("check mentions a failing job without changing its exit code", async ({ cli
     /warning +jobs +1 of 1 job needs attention: backup \(failed\)[^]*run quorum-lock jobs/,
   );
 });
-
-test("serve exports the metrics of a job that crontab starts", async ({ cli, folder }) => {
-  const { env, run } = commandsIn(cli, folder);
-  await run("--cron", dueAgo(1), "--", "false");
-  const server = cli(["serve", "--listen", "0"], { env });
-  const portOf = (): string | undefined => /127\.0\.0\.1:(\d+)/.exec(server.stderr())?.[1];
-  await waitUntil({ what: "the server", timeoutMs: 20_000 }, async () => portOf() !== undefined);
-
-  const page = await (await fetch(`http://127.0.0.1:${portOf()}/metrics`)).text();
-
-  expect(page).toMatch(/^dlock_job_last_failure_timestamp_seconds\{dlock_job="backup"\} 1/m);
-  expect(page).toMatch(/^dlock_job_next_run_timestamp_seconds\{dlock_job="backup"\} 1/m);
-});

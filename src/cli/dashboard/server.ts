@@ -9,7 +9,6 @@ import { sha256 } from "../../dashboard/access.js";
 import { createHandler } from "../../dashboard/handler.js";
 import { queryOf, RequestError } from "../../dashboard/http.js";
 import { requester } from "../requester.js";
-import { LOCAL_NAME } from "../serve/local-request.js";
 
 export interface DashboardServer {
   readonly server: Server;
@@ -20,6 +19,8 @@ export interface DashboardServer {
 }
 
 const REQUEST_TIMEOUT_MS = 10_000;
+/** The Host values that no web page can have as its own name, unless it is served from this host. */
+const LOCAL_NAME = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i;
 
 export function createDashboardServer(
   locker: Locker,

@@ -59,13 +59,6 @@ const PLACES: Readonly<Record<string, Place>> = {
   jobs: { ...command("jobs"), onlyReads: true },
   inspect: { ...command("inspect", "a"), onlyReads: true },
   check: command("check"),
-  sidecar: {
-    async report({ cli }) {
-      const { stderr } = cli(["serve", "--listen", "0"]);
-      const address = await eventually(() => /listening on (\S+)/.exec(stderr())?.[1]);
-      return (await fetch(`http://${address}/lock?key=e&waitMs=1500`, { method: "POST" })).text();
-    },
-  },
   dashboard: {
     async report({ cli }) {
       const { url } = await startDashboard(cli, []);

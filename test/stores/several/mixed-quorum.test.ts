@@ -6,7 +6,6 @@ import { pageWith } from "../../tools/dashboard-client.js";
 import { initServers } from "../../tools/init-servers.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { startServer } from "../../tools/servers/start-server.js";
-import { waitUntil } from "../../tools/servers/wait-until.js";
 
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 
@@ -24,8 +23,8 @@ await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", ()
     await servers[0]?.kill();
 
     const env = { QUORUM_LOCK_BACKENDS: urls.join() };
-    const [jobs, json, check, serve] = ["jobs", "jobs --json", "check --read-only", "serve --listen 0"].map(
-      (line) => cli(line.split(" "), { env }),
+    const [jobs, json, check] = ["jobs", "jobs --json", "check --read-only"].map((line) =>
+      cli(line.split(" "), { env }),
     );
     expect([await jobs?.exited, await json?.exited]).toEqual([69, 69]);
     expect(jobs?.stdout()).toMatch(/settlement +failed/);
@@ -37,16 +36,6 @@ await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", ()
 
     await check?.exited;
     expect(check?.stdout()).toMatch(/settlement \(failed\).*jobs may be missing/s);
-
-    const portOf = (): string | undefined =>
-      /listening on \S*127\.0\.0\.1:(\d+)/.exec(serve?.stderr() ?? "")?.[1];
-    await waitUntil({ what: "the sidecar", timeoutMs: 20_000 }, async () => portOf() !== undefined);
-    let metrics = "";
-    await waitUntil({ what: "the job's metrics", timeoutMs: 20_000, detail: () => metrics }, async () => {
-      metrics = await (await fetch(`http://127.0.0.1:${portOf()}/metrics`)).text();
-      return metrics.includes('dlock_job="settlement"');
-    });
-    expect(metrics).toMatch(/^dlock_jobs_incomplete 1$/m);
 
     const { url } = await startDashboard(
       cli,
