@@ -5,7 +5,6 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:
 import { join } from "node:path";
 
 const DRIVERS = [
-  "@aws-sdk/client-dynamodb",
   "etcd3",
   "ioredis",
   "libsql",

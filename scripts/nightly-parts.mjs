@@ -33,7 +33,7 @@ const PATTERNS = {
   logins: /^test\/stores\/nightly\/logins\./,
   "condition-rules": /\/nightly\/condition-rules\./,
   adapters:
-    /^test\/stores\/(consul|dynamodb|etcd|memcached|mongodb|mysql|zookeeper|nightly)\/(?!deployment|examples|recipes|waiting)/,
+    /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly)\/(?!deployment|examples|recipes|waiting)/,
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
   clusters: /^test\/chaos\/clusters\//,

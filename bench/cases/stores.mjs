@@ -1,6 +1,6 @@
 /**
  * One server of each store: quorum-lock beside the locks that the store's users would pick instead, in round trips
- * and in locks per second. DynamoDB is missing, because its local stand-in says nothing about the real service's speed.
+ * and in locks per second.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,7 +1,6 @@
 /** All kinds of backends. Adapters and clients are loaded when a backend is opened. */
 import type { Kind } from "./kind.js";
 import { consulKind } from "./kinds/consul.js";
-import { dynamodbKind } from "./kinds/dynamodb.js";
 import { etcdKind } from "./kinds/etcd.js";
 import { memcachedKind } from "./kinds/memcached.js";
 import { memoryKind } from "./kinds/memory.js";
@@ -19,7 +18,6 @@ export const KINDS: readonly Kind[] = [
   postgresKind,
   mysqlKind,
   mongodbKind,
-  dynamodbKind,
   etcdKind,
   consulKind,
   zookeeperKind,

@@ -9,7 +9,6 @@ import { MissingPackageError } from "./errors.js";
  * always comes from the application, and `backends/redis/refused-clients.ts` recognizes the old ones.
  */
 export const OLDEST_VERSIONS = {
-  "@aws-sdk/client-dynamodb": "3.0.0",
   "@nestjs/common": "11.0.0",
   "@nestjs/core": "11.0.0",
   "@opentelemetry/api": "1.3.0",

@@ -3,7 +3,6 @@
  */
 import type { Kind } from "./kind.js";
 import { consulKind } from "./kinds/consul.js";
-import { dynamodbKind } from "./kinds/dynamodb.js";
 import { etcdKind } from "./kinds/etcd.js";
 import { mongodbKind } from "./kinds/mongodb.js";
 import { mysqlKind } from "./kinds/mysql.js";
@@ -21,7 +20,6 @@ const KINDS: readonly Kind[] = [
   zookeeperKind,
   consulKind,
   mongodbKind,
-  dynamodbKind,
 ];
 
 /** Their names, for the help text. */

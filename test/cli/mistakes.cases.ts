@@ -300,13 +300,6 @@ const MISTAKES: Readonly<Partial<Record<ServerName, readonly Mistake[]>>> = {
     },
   ],
   mariadb: onSql("mariadb", askMysql),
-  dynamodb: [
-    {
-      name: "a table that was not created",
-      make: ({ url }) => ({ url: `${url}?table=other` }),
-      says: /it has no such table .*\(create it: \S+\/backends\/dynamodb\.md\)$/,
-    },
-  ],
   zookeeper: [
     {
       name: "a chroot that is not there",

@@ -3,7 +3,6 @@ import { inspect } from "node:util";
 import { pino } from "pino";
 import { describe, expect, test } from "vitest";
 import { consul } from "../../src/backends/consul.js";
-import { dynamodb } from "../../src/backends/dynamodb.js";
 import { etcd } from "../../src/backends/etcd.js";
 import { memcached } from "../../src/backends/memcached.js";
 import { mongodb } from "../../src/backends/mongodb.js";
@@ -52,7 +51,7 @@ function thrownBy(call: () => unknown): unknown {
 }
 
 describe("an address where something else belongs", () => {
-  const adapters = { redis, postgres, mysql, mongodb, dynamodb, etcd, consul, zookeeper, memcached, sqlite };
+  const adapters = { redis, postgres, mysql, mongodb, etcd, consul, zookeeper, memcached, sqlite };
   const calls = Object.entries({
     ...adapters,
     "createLocker backends": (backends: never) => createLocker({ backends }),

@@ -890,49 +890,6 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
     },
   }),
 
-  ...bugsIn("DynamoDB", "src/backends/dynamodb/store", {
-    "a write ignores the item's version": {
-      find: '"#version = :seen"',
-      put: '"#version = :seen OR #version <> :seen"',
-      needs: ["conditions", "a swap conflicts if only the owner has changed"],
-    },
-    "a new item replaces an existing one": {
-      find: '"attribute_not_exists(#key)"',
-      put: '"attribute_not_exists(#key) OR attribute_exists(#key)"',
-      needs: ["conditions", "a swap conflicts if the record has been created"],
-    },
-    "a swap ignores the metadata record": {
-      find: "metadata?.version === condition.seen.metadata?.version",
-      put: "true",
-      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
-    },
-    "a swap under an old metadata record isn't undone": {
-      find: "if (written === undefined) return;",
-      put: "return;",
-      needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
-    },
-    "an undone swap forgets the previous record": {
-      find: "seen.key?.value ?? {",
-      put: "{",
-      needs: ["conditions", "a swap of a locked key conflicts after a quarantine"],
-    },
-    "reads are eventually consistent": {
-      find: "{ Keys, ConsistentRead: true }",
-      put: "{ Keys }",
-      needs: ["dynamodb/data-loss", "every read is strongly consistent"],
-    },
-    "a throttled read counts as complete": {
-      find: "Object.keys(UnprocessedKeys).length > 0",
-      put: "false",
-      needs: ["dynamodb/faults", "an item that a throttled read omits is not mistaken for a missing one"],
-    },
-    "another region's replica is accepted": {
-      find: "theirs !== undefined && theirs !== ours",
-      put: "false",
-      needs: ["dynamodb/data-loss", "the replicas of a global table are one backend, whose other regions"],
-    },
-  }),
-
   ...bugsIn("memcached", "src/backends/memcached/store", {
     "a write ignores the CAS id": {
       find: "key, value, cas, expiration }",

@@ -16,7 +16,7 @@ export const STORE_KINDS = {
   memcached: { isDurable: false, hasFastPath: false, connects: "in order" },
   postgres: { isDurable: true, hasFastPath: true, connects: "pool" },
   mysql: { isDurable: true, hasFastPath: false, connects: "pool" },
-  /** Also stands for etcd, Consul and DynamoDB. */
+  /** Also stands for etcd and Consul. */
   mongodb: { isDurable: true, hasFastPath: false, connects: "in any order" },
 } as const;
 export type StoreKind = keyof typeof STORE_KINDS;

@@ -29,17 +29,3 @@ export function addressIdsOf(
     return shortHash(isShared ? `${location} ${backends[index]?.name}` : location);
   });
 }
-
-/** Like {@link addressIdsOf}, with the addresses that clients only reveal asynchronously. Never rejects. */
-export async function resolveAddressIds(
-  backends: readonly Backend[],
-  hostName: string,
-): Promise<readonly string[]> {
-  const resolved = backends.map(async ({ kind, name, address, resolveAddress }) => ({
-    kind,
-    name,
-    // A client that can't tell where its server is can't send requests either, and those report the cause.
-    address: (await resolveAddress?.().catch(() => undefined)) ?? address,
-  }));
-  return addressIdsOf(await Promise.all(resolved), hostName);
-}

@@ -123,12 +123,6 @@ export class MembershipView {
     this.#publish({ ...this.#view, membership, isPinned: true });
   }
 
-  /** Replaces the hashed addresses, once the clients have revealed them all; see `Backend.resolveAddress`. */
-  setAddressIds(addressIds: readonly string[]): void {
-    const endpoints = addressIds.map((addressId, index) => ({ ...this.#endpoint(index), addressId }));
-    this.#publish({ ...this.#view, endpoints });
-  }
-
   #observe(index: number, event: Reply | "failed"): void {
     this.#publish(rules.observe(this.#view, index, event, this.#holdsLease()));
   }

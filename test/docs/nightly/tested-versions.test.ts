@@ -17,7 +17,6 @@ const PRODUCTS: Readonly<Record<string, string>> = {
   consul: "Consul",
   zookeeper: "ZooKeeper",
   mongodb: "MongoDB",
-  dynamodb: "dynalite",
 };
 
 /** Such as "MySQL 8.4" and "MySQL 9.6" for the row "MySQL 8.4, 9.6 | tested". Rows of clients are skipped. */

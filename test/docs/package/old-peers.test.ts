@@ -15,7 +15,6 @@ const NEST = `await import("quorum-lock/nestjs");
 
 /** The code that makes quorum-lock load each package. */
 const USES: Readonly<Record<PeerName, string>> = {
-  "@aws-sdk/client-dynamodb": open("dynamodb://eu-west-1"),
   "@nestjs/common": NEST,
   "@nestjs/core": NEST,
   "@opentelemetry/api": '(await import("quorum-lock/opentelemetry")).instrumentLocker([])',

@@ -4,7 +4,7 @@
  *
  * `../../planted/condition-bugs.ts` removes the conditions one at a time, and names the case that notices.
  */
-import { beforeAll, describe, expect, type TestAPI } from "vitest";
+import { describe, expect, type TestAPI } from "vitest";
 import type { LockRecord } from "../../../src/protocol/lock-record.js";
 import type { BackendSession } from "../../../src/store/backend.js";
 import type { JobSwap, Read, Store as Adapter, Swap } from "../../../src/store/store.js";
@@ -52,7 +52,6 @@ export function itChecksConditions(kind: StoreOfKind, server: () => Running): vo
       await use({ place, store, session });
     },
   });
-  beforeAll(() => kind.make?.(server(), place).then(() => undefined));
 
   /** Loses everything, and puts the namespace back into service. */
   async function loseData({ session, store }: Scene, mustRestart = false): Promise<void> {
@@ -316,8 +315,8 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
     for (let i = 0; i < 256; i++) await store.purge?.(now);
   };
 
-  // These three leave it to the server, which takes its time.
-  test.skipIf(["mongodb", "dynamodb", "etcd"].includes(kind.kind))(
+  // These two leave it to the server, which takes its time.
+  test.skipIf(["mongodb", "etcd"].includes(kind.kind))(
     "a purge keeps locks, job records, and counters within their retention",
     async ({ scene: { store } }) => {
       const [locked, retained, old, job] = [freshPlace(), freshPlace(), freshPlace(), freshPlace()];
@@ -344,32 +343,30 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
     },
   );
 
-  // The emulator of DynamoDB deletes nothing.
-  test.skipIf(kind.kind === "dynamodb")(
-    "a job record is deleted after its retention, unless a later write has lifted that",
-    async ({ scene: { store } }) => {
-      const [lifted, old] = [freshPlace(), freshPlace()];
-      await writeJobs(store, [freshPlace()], "first");
-      for (const job of [lifted, old]) {
-        const seen = await store.readJob(job, TO_INSPECT);
-        expect(await store.swapJob(job, "expiring", seen, seen.now.atMostMs + 1_000)).not.toBe("conflict");
-        if (job === lifted) await writeJobs(store, [job], "kept");
-      }
+  test("a job record is deleted after its retention, unless a later write has lifted that", async ({
+    scene: { store },
+  }) => {
+    const [lifted, old] = [freshPlace(), freshPlace()];
+    await writeJobs(store, [freshPlace()], "first");
+    for (const job of [lifted, old]) {
+      const seen = await store.readJob(job, TO_INSPECT);
+      expect(await store.swapJob(job, "expiring", seen, seen.now.atMostMs + 1_000)).not.toBe("conflict");
+      if (job === lifted) await writeJobs(store, [job], "kept");
+    }
 
-      // The SQL stores pause for a long time after a sweep, so the first one must not come too early.
-      const expiredAtMs = performance.now() + 1_010;
-      await eventually("the expired record is gone", async () => {
-        if (performance.now() < expiredAtMs) return false;
-        const { now, job } = await store.readJob(old, TO_INSPECT);
-        // Most stores only clean up while they are in use.
-        await store.read(old, TO_INSPECT);
-        await writeJobs(store, [freshPlace()], "new");
-        await purgeAll(store, now);
-        return job === undefined;
-      });
-      expect((await store.readJob(lifted, TO_INSPECT)).job?.value).toBe("kept");
-    },
-  );
+    // The SQL stores pause for a long time after a sweep, so the first one must not come too early.
+    const expiredAtMs = performance.now() + 1_010;
+    await eventually("the expired record is gone", async () => {
+      if (performance.now() < expiredAtMs) return false;
+      const { now, job } = await store.readJob(old, TO_INSPECT);
+      // Most stores only clean up while they are in use.
+      await store.read(old, TO_INSPECT);
+      await writeJobs(store, [freshPlace()], "new");
+      await purgeAll(store, now);
+      return job === undefined;
+    });
+    expect((await store.readJob(lifted, TO_INSPECT)).job?.value).toBe("kept");
+  });
 
   test("a purge keeps a record that is locked right after it was found expired", async ({
     scene,

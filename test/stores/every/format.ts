@@ -8,7 +8,7 @@ import { expect } from "vitest";
 import { parse } from "yaml";
 import { Replica } from "../../../src/jobs/records/replica.js";
 import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
-import { resolveAddressIds } from "../../../src/locker/endpoint/address-ids.js";
+import { addressIdsOf } from "../../../src/locker/endpoint/address-ids.js";
 import { formatMembership, initialMembership } from "../../../src/protocol/membership.js";
 import { openSession } from "../../../src/store/session.js";
 import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.js";
@@ -29,7 +29,7 @@ const MARK = { key: "held", token: 42 };
 export function itKeepsItsFormat(store: StoreOfKind): void {
   test("writes exactly what its sample shows", async ({ after }) => {
     const { sample, raw, backend, session, counter, mask } = await setUp(store, after);
-    const [self = ""] = await resolveAddressIds([backend], "web-1");
+    const [self = ""] = addressIdsOf([backend], "web-1");
     const membership = formatMembership({
       ...initialMembership("de9107ed", { ids: [self], quorum: 1 }),
       self,

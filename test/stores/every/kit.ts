@@ -46,7 +46,7 @@ export function testOf(store: Store): TestAPI<Kit> {
   let shared: RunningServer | undefined;
   beforeAll(async () => {
     // Only lists for stores with a server need the faults of one.
-    shared = (await start(store, [PLACE, `${PLACE}0`, LOCKER_PLACE, ...FIRST_PLACES])) as RunningServer;
+    shared = (await start(store)) as RunningServer;
   });
   afterAll(() => shared?.stop());
   return plainTest.extend<Omit<Kit, keyof PlainKit>>({

@@ -64,11 +64,11 @@ async function runTrial(
   const backend = await backendOf(variant, service.server, kit.after);
   if (effect === "only affects access") {
     // The server would turn this worker away, so a race would prove nothing.
-    expect(await finalAddressOf(backend)).toBe(await finalAddressOf(service.backend));
+    expect(backend.address).toBe(service.backend.address);
     return;
   }
   if (effect === "may select another server behind a proxy") {
-    expect(await finalAddressOf(backend)).not.toBe(await finalAddressOf(service.backend));
+    expect(backend.address).not.toBe(service.backend.address);
     return;
   }
   // Without this, the quarantine of an empty namespace would hide a second vote.
@@ -95,7 +95,7 @@ async function runTrial(
 
   switch (effect) {
     case "shares the locks":
-      expect(await finalAddressOf(backend)).toBe(await finalAddressOf(service.backend));
+      expect(backend.address).toBe(service.backend.address);
       expect(error).toMatchObject({ code: "LOCK_HELD" });
       expect(warnings).not.toContain("MEMBERSHIP_MISMATCH");
       return;
@@ -103,7 +103,7 @@ async function runTrial(
       expect(error).toMatchObject({ code: "LOCK_HELD" });
       return;
     case "selects another namespace":
-      expect(await finalAddressOf(backend)).not.toBe(await finalAddressOf(service.backend));
+      expect(backend.address).not.toBe(service.backend.address);
       expect(String(error)).toContain("prefix, keyPrefix, table, collection and database");
       return;
     case "is refused by the server":
@@ -139,10 +139,6 @@ async function backendOf(variant: Variant, server: Running, after: After): Promi
   const config = await loadConfig({ file: false, env: {}, backends: [made] });
   after(() => config.close());
   return config.options.backends[0] ?? expect.fail("no backend");
-}
-
-async function finalAddressOf({ address, resolveAddress }: Backend): Promise<string> {
-  return (await resolveAddress?.()) ?? address;
 }
 
 /** An adapter lists its options when it is given an unknown one. */

@@ -42,7 +42,7 @@ export function itReportsWrongSettings(test: TestAPI<Kit>, store: Store): void {
     const proxy = await startTcpProxy({ targetPort: running.port });
     after(() => proxy.close());
     const twice = [running.port, proxy.port].map((port, i) => {
-      const place = `${PLACE}${store.namesServer === false ? 0 : i}`;
+      const place = `${PLACE}${i}`;
       return store.connect({ host: "127.0.0.1", port, dir: running.dir, place }, after);
     });
     // With a quorum of two, one address and the third backend could rightly grant the lock before the other replies.

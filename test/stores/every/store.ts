@@ -45,8 +45,6 @@ export interface Store {
   readonly lists?: readonly List[];
   /** Creates a backend with a client that is configured as users would. */
   readonly connect: (address: Address, after: After) => Backend;
-  /** Creates a namespace, for an adapter that doesn't create its own. */
-  readonly make?: (server: Running, place: string) => Promise<unknown>;
   /** Deletes a namespace and its metadata record. Default: restart the server without its data. */
   readonly wipe?: (server: Running, place: string) => Promise<unknown>;
   /** For the comparison with the model. Missing if the tests can't see when the server will delete a record. */
@@ -76,8 +74,6 @@ export interface Store {
   readonly repeatsRefusedDials?: true;
   /** False if requests in flight continue after `close()` until they time out. Default true. */
   readonly closesAtOnce?: boolean;
-  /** False if the store has no server id, so that a duplicate is only noticed in the same namespace. Default true. */
-  readonly namesServer?: boolean;
   /** For a further client or version of a store: the faults that depend on it. Default: all. */
   readonly only?: "the client" | "the server";
   /** Missing where a client has no password that the server could check. */
@@ -164,13 +160,10 @@ export async function describeStore(store: StoreOfKind, list: List, define: () =
   else await describeWithServer(store.server, title, define);
 }
 
-export function start(
-  { start: own, server, args = [] }: Store,
-  tables: readonly string[] = [],
-): Promise<Running> {
+export function start({ start: own, server, args = [] }: Store): Promise<Running> {
   if (own !== undefined) return own();
   if (server === undefined) throw new Error("a store without a server needs `start`");
-  return startServer(server, { ...(args.length > 0 && { args }), tables });
+  return startServer(server, args.length > 0 ? { args } : {});
 }
 
 let made = 0;

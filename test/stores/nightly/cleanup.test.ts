@@ -22,7 +22,7 @@ const SQL = ["postgres", "mysql", "sqlite"];
 /** The other stores expire records by themselves. */
 const SWEPT = [...SQL, "consul", "zookeeper"];
 /** Redis and etcd keep locks apart from counters. Consul and ZooKeeper can't filter, and SQLite has no connection. */
-const FILTERING = ["postgres", "mysql", "mongodb", "dynamodb"];
+const FILTERING = ["postgres", "mysql", "mongodb"];
 
 for (const described of await allStores()) {
   const { kind } = described;
@@ -32,7 +32,6 @@ for (const described of await allStores()) {
     async served({ after, proxyTo }, use) {
       const server = await start(described, ["cleanup"]);
       after(() => server.stop());
-      await described.make?.(server, "cleanup");
       const proxy = await proxyTo(server);
       const address = { host: "127.0.0.1", port: proxy.port, dir: server.dir, place: "cleanup" };
       await use({ backend: described.connect(address, after), bytesReceived: () => proxy.replyBytes });

@@ -9,8 +9,6 @@ import { allStores, describeStore, start } from "../every/store.js";
 const HOSTS = 4;
 const CALLS_PER_SECOND = 200;
 const COST_MS = 20;
-/** DynamoDB takes a request for each write, so even this cost overloads it more than the others. */
-const UNBATCHED_COST_MS = 5;
 /** Without any batching, no store needs more than five requests for a lock. */
 const MIN_LOCKS_PER_SECOND = 1_000 / COST_MS / 5;
 const PLACE = "overload";
@@ -47,7 +45,7 @@ for (const store of await allStores()) {
           // A call that fails shows in the rate.
           for (const host of hosts) host.withLock(`key-${calls++}`, () => locks++).catch(() => undefined);
         };
-        throttle.costMs = store.kind === "dynamodb" ? UNBATCHED_COST_MS : COST_MS;
+        throttle.costMs = COST_MS;
         const timer = setInterval(callAll, (1_000 * HOSTS) / CALLS_PER_SECOND);
         await sleep(10_000);
         locks = 0;

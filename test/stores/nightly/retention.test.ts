@@ -10,10 +10,8 @@ const INTENT = { mayLockForMs: undefined };
 const SHORT_MS = 3_000;
 const DAYS_41 = 41 * 86_400_000;
 
-/** The emulator of DynamoDB has no Time to Live; `dynamodb/data-loss.test.ts` checks the attribute. */
 const stores = (await allStores()).filter(
-  ({ kind, server }, i, all) =>
-    kind !== "dynamodb" && (server === "redis-6" || all.findIndex((each) => each.kind === kind) === i),
+  ({ kind, server }, i, all) => server === "redis-6" || all.findIndex((each) => each.kind === kind) === i,
 );
 
 /** Writes the record once for each retention. */
@@ -36,7 +34,6 @@ await describeWithServer("redis-7", "job records", () => {
   test.concurrent.for(stores)("expire on $kind ($server)", async (described, { after, session }) => {
     const server = await start(described, ["retention"]);
     after(() => server.stop());
-    await described.make?.(server, "retention");
     const backend = described.connect(
       { host: "127.0.0.1", port: server.port, dir: server.dir, place: "retention" },
       after,

@@ -6,8 +6,6 @@ export interface StartOptions {
   port?: number;
   /** Laid over this process's environment, for instance `LD_PRELOAD`. */
   env?: Readonly<Record<string, string>>;
-  /** Tables of DynamoDB that are there after every start, beside the default one. */
-  tables?: readonly string[];
 }
 
 /** How long one question of the harness to its own server may take; it asks again. */

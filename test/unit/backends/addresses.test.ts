@@ -1,5 +1,4 @@
 /** Which clients give the same address. `test/stores/every/options.ts` shows on real servers why that matters. */
-import { DynamoDB, type DynamoDBClientConfig } from "@aws-sdk/client-dynamodb";
 import { Etcd3 } from "etcd3";
 import { Redis } from "ioredis";
 import { Client as Memjs } from "memjs";
@@ -8,9 +7,8 @@ import { createPool } from "mysql2";
 import { createClient as createZooKeeper } from "node-zookeeper-client";
 import pg from "pg";
 import { createClient } from "redis";
-import { afterEach, expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { consul } from "../../../src/backends/consul.js";
-import { dynamodb } from "../../../src/backends/dynamodb.js";
 import { etcd } from "../../../src/backends/etcd.js";
 import { memcached } from "../../../src/backends/memcached.js";
 import { memory } from "../../../src/backends/memory.js";
@@ -30,8 +28,6 @@ const ioredis = (options: object, prefix?: string): Backend =>
   redis(new Redis({ lazyConnect: true, ...options }), { prefix });
 const sentinel = (hosts: readonly string[], options: object = {}): Backend =>
   ioredis({ sentinels: hosts.map((host) => ({ host })), name: "mymaster", ...options });
-const dynamo = (config: DynamoDBClientConfig, name?: string): Backend =>
-  dynamodb(new DynamoDB(config), { name });
 
 /** By kind, a list of places, each with its spellings. */
 const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> = {
@@ -125,23 +121,6 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
     ["mongodb+srv://cluster.a.example", mongodb(new MongoClient("mongodb+srv://cluster.a.example/shop"))],
     [mongodb(new MongoClient("mongodb://%2Frun%2Fmongodb.sock"))],
   ],
-  dynamodb: () => [
-    [
-      "dynamodb://eu-central-1",
-      dynamo({ region: "eu-central-1" }),
-      dynamo({ region: async () => "eu-central-1" }, "locks"),
-      dynamo({ region: "eu-central-1", endpoint: "https://dynamodb.eu-central-1.amazonaws.com" }),
-    ],
-    ["dynamodb://eu-west-1", dynamo({ region: "eu-west-1" })],
-    ["dynamodb://eu-west-1?table=locks"],
-    ["dynamodb://a:8000", dynamo({ region: "local", endpoint: "http://a:8000/" })],
-    ["dynamodb://a:80", dynamo({ region: "local", endpoint: "http://a" })],
-    [
-      dynamo({ region: "local", endpoint: "http://a:443" }),
-      dynamo({ region: "local", endpoint: "https://a" }),
-    ],
-    ["dynamodb://a:8001"],
-  ],
   consul: () => [
     ["consul://a", "consuls://A:8500", consul("http://a:8500/")],
     [consul("https://a:80"), consul("http://a")],
@@ -158,12 +137,10 @@ const PLACES: Readonly<Record<string, () => readonly (readonly Spelling[])[]>> =
 };
 
 async function addressOf(spelling: Spelling): Promise<string> {
-  if (typeof spelling !== "string") return (await spelling.resolveAddress?.()) ?? spelling.address;
+  if (typeof spelling !== "string") return spelling.address;
   const { options, close } = await loadConfig({ file: false, env: {}, backends: [spelling] });
   return addressOf(options.backends[0] as Backend).finally(close);
 }
-
-afterEach(() => void vi.unstubAllEnvs());
 
 test.for(Object.entries(PLACES))(
   "%s has one address for each place, however it is spelled",
@@ -174,13 +151,6 @@ test.for(Object.entries(PLACES))(
     expect(addresses.join()).not.toContain("secret");
   },
 );
-
-test("the address of DynamoDB follows the region and the endpoint in the environment", async () => {
-  vi.stubEnv("AWS_REGION", "local");
-  vi.stubEnv("AWS_ENDPOINT_URL_DYNAMODB", "http://a:8000");
-  expect(await addressOf(dynamo({}))).toBe(await addressOf("dynamodb://a:8000"));
-  expect(await addressOf(dynamo({ ignoreConfiguredEndpointUrls: true }))).not.toContain("8000");
-});
 
 test("a backend without an address is rejected", () => {
   const backends = [{ ...memory(), address: undefined as never }];

@@ -15,7 +15,6 @@ test.for([
   ["zookeeper", "prefix"],
   ["postgres", "table"],
   ["mysql", "table"],
-  ["dynamodb", "table"],
   ["mongodb", "database"],
   ["mongodb", "collection"],
 ] as const)("a %s list is rejected unless its %s is in every URL", ([scheme, field]) => {

@@ -22,7 +22,6 @@ await describeWithServer("redis-7", "a host that doesn't poll", () => {
     async (store, { after, locker }) => {
       const server = await start(store, ["sleeping"]);
       after(() => server.stop());
-      await store.make?.(server, "sleeping");
 
       const open = new Set<Socket>();
       const meter = createServer((client) => {

@@ -26,7 +26,6 @@ const STORES: readonly (readonly [server: ServerName, tls: "server" | "proxy" | 
   ["consul", "proxy"],
   ["memcached-1.6.38", "none"],
   ["zookeeper", "none"],
-  ["dynamodb", "none"],
 ];
 
 const test = plainTest.extend<{ lab: Lab }>({ lab: async ({ after }, use) => use(await buildLab(after)) });

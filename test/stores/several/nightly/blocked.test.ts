@@ -70,12 +70,11 @@ await describeWithServer("postgres", "a job that blocks the event loop", (name) 
   });
 });
 
-/** Each also with the user's own client, except for DynamoDB, whose settings are functions. */
-const OTHERS: readonly (readonly [ServerName, client?: string])[] = [
+/** Each also with the user's own client. */
+const OTHERS: readonly (readonly [ServerName, client: string])[] = [
   ["mariadb", "mysql2"],
   ["mysql-8.4", "mysql2"],
   ["mongodb-8", "mongodb"],
-  ["dynamodb"],
   ["etcd-3.5", "etcd3"],
   ["consul", "consul"],
   ["zookeeper", "zookeeper"],
@@ -83,18 +82,15 @@ const OTHERS: readonly (readonly [ServerName, client?: string])[] = [
 ];
 for (const [name, own] of OTHERS) {
   await describeWithServer(name, "a job that blocks the event loop", () => {
-    test.each(own === undefined ? [undefined] : [undefined, own])(
-      "keeps its lock, with the client %s",
-      async (client) => {
-        const server = await startServer(name);
-        try {
-          await initServers([server]);
-          expectKept(await play({ urls: [server.url], ...(client && { client }) }));
-        } finally {
-          await server.stop();
-        }
-      },
-    );
+    test.each([undefined, own])("keeps its lock, with the client %s", async (client) => {
+      const server = await startServer(name);
+      try {
+        await initServers([server]);
+        expectKept(await play({ urls: [server.url], ...(client && { client }) }));
+      } finally {
+        await server.stop();
+      }
+    });
   });
 }
 

@@ -2,7 +2,6 @@
 import { createServer, Socket, type AddressInfo } from "node:net";
 import { createServer as createHttp2Server } from "node:http2";
 import dns from "node:dns/promises";
-import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { Redis } from "ioredis";
 import { MongoClient } from "mongodb";
 import mysql2 from "mysql2";
@@ -10,7 +9,6 @@ import pg from "pg";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { Etcd3 } from "etcd3";
 import { createClient } from "redis";
-import { dynamodb } from "../../../../src/backends/dynamodb.js";
 import { CHECK_DNS } from "../../../../src/errors/remedies.js";
 import { mongodb } from "../../../../src/backends/mongodb.js";
 import { mysql } from "../../../../src/backends/mysql.js";
@@ -35,8 +33,7 @@ async function expectTimeout(backend: Backend | undefined, ms: number): Promise<
   store?.connectivity?.connect();
   const dialer = dial.mock.contexts[0] as Dialer<unknown>;
   dial.mockRestore();
-  // The AWS SDK resolves its settings asynchronously.
-  await vi.waitFor(() => expect(dialer.connectTimeoutMs).toBe(ms));
+  expect(dialer.connectTimeoutMs).toBe(ms);
   await store?.close();
 }
 
@@ -53,7 +50,6 @@ test.for([
   "etcd://HOST?dialTimeout=25000",
   "memcached://HOST?conntimeout=25",
   "zookeeper://HOST?sessionTimeout=25000",
-  "dynamodb://HOST?connectionTimeout=25000",
 ])("%s allows 25 seconds, and ten without the parameter", async (url) => {
   for (const [given, ms] of [
     [url, 25_000],
@@ -124,9 +120,6 @@ const MYSQL_GREETING = `\x2f\0\0\0\x0a8\0\0\0\0\0saltsalt\0\0\x8a${"\0".repeat(1
 const hang = vi.fn(() => new Promise<never>(() => undefined));
 const pgWithTls = (host: string) =>
   postgres(new pg.Pool({ connectionString: `postgres://${host}`, ssl: true }));
-const dynamoWith =
-  (credentials: () => Promise<{ accessKeyId: string; secretAccessKey: string }>) => (host: string) =>
-    dynamodb(new DynamoDB({ region: "local", endpoint: `http://${host}`, credentials }));
 
 test.for<[kind: string, step: string, make: (host: string) => Backend, greetingAndReplies?: string[]]>([
   ["postgres", "the TLS handshake", pgWithTls],
@@ -146,8 +139,6 @@ test.for<[kind: string, step: string, make: (host: string) => Backend, greetingA
   ],
   ["mongodb", "or the TLS handshake", (host) => mongodb(new MongoClient(`mongodb://${host}/?tls=true`))],
   ["mongodb", "the login", (host) => mongodb(new MongoClient(`mongodb://${host}/?replicaSet=rs0`))],
-  ["dynamodb", "the login", dynamoWith(hang)],
-  ["dynamodb", "the first query", dynamoWith(async () => ({ accessKeyId: "a", secretAccessKey: "b" }))],
 ])('a dial to %s that is stuck says "%s"', async ([, step, make, script = [""]]) => {
   const server = createServer((socket) => {
     const texts = [...script];

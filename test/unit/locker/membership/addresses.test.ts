@@ -1,6 +1,6 @@
 /** Servers whose addresses change. `simulation/slow/addresses.test.ts` tries the same in random orders. */
 import { describe, expect, test } from "vitest";
-import { addressIdsOf, resolveAddressIds } from "../../../../src/locker/endpoint/address-ids.js";
+import { addressIdsOf } from "../../../../src/locker/endpoint/address-ids.js";
 import { addressOf } from "../../../../src/store/address.js";
 import { hasWork } from "../../../../src/admin/server-change-plan.js";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
@@ -343,18 +343,6 @@ describe("a member that stores an abandoned deployment", () => {
     });
     expect(await storedOn(stage, 2)).toMatchObject({ deploymentId: "other" });
   });
-});
-
-test("a client that only reveals its address later gets the same id, or keeps its first one if that fails", async () => {
-  const [a, b] = [addressOf({ server: "a", namespace: [] }), addressOf({ server: "b", namespace: [] })];
-  const backend = { ...(createStage().memoryBackends[0] as MemoryBackend), address: a };
-  const idsWith = (resolveAddress: () => Promise<typeof a>) =>
-    resolveAddressIds([{ ...backend, resolveAddress }], "host");
-
-  expect(await idsWith(async () => b)).toEqual(addressIdsOf([{ ...backend, address: b }], "host"));
-  expect(await idsWith(() => Promise.reject(new Error("no region")))).toEqual(
-    addressIdsOf([backend], "host"),
-  );
 });
 
 test("two backends behind one address get different ids", () => {
