@@ -30,7 +30,7 @@ for (const described of await allStores()) {
 
   const test = baseTest.extend<{ served: { backend: Backend; bytesReceived: () => number } }>({
     async served({ after, proxyTo }, use) {
-      const server = await start(described, ["cleanup"]);
+      const server = await start(described);
       after(() => server.stop());
       const proxy = await proxyTo(server);
       const address = { host: "127.0.0.1", port: proxy.port, dir: server.dir, place: "cleanup" };

@@ -17,7 +17,7 @@ for (const store of await allStores()) {
       "an idle candidate sends at most 1.5 requests per second",
       { timeout: 120_000 },
       async ({ locker, after }) => {
-        const server = await start(store, [PLACE]);
+        const server = await start(store);
         after(() => server.stop());
         const proxy = await startTcpProxy({ targetPort: server.port });
         after(() => proxy.close());

@@ -20,7 +20,7 @@ for (const store of await allStores()) {
       "an overloaded server keeps granting locks, and holders keep theirs",
       { timeout: 120_000 },
       async ({ locker, after }) => {
-        const server = await start(store, [PLACE]);
+        const server = await start(store);
         after(() => server.stop());
         const throttle = await startThrottle(
           { url: `tcp://127.0.0.1:${server.port}`, port: server.port },

@@ -32,7 +32,7 @@ async function write(
 
 await describeWithServer("redis-7", "job records", () => {
   test.concurrent.for(stores)("expire on $kind ($server)", async (described, { after, session }) => {
-    const server = await start(described, ["retention"]);
+    const server = await start(described);
     after(() => server.stop());
     const backend = described.connect(
       { host: "127.0.0.1", port: server.port, dir: server.dir, place: "retention" },

@@ -20,7 +20,7 @@ await describeWithServer("redis-7", "a host that doesn't poll", () => {
   test.concurrent.for(stores)(
     "disconnects from $kind, and comes back for the run",
     async (store, { after, locker }) => {
-      const server = await start(store, ["sleeping"]);
+      const server = await start(store);
       after(() => server.stop());
 
       const open = new Set<Socket>();
