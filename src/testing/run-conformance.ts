@@ -34,7 +34,7 @@ export interface ConformanceOptions {
 /** The names of the cases, by outcome. */
 export interface ConformanceReport {
   readonly passed: readonly string[];
-  /** These need a capability that the backend doesn't declare, or `wipe` or `restart`. */
+  /** These need a capability that the backend doesn't declare, its methods for jobs, or `wipe` or `restart`. */
   readonly skipped: readonly string[];
 }
 
@@ -122,7 +122,8 @@ async function runCase(
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
     const context = contextOf(tested, toleranceMs, sessions);
-    if (missingNeeds(oneCase, context).length > 0) return "skipped";
+    const { storesJobs } = await context.open();
+    if (missingNeeds(oneCase, { ...context, storesJobs }).length > 0) return "skipped";
 
     const timedOut = new Promise<never>((_, reject) => {
       timer = setTimeout(

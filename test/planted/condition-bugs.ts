@@ -217,7 +217,7 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: BESIDE_MODEL,
     },
   }),
-  ...bugsIn("memcached", "src/backends/memcached/store", {
+  ...bugsIn("memcached", "src/backends/memcached/job-store", {
     "a job record is kept for a month at most": {
       find: "expirationAt(retainUntil, seen);",
       put: "Math.min(2_592_000, expirationAt(retainUntil, seen));",
@@ -428,15 +428,18 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "false",
       needs: ["conditions", "a swap of a new key conflicts on another server"],
     },
-    "a job swap goes to any server": {
-      find: "swaps[0]?.seen.origin !== connection.origin",
-      put: "false",
-      needs: ["conditions", "a job swap conflicts on another server"],
-    },
     "a standby answers reads": {
       find: "connection.isStandby && !isInspection",
       put: "false",
       needs: ["postgres/switchover", "a standby that lacks a lock doesn't report it as gone"],
+    },
+  }),
+
+  ...bugsIn("PostgreSQL", "src/backends/postgres/job-store", {
+    "a job swap goes to any server": {
+      find: "swaps[0]?.seen.origin !== connection.origin",
+      put: "false",
+      needs: ["conditions", "a job swap conflicts on another server"],
     },
   }),
 
@@ -663,11 +666,6 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "#replace({ _id: METADATA },",
       needs: ["conditions", "the metadata record is only replaced as it was read"],
     },
-    "a job record is replaced unseen": {
-      find: ', v: seen === "" ? null : seen',
-      put: "",
-      needs: ["conditions", "a job swap conflicts if the record has been replaced"],
-    },
     "a duplicate insert counts as written": {
       find: 'if (isDuplicate(error)) return "conflict";',
       put: 'if (isDuplicate(error)) return "written";',
@@ -688,14 +686,22 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "this.#writeConcern",
       needs: ["mongodb/faults", "sends the adapter's read and write concerns whatever its settings are"],
     },
-    "a job read accepts unreplicated writes": {
-      find: '({ job })), "majority"',
-      put: '({ job })), "local"',
-      needs: ["mongodb/replication", "shows neither a job record nor a metadata record that only it has"],
-    },
     "an unreplicated metadata record counts": {
       find: "if (newest.state.metadata?.version === this.#replicatedMetadata) return newest;",
       put: "return newest;",
+      needs: ["mongodb/replication", "shows neither a job record nor a metadata record that only it has"],
+    },
+  }),
+
+  ...bugsIn("MongoDB", "src/backends/mongodb/job-store", {
+    "a job record is replaced unseen": {
+      find: ', v: seen === "" ? null : seen',
+      put: "",
+      needs: ["conditions", "a job swap conflicts if the record has been replaced"],
+    },
+    "a job read accepts unreplicated writes": {
+      find: '({ job })), "majority"',
+      put: '({ job })), "local"',
       needs: ["mongodb/replication", "shows neither a job record nor a metadata record that only it has"],
     },
   }),
@@ -729,21 +735,24 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "false ? this.#metadataKeys",
       needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
     },
+    "an extension keeps its lease": {
+      find: "if (askedMs === undefined) return undefined;",
+      put: "return undefined;",
+      needs: ["etcd/extension", "moves the lock to a new etcd lease that is as long as the old one"],
+    },
+  }),
+
+  ...bugsIn("etcd", "src/backends/etcd/job-store", {
     "a job record is replaced unseen": {
       find: "unchanged(Buffer.from(key), job?.version.first ?? ABSENT),",
       put: "",
       needs: ["conditions", "a job swap conflicts if the record has been created"],
     },
     "a job swap ignores the metadata record": {
-      find: "...this.#metadataKeys.same(metadata?.version),",
+      find: "...this.#parts.metadataKeys.same(metadata?.version),",
       put: "",
       inStrings: 1,
       needs: ["conditions", "no version from before a data loss matches, although the same writes"],
-    },
-    "an extension keeps its lease": {
-      find: "if (askedMs === undefined) return undefined;",
-      put: "return undefined;",
-      needs: ["etcd/extension", "moves the lock to a new etcd lease that is as long as the old one"],
     },
   }),
 
@@ -805,11 +814,6 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "undefined",
       needs: ["conditions", "a swap of a new key conflicts after a quarantine"],
     },
-    "a job swap ignores the metadata record": {
-      find: "swaps[0]?.seen.metadata?.version",
-      put: "undefined",
-      needs: ["consul/data-loss", "a job record that has its old index again after a data loss isn't"],
-    },
     "a second metadata record replaces the first": {
       find: 'Verb: "cas", Key: this.#metadataKey',
       put: 'Verb: "set", Key: this.#metadataKey',
@@ -834,6 +838,14 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       find: "mayPurge(entry, now)",
       put: "true",
       needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
+    },
+  }),
+
+  ...bugsIn("Consul", "src/backends/consul/job-store", {
+    "a job swap ignores the metadata record": {
+      find: "swaps[0]?.seen.metadata?.version",
+      put: "undefined",
+      needs: ["consul/data-loss", "a job record that has its old index again after a data loss isn't"],
     },
     "a purge deletes job records that haven't expired": {
       find: "mayPurgeJob(entry, now)",
@@ -883,6 +895,9 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "true",
       needs: ["conditions", "a purge keeps locks, job records, and counters within their retention"],
     },
+  }),
+
+  ...bugsIn("ZooKeeper", "src/backends/zookeeper/job-store", {
     "a purge deletes job records that haven't expired": {
       find: "mayPurgeJob(znode, now)",
       put: "true",
@@ -891,16 +906,6 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
   }),
 
   ...bugsIn("memcached", "src/backends/memcached/store", {
-    "a write ignores the CAS id": {
-      find: "key, value, cas, expiration }",
-      put: "key, value, expiration }",
-      needs: ["conditions", "a swap conflicts if only the owner has changed"],
-    },
-    "a new item replaces an existing one": {
-      find: "cas === undefined ? OPCODES.add",
-      put: "cas === undefined ? 0x01",
-      needs: ["conditions", "a swap conflicts if the record has been created"],
-    },
     "a swap ignores the metadata record": {
       find: "metadata?.header.cas.equals(before) === true &&",
       put: "",
@@ -926,15 +931,31 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "const connection = await this.#run(async (on) => on); const isOnIt = () => true;",
       needs: ["conditions", "no version from before a data loss matches, although the same writes"],
     },
-    "a job swap uses another connection than its read": {
-      find: "const connection = connectionOf(seen);",
-      put: "const connection = await this.#run(async (on) => on);",
-      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
-    },
     "the metadata record is written to any process": {
       find: "(await this.#askProcess(on)).origin !== origin",
       put: "false",
       needs: ["conformance", "writes the metadata record only to the server that was read"],
+    },
+  }),
+
+  ...bugsIn("memcached", "src/backends/memcached/items", {
+    "a write ignores the CAS id": {
+      find: "key, value, cas, expiration }",
+      put: "key, value, expiration }",
+      needs: ["conditions", "a swap conflicts if only the owner has changed"],
+    },
+    "a new item replaces an existing one": {
+      find: "cas === undefined ? OPCODES.add",
+      put: "cas === undefined ? 0x01",
+      needs: ["conditions", "a swap conflicts if the record has been created"],
+    },
+  }),
+
+  ...bugsIn("memcached", "src/backends/memcached/job-store", {
+    "a job swap uses another connection than its read": {
+      find: "const connection = connectionOf(seen);",
+      put: "const connection = await this.#parts.run(async (on) => on);",
+      needs: ["conditions", "no version from before a data loss matches, although the same writes"],
     },
   }),
 

@@ -9,6 +9,8 @@ import { createBatcher } from "../../src/store/batcher.js";
 import { callerOfAll, RENEWALS, type Caller } from "../../src/store/caller.js";
 import type { FastPath, Store } from "../../src/store/store.js";
 import type { LimitedServer, ServerConnection, Statement } from "./limited-server.js";
+import type { StoreWithJobs } from "../../src/store/stores-jobs.js";
+import { withJobs } from "../tools/with-jobs.js";
 
 export const STORE_KINDS = {
   redis: { isDurable: false, hasFastPath: true, connects: "in order" },
@@ -31,13 +33,13 @@ export function backendOn(server: LimitedServer, kind: StoreKind, clock: Clock):
   return {
     ...backend,
     capabilities: { ...backend.capabilities, ...capabilities, acquireRoundTrips: 1 },
-    open: (deployment) => storeOn(server, backend.open(deployment), { kind, clock }),
+    open: (deployment) => storeOn(server, withJobs(backend.open(deployment)), { kind, clock }),
   };
 }
 
 function storeOn(
   server: LimitedServer,
-  remote: Store<unknown>,
+  remote: StoreWithJobs<unknown>,
   { kind, clock }: { readonly kind: StoreKind; readonly clock: Clock },
 ): Store<unknown> {
   const { isDurable, hasFastPath, connects } = STORE_KINDS[kind];

@@ -6,6 +6,7 @@ import type { MemoryBackend } from "../../src/backends/memory.js";
 import { withoutExpired, type LockRecord } from "../../src/protocol/lock-record.js";
 import type { Deployment } from "../../src/store/backend.js";
 import type { Read, Store } from "../../src/store/store.js";
+import { withJobs } from "../tools/with-jobs.js";
 
 export interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;
@@ -54,7 +55,7 @@ export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | un
       return reading.then(async (read) => ({ ...read, metadata: await snapshot.metadata, key: stored }));
     },
     readJob(name, intent) {
-      const reading = store.readJob(name, intent);
+      const reading = withJobs(store).readJob(name, intent);
       const snapshot = staleSnapshot();
       return snapshot === undefined
         ? reading

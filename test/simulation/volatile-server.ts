@@ -7,6 +7,7 @@ import type { Backend } from "../../src/store/backend.js";
 import type { Read, Store } from "../../src/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 import { ANY_DEPLOYMENT } from "../unit/locker/stage.js";
+import type { StoreWithJobs } from "../../src/store/stores-jobs.js";
 
 export interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;
@@ -76,7 +77,7 @@ export class VolatileServer {
   }
 
   /** The fast path of the memory adapter wouldn't notice an eviction. */
-  #reporting(store: Store<unknown>): Store<unknown> {
+  #reporting(store: StoreWithJobs<unknown>): Store<unknown> {
     const completed = (read: Read<unknown>): Read<unknown> => ({
       ...read,
       uptimeMs: this.#time.trueMs() - this.#startedAtMs,

@@ -10,6 +10,7 @@ import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { respCall } from "../tools/servers/resp-call.js";
 import { textCall } from "../tools/servers/text-call.js";
+import { withJobs } from "../tools/with-jobs.js";
 
 interface Cache {
   readonly server: ServerName;
@@ -142,7 +143,7 @@ await describeWithServer("redis-7", "a Redis that evicts keys with an expiry", (
     "has its expired job records deleted by later writes",
     async ({ server, client, after }) => {
       const running = await server({ args });
-      const store = redis(client(running, { keyPrefix: "app:" })).open(DEPLOYMENT);
+      const store = withJobs(redis(client(running, { keyPrefix: "app:" })).open(DEPLOYMENT));
       after(() => store.close());
       const write = async (name: string, ms: number | undefined): Promise<unknown> => {
         const seen = await store.readJob(name, { mayLockForMs: undefined });

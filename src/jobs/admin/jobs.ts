@@ -36,6 +36,7 @@ import { availabilityAtFailure, noQuorumText } from "../../locker/query/conditio
 import { groupedByText } from "../../errors/messages.js";
 import { adviceOf } from "../../errors/remedies.js";
 import type { JobCore } from "../records/job-core.js";
+import { requireJobStorage } from "../records/require-job-storage.js";
 
 /** Enough to keep the job queue busy. */
 const JOBS_AT_ONCE = 512;
@@ -241,6 +242,7 @@ async function skipPausedTimes(record: JobRecord, nowMs: number): Promise<JobRec
 
 /** A new client must find out which servers are members before it can count a quorum. @internal */
 export async function learnMembership(core: JobCore): Promise<void> {
+  requireJobStorage(core);
   await awaitConnections(core, "quorum");
   await Promise.all(core.endpoints.map((endpoint) => peekAt(core, endpoint)));
 }

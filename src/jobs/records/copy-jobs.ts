@@ -11,7 +11,7 @@ import { isDeepStrictEqual } from "node:util";
 import { BackendError, type BackendErrorCode } from "../../errors/errors.js";
 import { optionalRequest, type Endpoint } from "../../locker/endpoint/endpoint.js";
 import { query } from "../../locker/query/query.js";
-import { NO_JOB } from "../rules/job-record.js";
+import { isJob, NO_JOB } from "../rules/job-record.js";
 import { hasLapsed } from "../rules/job-retention.js";
 import { agreedClaimAgeMs, copiesIn, mergeCopies } from "../rules/last-run.js";
 import { withPauseConfirmed } from "../rules/pause-doubt.js";
@@ -39,13 +39,17 @@ export interface CopyResult {
   readonly unlisted: readonly Endpoint[];
   readonly faults: readonly BackendError[];
   readonly jobCount: number;
+  /** False if all of those jobs have been forgotten or have lapsed. */
+  readonly hasLiveJobs: boolean;
 }
 
-/** Copies from the members to each other, and to the servers that are `joining`. Rejects only with `CLOSED`. */
-export async function copyJobs(
-  core: JobCore,
-  { members, joining = [], onListed }: CopyRequest,
-): Promise<CopyResult> {
+/**
+ * Copies from the members to each other, and to the servers that are `joining`. Skips backends that only store locks.
+ * Rejects only with `CLOSED`.
+ */
+export async function copyJobs(core: JobCore, request: CopyRequest): Promise<CopyResult> {
+  const members = request.members.filter(({ storesJobs }) => storesJobs);
+  const joining = request.joining?.filter(({ storesJobs }) => storesJobs) ?? [];
   const faults: BackendError[] = [];
   const noteFault = (error: unknown): readonly string[] => {
     if (!(error instanceof BackendError)) throw error;
@@ -56,17 +60,19 @@ export async function copyJobs(
   const listing = members.filter(({ backend }) => backend.capabilities.lists);
   const listings = await Promise.all(listing.map((endpoint) => jobNamesOn(core, endpoint).catch(noteFault)));
   const names = missingFirst(listings);
-  onListed?.(names.length);
+  request.onListed?.(names.length);
 
   // A server that has failed is not asked again, or each job would wait for its timeout.
   const isUp = ({ backend }: Endpoint): boolean =>
     !faults.some((fault) => fault.backend === backend.name && ABSENT.has(fault.code));
+  let hasLiveJobs = false;
   for (let i = 0; i < names.length; i += JOBS_AT_ONCE) {
     const servers = { members: members.filter(isUp), joining: joining.filter(isUp) };
     const copied = await Promise.all(
       names.slice(i, i + JOBS_AT_ONCE).map((name) => copyJob(core, name, servers)),
     );
-    faults.push(...copied.flat());
+    faults.push(...copied.flatMap((each) => each.faults));
+    hasLiveJobs ||= copied.some(({ isLive }) => isLive);
   }
 
   // Each job is on a quorum, so it is only missed if a whole quorum can't list it.
@@ -75,6 +81,7 @@ export async function copyJobs(
     unlisted: unlisted.length < core.membership.quorum && listing.length > 0 ? [] : unlisted,
     faults,
     jobCount: names.length,
+    hasLiveJobs,
   };
 }
 
@@ -85,12 +92,11 @@ function missingFirst(listings: readonly (readonly string[])[]): readonly string
   return [...copies].sort(([, a], [, b]) => a - b).map(([name]) => name);
 }
 
-/** Resolves to the faults that occurred. */
 async function copyJob(
   core: JobCore,
   name: string,
   { members, joining }: { readonly members: readonly Endpoint[]; readonly joining: readonly Endpoint[] },
-): Promise<readonly BackendError[]> {
+): Promise<{ readonly faults: readonly BackendError[]; readonly isLive: boolean }> {
   const { system, membership, clockWatch, resolved } = core;
   // A resume could be written while the reads are under way, so they only confirm the pause as of their start.
   const nowMs = clockWatch.timeOfDayMs();
@@ -130,5 +136,8 @@ async function copyJob(
       query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).merge(name, update))),
     ),
   );
-  return [...answers, ...written].flatMap((answer) => (answer.kind === "fault" ? [answer.error] : []));
+  const faults = [...answers, ...written].flatMap((answer) =>
+    answer.kind === "fault" ? [answer.error] : [],
+  );
+  return { faults, isLive: isJob(record) && !hasLapsed(record, nowMs) };
 }

@@ -15,6 +15,7 @@ import {
 import { Schedule } from "./schedule.js";
 import { ServerProbe } from "./server-probe.js";
 import { warnIfHostLocal } from "../run/warn.js";
+import { requireJobStorage } from "../records/require-job-storage.js";
 
 /** With metrics, the records of a few dozen jobs are read at every poll. More jobs are read less often. */
 const METRICS_AGE_MS_PER_JOB = 150;
@@ -50,6 +51,7 @@ export class Scheduler {
 
   async #start(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<Schedule> {
     const { core } = this.#context;
+    requireJobStorage(core);
     if (this.#schedules.has(checkJobName(name))) {
       throw new InvalidOptionError("name", "a name that is not already scheduled on this locker", name);
     }

@@ -7,7 +7,7 @@ import type { Intent, Read } from "../../store/store.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
 import { check, checkSame } from "./check.js";
 import { ALICE, answer, BOB, ownerOf, stageWith, wipedBackend, type Stage } from "./stage.js";
-import { casesOnStore, lockedBy, type Store } from "./store-cases.js";
+import { casesOnJobStore, casesOnStore, lockedBy, type Store } from "./store-cases.js";
 
 /** Keys that a careless comparison or a careless quotation would confuse. */
 const SUFFIXES = ["a", "A", "a ", "ä", "🔒", "'; --", "$k"];
@@ -76,6 +76,8 @@ export const batchCases: readonly ConformanceCase[] = [
       };
       for (const round of [1, 2]) await Promise.all(keys.map((key) => race(key, round)));
     },
+  }),
+  ...casesOnJobStore(["jobs", "store"], {
     async "of concurrent job swaps, only those whose record has changed conflict"({ store, key }, context) {
       const together = batchedOn(store, context);
       const names = SUFFIXES.map((suffix) => key + suffix);

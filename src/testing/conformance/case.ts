@@ -28,6 +28,8 @@ export type Need =
   | "lists"
   /** The backend wakes waiters. */
   | "wakes"
+  /** The backend stores job records. */
+  | "jobs"
   /** `context.backend` */
   | "store";
 
@@ -53,6 +55,8 @@ export interface ConformanceContext {
   readonly toleranceMs: number;
   /** False for a store without a clock, which accepts proposals without clamping them. Default true. */
   readonly clampsProposals?: boolean | undefined;
+  /** False for an adapter that only implements locks. Default true. */
+  readonly storesJobs?: boolean | undefined;
   readonly restart?: Restarts | undefined;
   /** Opens a session. All sessions of a context use the same store; the code that runs the cases must close them. */
   open(overrides?: Partial<Deployment>): BackendSession | Promise<BackendSession>;
@@ -120,6 +124,7 @@ export function missingNeeds(oneCase: ConformanceCase, context: ConformanceConte
     "wall-clock": capabilities.expiryClock === "wall",
     lists: capabilities.lists,
     wakes: capabilities.wakes === true,
+    jobs: context.storesJobs ?? true,
     store: context.backend !== undefined,
   };
   return (oneCase.needs ?? []).filter((need) => !offers[need]);

@@ -4,6 +4,7 @@ import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
 import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ask, backendOn, keysOn, test } from "./kit.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 await describeWithServer("consul", "what is stored in Consul", () => {
   test("foreign values are refused and not changed", async ({ place, session }) => {
@@ -33,7 +34,7 @@ await describeWithServer("consul", "what is stored in Consul", () => {
   }) => {
     const opened = session(backendOn(place));
     await putInService(opened);
-    const store = backendOn(place).open(DEPLOYMENT);
+    const store = withJobs(backendOn(place).open(DEPLOYMENT));
     after(() => store.close());
     const read = () => store.readJob("report", { mayLockForMs: undefined });
     const { metadata } = await read();

@@ -19,6 +19,8 @@ import {
   type Kit,
 } from "../../tools/kit.js";
 import { freshPlace, type Running, type StoreOfKind } from "./store.js";
+import type { StoreWithJobs } from "../../../src/store/stores-jobs.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 const TTL_MS = 10_000;
 const RETENTION_MS = 600_000;
@@ -33,7 +35,7 @@ type Change = (record: LockRecord) => LockRecord;
 /** A namespace in service. */
 interface Scene {
   readonly place: string;
-  readonly store: Adapter<unknown>;
+  readonly store: StoreWithJobs<unknown>;
   readonly session: BackendSession;
 }
 
@@ -46,7 +48,7 @@ export function itChecksConditions(kind: StoreOfKind, server: () => Running): vo
     scene: async ({ after, session: open }, use) => {
       const { port, dir } = server();
       const backend = kind.connect({ host: "127.0.0.1", port, dir, place }, after);
-      const [store, session] = [backend.open(DEPLOYMENT), open(backend)];
+      const [store, session] = [withJobs(backend.open(DEPLOYMENT)), open(backend)];
       after(() => store.close());
       await putInService(session);
       await use({ place, store, session });
@@ -496,12 +498,12 @@ async function expectConflicts(
 
 // Job records
 
-function readJobs(store: Adapter<unknown>, jobs: readonly string[]): Promise<readonly Seen[]> {
+function readJobs(store: StoreWithJobs<unknown>, jobs: readonly string[]): Promise<readonly Seen[]> {
   return Promise.all(jobs.map((job) => store.readJob(job, TO_INSPECT)));
 }
 
 async function swapJobs(
-  store: Adapter<unknown>,
+  store: StoreWithJobs<unknown>,
   jobs: readonly string[],
   reads: readonly Seen[],
   text: string,
@@ -521,14 +523,18 @@ async function swapJobs(
   );
 }
 
-async function writeJobs(store: Adapter<unknown>, jobs: readonly string[], text: string): Promise<void> {
+async function writeJobs(
+  store: StoreWithJobs<unknown>,
+  jobs: readonly string[],
+  text: string,
+): Promise<void> {
   const tryOnce = async () => swapJobs(store, jobs, await readJobs(store, jobs), text);
   // ZooKeeper reports a conflict while it creates the folder for job records.
   if ((await tryOnce()).includes("conflict")) expect(await tryOnce()).not.toContain("conflict");
 }
 
 async function expectJobConflicts(
-  store: Adapter<unknown>,
+  store: StoreWithJobs<unknown>,
   jobs: readonly string[],
   reads: readonly Seen[],
 ): Promise<void> {

@@ -3,10 +3,11 @@ import type { Backend } from "../../../src/store/backend.js";
 import type { Swap } from "../../../src/store/store.js";
 import { DEPLOYMENT } from "../../tools/kit.js";
 import type { After } from "./store.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 /** Reads the keys "a" and "b" now, and returns writes that are based on those reads. They set a key's counter to 1. */
 export async function pendingWrites(backend: Backend, after: After) {
-  const store = backend.open(DEPLOYMENT);
+  const store = withJobs(backend.open(DEPLOYMENT));
   after(() => store.close());
   const swapOf = async (key: string): Promise<Swap<unknown>> => {
     const seen = await store.read(key, { mayLockForMs: undefined });

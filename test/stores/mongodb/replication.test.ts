@@ -6,6 +6,7 @@ import { acquire, DEPLOYMENT, eventually, putInService, timed } from "../../tool
 import { adminCommand, startReplicaSet, type ReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { test } from "./kit.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 const PRIMARY_ONLY = { writeConcern: { w: 1, j: true } } as const;
 
@@ -57,7 +58,7 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
   test("shows neither a job record nor a metadata record that only it has", async ({ session, after }) => {
     const backend = mongodb(theirs, { database: "reads" });
     await putInService(session(backend));
-    const store = backend.open(DEPLOYMENT);
+    const store = withJobs(backend.open(DEPLOYMENT));
     after(() => store.close());
     const { metadata } = await store.read("k", { mayLockForMs: 1_000 });
     await setStopped("alwaysOn");

@@ -12,6 +12,8 @@ import {
   test as baseTest,
 } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";
+import type { StoreWithJobs } from "../../../src/store/stores-jobs.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 const INTENT = { mayLockForMs: undefined };
 const RECORDS = 3_000;
@@ -49,7 +51,7 @@ for (const described of await allStores()) {
         const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs);
         after(() => clock.mockRestore());
 
-        const [filler, store] = [backend.open(DEPLOYMENT), backend.open(DEPLOYMENT)];
+        const [filler, store] = [withJobs(backend.open(DEPLOYMENT)), withJobs(backend.open(DEPLOYMENT))];
         after(() => filler.close());
         const traffic = session({ ...backend, open: () => store });
         await putInService(traffic);
@@ -84,7 +86,7 @@ for (const described of await allStores()) {
       served: { backend, bytesReceived },
       session,
     }) => {
-      const store = backend.open(DEPLOYMENT);
+      const store = withJobs(backend.open(DEPLOYMENT));
       const opened = session({ ...backend, open: () => store }, { maxValidityMs: HOUR_MS });
       await putInService(opened);
       await forEachKey("order", RECORDS, (key) => writeCounter(store, key, HOUR_MS));
@@ -127,7 +129,7 @@ function writeCounter(store: Store<unknown>, key: string, retentionMs: number): 
   });
 }
 
-function writeJob(store: Store<unknown>, name: string, retentionMs: number): Promise<void> {
+function writeJob(store: StoreWithJobs<unknown>, name: string, retentionMs: number): Promise<void> {
   return written(async () => {
     const seen = await store.readJob(name, INTENT);
     return store.swapJob(name, "text", seen, seen.now.atMostMs + retentionMs);

@@ -1,10 +1,11 @@
 /** Every store deletes the job records that may expire, and no others. */
 import { expect } from "vitest";
-import type { Store } from "../../../src/store/store.js";
 import { ALICE, DEPLOYMENT, grant, putInService, test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { allStores, start } from "../every/store.js";
+import type { StoreWithJobs } from "../../../src/store/stores-jobs.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 const INTENT = { mayLockForMs: undefined };
 const SHORT_MS = 3_000;
@@ -16,7 +17,7 @@ const stores = (await allStores()).filter(
 
 /** Writes the record once for each retention. */
 async function write(
-  store: Store<unknown>,
+  store: StoreWithJobs<unknown>,
   name: string,
   retentionsMs: readonly (number | undefined)[],
 ): Promise<void> {
@@ -40,7 +41,7 @@ await describeWithServer("redis-7", "job records", () => {
     );
     const traffic = session(backend, { tokenRetentionMs: 10_000 });
     await putInService(traffic);
-    const store = backend.open(DEPLOYMENT);
+    const store = withJobs(backend.open(DEPLOYMENT));
     after(() => store.close());
 
     await write(store, "permanent", [undefined]);

@@ -8,6 +8,7 @@ import { ALICE, BOB, DEPLOYMENT, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { changed } from "../../tools/vitest/changed.js";
 import { test as baseTest } from "./kit.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 /** Records how each insert or update would commit. Statement triggers run after the whole query, even if it changed nothing. */
 const RECORD_COMMITS = `CREATE TABLE commits (setting text);
@@ -19,7 +20,7 @@ const RECORD_COMMITS = `CREATE TABLE commits (setting text);
 const test = baseTest.extend("observed", async ({ inUse, pool, after }) => {
   const { server, session, client } = await inUse();
   const backend = postgres(pool(server));
-  const store = backend.open(DEPLOYMENT);
+  const store = withJobs(backend.open(DEPLOYMENT));
   const slowPath = openSession({ ...backend, open: () => changed(store, { fast: undefined }) }, DEPLOYMENT);
   after(() => slowPath.close());
   await client.query(RECORD_COMMITS);

@@ -8,6 +8,7 @@ import type { System, Timer } from "../../../src/protocol/time.js";
 import { faulty, type VirtualTime } from "../../../src/testing/index.js";
 import { changed } from "../../tools/vitest/changed.js";
 import type { Stage } from "../locker/stage.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 /** All servers are equally far away, so no request is still in flight just because a quorum has already replied. */
 const ONE_WAY_MS = 5;
@@ -43,7 +44,7 @@ function recordWrites(backend: Backend, time: VirtualTime, writes: string[]): Ba
     (...args: Args): Reply => (writes.push(name), write(...args));
 
   const open: Backend["open"] = (deployment) => {
-    const store = backend.open(deployment);
+    const store = withJobs(backend.open(deployment));
     const swapJob = recorded("swapJob", store.swapJob.bind(store));
     // Without its fast path, every write of a lock is a swap.
     return changed(store, {

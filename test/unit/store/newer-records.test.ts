@@ -4,6 +4,7 @@ import type { Backend } from "../../../src/store/backend.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { HOUR, LIMIT, world } from "../jobs/world.js";
+import { withJobs } from "../../tools/with-jobs.js";
 
 const NOW = "2027-01-20T03:00Z";
 const RUN = { scheduledAt: new Date(NOW) };
@@ -28,7 +29,7 @@ async function upgraded(count: number, rewrite: (backend: Backend) => Promise<un
 
 describe("a job record with an unknown outcome", () => {
   async function rewrite(backend: Backend): Promise<unknown> {
-    const store = backend.open(DEPLOYMENT);
+    const store = withJobs(backend.open(DEPLOYMENT));
     const seen = await store.readJob("report", READ_ONLY);
     return store.swapJob("report", String(seen.job?.value).replaceAll("succeeded", "cancelled"), seen);
   }

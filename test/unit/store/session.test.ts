@@ -17,7 +17,7 @@ const INSPECT = { mayLockForMs: undefined };
 /** A session on a store whose clock stands still. */
 async function setUp(difference: Partial<Store<unknown>> = {}, longerMs = 0) {
   const backend = memory({ clock: { nowMs: () => 1_000, wallMicros: () => 1_000_000n } });
-  const store: Store<unknown> = { ...backend.open(DEPLOYMENT), ...difference };
+  const store = { ...backend.open(DEPLOYMENT), ...difference };
   await putInService(openSession(backend, DEPLOYMENT));
   return { store, session: openSession({ ...backend, open: () => store }, DEPLOYMENT, { longerMs }) };
 }

@@ -5,7 +5,8 @@
 import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import { parse } from "yaml";
-import { itemKeyOf, jobItemKeyOf } from "../../../src/backends/memcached/store.js";
+import { jobItemKeyOf } from "../../../src/backends/memcached/job-store.js";
+import { itemKeyOf } from "../../../src/backends/memcached/store.js";
 import { hashedKey } from "../../../src/backends/shared/hashed-key.js";
 import { jobFileName, jobFileOf } from "../../../src/backends/shared/job-files.js";
 import { formatRecord, recordIn } from "../../../src/backends/shared/record-text.js";

@@ -97,7 +97,7 @@ test("a listing that is cut off by close() doesn't blame the backends", async ()
 test("a job can be resumed from a host that doesn't know its time zone", async () => {
   const backend = memory();
   const open: Backend["open"] = (deployment) => {
-    const store: Store<unknown> = backend.open(deployment);
+    const store = backend.open(deployment);
     return changed(store, {
       swapJob: (name, text, ...rest) => store.swapJob(name, text.replace("UTC", "Mars/Tharsis"), ...rest),
     });

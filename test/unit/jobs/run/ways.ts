@@ -13,6 +13,7 @@ import { faulty } from "../../../../src/testing/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
 import { createStage } from "../../locker/stage.js";
 import { HOUR, START } from "../world.js";
+import { withJobs } from "../../../tools/with-jobs.js";
 
 export const MINUTE = 60_000;
 export const DAY = 24 * HOUR;
@@ -49,7 +50,7 @@ export async function createWorld(members = 3) {
     let writesUnderLock = 0;
     const watched = (backend: Backend): Backend => {
       const open: Backend["open"] = (deployment) => {
-        const store = backend.open(deployment);
+        const store = withJobs(backend.open(deployment));
         return changed(store, {
           async readJob(name, intent) {
             if (name !== "job") return store.readJob(name, intent);
