@@ -21,7 +21,8 @@ export function usageIn(reply: readonly (string | undefined)[]): Usage {
 export function usageText(usage: Usage | undefined): string {
   if (usage === undefined) return "the memory that locks use is unknown, because SCAN or DBSIZE is forbidden";
   const { counters, jobs, bytes } = usage;
-  return `quorum-lock uses about ${megabytes(bytes)} for ${counters} counters of recently used keys and ${jobs} job records`;
+  const andJobs = jobs === 0 ? "" : ` and ${jobs} job records`;
+  return `quorum-lock uses about ${megabytes(bytes)} for ${counters} counters of recently used keys${andJobs}`;
 }
 
 export function megabytes(bytes: number): string {

@@ -2,6 +2,7 @@
 import type { Locker } from "../../api/locker.js";
 import { LASTING_FAULTS } from "../../errors/errors.js";
 import type { JobReport } from "../../jobs/records/job-report.js";
+import { isFormatError } from "../../jobs/records/job-store.js";
 import { findJobs, missingJobsText } from "../../summary/find-jobs.js";
 import { jobRow, statusOfCounts } from "../../summary/job-summary.js";
 import type { CheckFinding, CheckReport } from "../../summary/diagnose.js";
@@ -15,13 +16,13 @@ export async function jobFindings(locker: Locker, report: CheckReport): Promise<
   if (responding.length < report.quorum) return [];
 
   const search = findJobs(locker);
+  const all = await findingsAbout(search);
   // Quarantined backends may have lost the records of failing jobs.
-  const found = (await findingsAbout(search)).filter(
-    ({ level }) => level !== "good" || report.votes >= report.quorum,
-  );
+  const found = all.filter(({ level }) => level !== "good" || report.votes >= report.quorum);
   const { fault } = search;
-  // A store that can't list jobs, or a user who may only take locks, would get this warning forever.
-  if (fault === undefined || (found.length === 0 && LASTING_FAULTS.has(fault.code))) return found;
+  // With no sign of a job, the application probably has none. A record in a newer format is such a sign.
+  if (fault === undefined || (all.length === 0 && !isFormatError(fault))) return found;
+  // A store that can't list jobs would get the warning forever.
   if (LASTING_FAULTS.has(fault.code))
     return found.map((each) => ({ ...each, text: `${each.text}; others may be missing` }));
   return [...found, { level: "warning", topic: "jobs", text: missingJobsText(fault), remedy: SEE_JOBS }];

@@ -10,6 +10,20 @@ import { startServer } from "../../tools/servers/start-server.js";
 const QUORUM = ["redis-7", "etcd-3.5", "memcached-1.6.38"] as const;
 
 await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", () => {
+  test("without jobs, check doesn't mention them once Redis is down", async ({ cli, onTestFinished }) => {
+    const servers = await Promise.all(QUORUM.map((name) => startServer(name)));
+    onTestFinished(async () => void (await Promise.all(servers.map((server) => server.stop()))));
+    const urls = servers.map(({ url }) => url);
+    await initServers(urls);
+    await servers[0]?.kill();
+
+    const check = cli(["check", "--read-only"], { env: { QUORUM_LOCK_BACKENDS: urls.join() } });
+    await check.exited;
+
+    expect(check.stdout()).toContain("ECONNREFUSED");
+    expect(check.stdout() + check.stderr()).not.toMatch(/\bjobs?\b/);
+  });
+
   test("still shows a failed job once Redis is down", async ({ cli, onTestFinished }) => {
     const servers = await Promise.all(QUORUM.map((name) => startServer(name)));
     onTestFinished(async () => void (await Promise.all(servers.map((server) => server.stop()))));

@@ -47,6 +47,23 @@ test.for<[info: string, more: Partial<redis.Observed>, line: RegExp]>([
   );
 });
 
+test("Redis only mentions jobs if it has job records", () => {
+  const user = { prefix: "ql", keyPrefix: "", user: "me", permissions: denying("zscan"), rules: [] };
+  const server = {
+    info: "maxmemory:0",
+    serverMs: 0,
+    appendfsync: undefined,
+    durable: false,
+    needsInfo: false,
+  };
+  const linesWith = (jobs: number): string =>
+    linesOf(redis.health({ ...user, ...server, usage: { counters: 9, jobs, bytes: 100_000 } }));
+
+  expect(linesWith(0)).not.toMatch(/job/);
+  expect(linesWith(2)).toContain("2 job records");
+  expect(linesWith(2)).toContain("scheduled jobs need +zadd +zrem +zrange +zscan +persist");
+});
+
 test.for<[reply: object, line: RegExp]>([
   [{ version: "3.3.27" }, /problem: etcd 3.3.27 is too old -> upgrade to etcd 3.4/],
   [{ leader: "0" }, /problem: its cluster has no leader/],
