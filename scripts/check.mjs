@@ -1,5 +1,5 @@
 /**
- * `npm run check`: checks types, lint, formatting, planted bugs, the packed package, the generated docs and
+ * `npm run check`: checks types, lint, formatting, unused code, planted bugs, the packed package, the generated docs and
  * the API report in parallel.
  */
 import { spawn } from "node:child_process";
@@ -27,14 +27,15 @@ process.exitCode = failed.length === 0 ? 0 : 1;
 
 async function checkBuilt(isBuilt) {
   if (!isBuilt) return;
-  // This reads the types in dist/, and would report different problems without them.
+  // These two follow imports into dist/, and would report different problems without it.
   const lint = run("npm run lint");
+  const unused = run("npm run unused");
   const docs = run("node scripts/docs.mjs --check");
   const api = run("node scripts/api-report.mjs --check");
   // Without --ignore-scripts, "prepare" would build again.
   const isPacked = await run(`npm pack --ignore-scripts --silent --pack-destination ${folder}`);
   if (isPacked) await Promise.all([run(`npx publint run ${tarball} --strict`), run(`npx attw ${tarball}`)]);
-  await Promise.all([docs, api, lint]);
+  await Promise.all([docs, api, lint, unused]);
 }
 
 /**

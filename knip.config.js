@@ -1,0 +1,40 @@
+// Finds unused files, exports and dependencies. This file lists the uses that no import shows.
+import { readFileSync } from "node:fs";
+
+const { exports } = JSON.parse(readFileSync(new URL("package.json", import.meta.url), "utf8"));
+const published = Object.values(exports).flatMap(
+  ({ module }) => module?.replace(/^\.\/dist\/lib\/(.*)\.js$/, "src/$1.ts") ?? [],
+);
+
+export default {
+  entry: [
+    ...published,
+    // Programs that are started by their path.
+    "src/cli/main.ts",
+    "examples/*.mjs",
+    "scripts/check-planted.mjs",
+    "bench/weather/measure-store.mjs",
+    "test/chaos/{main,client,clusters/main}.ts",
+    "test/simulation/main.ts",
+    "test/cli/schedulers/clock.mjs",
+    "test/stores/guard/nightly/{orm-writes,prisma-stand-in}.mjs",
+    "test/stores/nightly/network/{application,host}.mjs",
+    // Imported by the name of their command or store.
+    "src/cli/commands/{change-servers,check,config,inspect,jobs,list}.ts",
+    "test/stores/{kinds,format}/*.ts",
+  ],
+  ignoreDependencies: [
+    // Named in scripts/check.mjs and scripts/reference.mjs.
+    "@arethetypeswrong/cli",
+    "publint",
+    "typedoc-plugin-markdown",
+    // Tests load these through an alias, createRequire or a generated program.
+    "mongodb-6",
+    "pg-8.9",
+    "redis-3",
+    "@nestjs/platform-fastify",
+    // An optional peer, which is only loaded if the application has it.
+    "better-sqlite3",
+  ],
+  include: ["files", "exports", "types", "dependencies", "unlisted"],
+};
