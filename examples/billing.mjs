@@ -24,10 +24,17 @@ const schedule = {
   retryDelayMs: 600_000, // outlast an outage of 12 hours
 };
 const locker = await openLocker();
-await locker.schedule("billing", schedule, billEveryone);
+const billing = await locker.schedule("billing", schedule, billEveryone);
 
 for (const signal of ["SIGINT", "SIGTERM"]) {
   process.once(signal, () => locker.close({ drainMs: 20_000 }).finally(() => process.exit()));
+}
+
+// With a time, as in `node billing.mjs 2027-01-01T03:00Z`, bill that month once and exit.
+if (process.argv[2] !== undefined) {
+  await billing.stop();
+  await billing.trigger(new Date(process.argv[2])).finally(() => locker.close());
+  process.exit();
 }
 
 /** @param {import("quorum-lock").ScheduledRun} run */

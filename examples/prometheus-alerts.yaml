@@ -78,23 +78,12 @@ groups:
           summary: "The scheduled job {{ $labels.dlock_job }} is skipping runs"
           description: "Run `quorum-lock jobs`: it names the reason."
 
-      # Somebody has paused a job, and may have forgotten it. A pause with an end (--for) doesn't trigger this alert.
-      - alert: ScheduledJobPausedForLong
-        expr: >
-          time() - (max without (instance, pod) (dlock_job_paused_since_timestamp_seconds) > 0) > 86400
-        labels:
-          severity: warning
-        annotations:
-          summary: "The scheduled job {{ $labels.dlock_job }} has been paused for over a day"
-          description: "Run `quorum-lock jobs`: it shows who paused it, and why. Resume it, or pause it again with --for."
-
       # A job's metrics disappear with the last host that schedules it, and so would the alerts above. This one fires for a
-      # day. To remove a job without triggering this alert, pause the job a few minutes beforehand.
+      # day. When you remove a job, silence this alert for 25 hours.
       - alert: ScheduledJobHasNoWorker
         expr: >
           max without (instance, pod) (max_over_time(dlock_job_next_run_timestamp_seconds[25h]))
           unless max without (instance, pod) (dlock_job_next_run_timestamp_seconds)
-          unless last_over_time((max without (instance, pod) (dlock_job_paused))[25h:1m]) == 1
         for: 10m
         labels:
           severity: warning

@@ -3,9 +3,8 @@
    it at any moment, and notices that when it checks.  After a forced release it doesn't notice, and only the record's
    fence stops it.  All scheduled times are in the past, so a server that loses data has lost it after each of them.
 
-   Due, retried and requested attempts take the same steps, and differ only in what they claim.  A "time" below stands
-   for any of these claims, each of which only grows: a scheduled time with the number of its attempt, or the revision
-   of a request.  Withdrawals, periods, pauses and membership changes are left to the simulation.
+   Due and retried attempts take the same steps.  A "time" below stands for their claim, which only grows: a scheduled
+   time with the number of its attempt.  Withdrawals, periods and membership changes are left to the simulation.
 
    A read may be stale.  A write is a compare-and-swap, so it sees what the server really has.  An answer
    only counts once such a write has confirmed it.                                                                  *)

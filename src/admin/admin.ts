@@ -4,9 +4,7 @@ import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./serve
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 import type { BackendHealth, HealthOptions } from "./check-health.js";
 import type { LockReport } from "./inspect-lock.js";
-import type { JobReport, RunReport } from "../jobs/records/job-report.js";
-import type { PauseOptions } from "../jobs/admin/jobs.js";
-import type { RequestRunOptions, RunPlan } from "../jobs/admin/request-run.js";
+import type { JobReport } from "../jobs/records/job-report.js";
 import type { KeyListing } from "./list.js";
 import type { ForceReleaseReport, RaiseTokenReport, QuarantineReport } from "./repair.js";
 
@@ -63,40 +61,7 @@ export interface Admin {
    */
   job(name: string): Promise<JobReport | undefined>;
   /**
-   * Asks the hosts that schedule a job to run it now, even if it is paused. By default, this repeats the last run if that
-   * failed or was skipped, with the same `scheduledAt` and `previousRunAt`. Otherwise it starts a manual run.
-   *
-   * A request starts at most one run, even if the backends lose data. The run holds the job's lock, and is not retried.
-   * Resolves once it has a result, which may be a failure. Rejects with `RUN_REQUEST_FAILED` if it didn't start, or if
-   * its result is unknown. Also rejects like {@link Admin.job}, or with `INVALID_OPTION`.
-   *
-   * @example
-   * ```ts
-   * import type { Locker } from "quorum-lock";
-   *
-   * export async function runAgain(locker: Locker) {
-   *   const run = await locker.admin.requestRun("invoices", { requestedBy: "alice" });
-   *   if (run.outcome !== "succeeded") console.error(run.label, run.reason);
-   * }
-   * ```
-   */
-  requestRun(name: string, options?: RequestRunOptions): Promise<RunReport>;
-  /** What {@link Admin.requestRun} would run. Changes nothing, and rejects as that method does before it asks a host. */
-  planRun(name: string, options?: Pick<RequestRunOptions, "scheduledAt">): Promise<RunPlan>;
-  /**
-   * Stops all hosts from starting runs or retries of a job. A run that is in progress continues. A pause can be lost if
-   * a quorum of backends loses its data at once, so don't rely on it as a safety mechanism.
-   * Pausing a paused job replaces the end of its pause. Resolves to the paused job, or to undefined if there is no such job.
-   * Rejects like {@link Admin.job}, or with `INVALID_OPTION`.
-   */
-  pauseJob(name: string, options?: PauseOptions): Promise<JobReport | undefined>;
-  /**
-   * Resumes a paused job. Runs that fell due during the pause are skipped. Resolves to the job, or to undefined if there is none.
-   * Rejects like {@link Admin.job}.
-   */
-  resumeJob(name: string): Promise<JobReport | undefined>;
-  /**
-   * Deletes the schedule, pause state and history of a job that was renamed or removed. It also unblocks a job whose
+   * Deletes the schedule and history of a job that was renamed or removed. It also unblocks a job whose
    * last run is recorded in the future. Past runs are not started again. If a host still schedules the job, that host
    * recreates it. Resolves to the job as it was, or to undefined if there is none. Rejects like {@link Admin.job}.
    */

@@ -10,7 +10,6 @@ export type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 export type { BackendView, KeyReport } from "./inspect.js";
 export type { HolderReport, LockReport } from "./inspect-lock.js";
 export type { LongLock, LongLocks } from "./long-locks.js";
-export type { PauseOptions } from "../jobs/admin/jobs.js";
 export type { KeyListing, ListCoverage, ListedBackend } from "./list.js";
 export type {
   ForcedRelease,
@@ -19,7 +18,6 @@ export type {
   RaisedCounter,
   RaiseTokenReport,
 } from "./repair.js";
-export type { RequestRunOptions, RunPlan } from "../jobs/admin/request-run.js";
 export type {
   ChangeProgress,
   ChangeServersOptions,

@@ -13,9 +13,8 @@ import {
 import { rejectLongLocks } from "../admin/long-locks.js";
 import { checkAllBackends, type BackendHealth, type HealthOptions } from "../admin/check-health.js";
 import { inspectLock, type LockReport } from "../admin/inspect-lock.js";
-import { forgetJob, getJob, listJobs, pauseJob, resumeJob, type PauseOptions } from "../jobs/admin/jobs.js";
-import { planRun, requestRun, type RequestRunOptions, type RunPlan } from "../jobs/admin/request-run.js";
-import type { JobReport, RunReport } from "../jobs/records/job-report.js";
+import { forgetJob, getJob, listJobs } from "../jobs/admin/jobs.js";
+import type { JobReport } from "../jobs/records/job-report.js";
 import { listKeys, type KeyListing } from "../admin/list.js";
 import {
   forceReleaseEverywhere,
@@ -89,32 +88,8 @@ export class LockerAdmin implements Admin {
     return getJob(this.#core, checkJobName(name));
   }
 
-  async requestRun(name: string, options: RequestRunOptions = {}): Promise<RunReport> {
-    // This locker may schedule the job itself, and then needn't wait for its own poll.
-    return requestRun(this.#core, checkJobName(name), options, () => this.#locker.refreshJob(name));
-  }
-
-  async planRun(name: string, options: Pick<RequestRunOptions, "scheduledAt"> = {}): Promise<RunPlan> {
-    return planRun(this.#core, checkJobName(name), options);
-  }
-
-  pauseJob(name: string, options: PauseOptions = {}): Promise<JobReport | undefined> {
-    return this.#changeJob(name, (core) => pauseJob(core, name, options));
-  }
-
-  resumeJob(name: string): Promise<JobReport | undefined> {
-    return this.#changeJob(name, resumeJob);
-  }
-
-  forgetJob(name: string): Promise<JobReport | undefined> {
-    return this.#changeJob(name, forgetJob);
-  }
-
-  async #changeJob(
-    name: string,
-    change: (core: JobCore, name: string) => Promise<JobReport | undefined>,
-  ): Promise<JobReport | undefined> {
-    const job = await change(this.#core, checkJobName(name));
+  async forgetJob(name: string): Promise<JobReport | undefined> {
+    const job = await forgetJob(this.#core, checkJobName(name));
     this.#locker.refreshJob(name);
     return job;
   }

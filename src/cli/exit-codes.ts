@@ -24,15 +24,14 @@ export const EXIT = {
   unavailable: {
     code: 69,
     brief: "no quorum",
-    meaning:
-      "too few backends responded, or they are quarantined; the command was not started. For jobs --run: no host took the request, or its result is unknown",
+    meaning: "too few backends responded, or they are quarantined; the command was not started",
   },
   internal: { code: 70, brief: "internal", meaning: "quorum-lock itself or its watchdog failed" },
   held: {
     code: 75,
     brief: "held",
     meaning:
-      "the lock was still held, or the job's retry was not due yet, when --wait ran out; the command was not started. For jobs --run: the job is running or already requested",
+      "the lock was still held, or the job's retry was not due yet, when --wait ran out; the command was not started",
   },
   lost: {
     code: 76,

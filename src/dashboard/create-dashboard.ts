@@ -4,19 +4,17 @@ import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
 import { InvalidOptionError, describeError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import { authorizedUser, type DashboardUser } from "./access.js";
+import { checkAuthorized } from "./access.js";
 import { createHandler } from "./handler.js";
 import type { DashboardHandler, DashboardRequest } from "./http.js";
 
 /** Options for `createDashboard`. */
 export interface DashboardOptions<Request = IncomingMessage> {
   /**
-   * Called with every request, as your framework passed it. Returns the user, or undefined, null or false to deny
+   * Called with every request, as your framework passed it. Returns true to allow, or false to deny
    * access. Access is also denied if it throws, returns anything else, or takes more than 5 seconds.
    */
-  readonly authorize: (
-    request: Request,
-  ) => DashboardUser | undefined | null | false | PromiseLike<DashboardUser | undefined | null | false>;
+  readonly authorize: (request: Request) => boolean | PromiseLike<boolean>;
 }
 
 const OPTIONS = optionNames<DashboardOptions>({ authorize: true });
@@ -24,7 +22,7 @@ const OPTIONS = optionNames<DashboardOptions>({ authorize: true });
 const WARNING_INTERVAL_MS = 60_000;
 
 /**
- * Creates a request handler that shows the locker's backends, jobs and locks, and can run, pause and resume jobs. Mount
+ * Creates a request handler that shows the locker's backends, jobs and locks. It changes nothing. Mount
  * it under any path. It only contacts the backends to answer a request, so it doesn't need to be closed.
  *
  * @example
@@ -33,12 +31,12 @@ const WARNING_INTERVAL_MS = 60_000;
  * import { openLocker } from "quorum-lock/config";
  * import { createDashboard } from "quorum-lock/dashboard";
  *
- * declare function userOf(request: IncomingMessage): Promise<{ email: string; isOnCall: boolean } | undefined>;
+ * declare function userOf(request: IncomingMessage): Promise<{ isOnCall: boolean } | undefined>;
  *
  * const dashboard = createDashboard(await openLocker(), {
  *   async authorize(request) {
  *     const user = await userOf(request);
- *     return user && { name: user.email, canChange: user.isOnCall };
+ *     return user?.isOnCall === true;
  *   },
  * });
  * createServer(dashboard).listen(3000);
@@ -52,14 +50,14 @@ export function createDashboard<Request extends DashboardRequest = IncomingMessa
 ): DashboardHandler<Request> {
   if (locker?.admin === undefined) throw new InvalidOptionError("locker", "a locker", typeof locker);
   if (typeof options?.authorize !== "function") {
-    const rule = "a function that returns the request's user, or undefined to deny access";
+    const rule = "a function that returns true to allow a request, or false to deny it";
     throw new InvalidOptionError("authorize", rule, typeof options?.authorize);
   }
   rejectUnknownOptions(options, OPTIONS, "the options of createDashboard");
 
   const warn = failureWarner(locker);
   return createHandler(locker, {
-    identify: (request) => authorizedUser(async () => options.authorize(request), warn),
+    checkAccess: (request) => checkAuthorized(async () => options.authorize(request), warn),
   });
 }
 

@@ -3,7 +3,7 @@ import { BackendError, QuorumLockError } from "../errors/errors.js";
 import { withRemedy } from "../errors/remedies.js";
 import { isDown, outageOf } from "../summary/outage.js";
 
-/** Says why a read or a change has failed. */
+/** Says why a read has failed. */
 export function failureText(locker: Locker, error: unknown): string {
   if (!(error instanceof QuorumLockError)) return `internal error; please report this text: ${String(error)}`;
   if (!(error instanceof BackendError)) return error.message;

@@ -38,8 +38,6 @@ export class Feed<T> {
   #failure: string | undefined;
   #refresh: Refresh | undefined;
   #restsUntilMs = 0;
-  /** Increases with each change that a read in progress may have missed. */
-  #version = 0;
 
   constructor(read: () => Promise<T>, explain: (error: unknown) => string) {
     this.#read = read;
@@ -61,17 +59,9 @@ export class Feed<T> {
     return { value: this.#value, ageMs, failure: this.#failure, isStale };
   }
 
-  /** Makes the next `get` start a new read, because the operator has changed something. */
-  invalidate(): void {
-    this.#version++;
-    this.#refresh = undefined;
-    this.#restsUntilMs = 0;
-  }
-
   async #runRefresh(): Promise<void> {
-    const [version, startedMs] = [this.#version, nowMs()];
+    const startedMs = nowMs();
     const [result] = await Promise.allSettled([this.#read()]);
-    if (version !== this.#version) return;
 
     if (result.status === "fulfilled") [this.#value, this.#arrivedMs] = [result.value, nowMs()];
     this.#failure = result.status === "fulfilled" ? undefined : this.#explain(result.reason);

@@ -20,8 +20,6 @@ export class RequestError extends Error {
   }
 }
 
-const MAX_FORM_BYTES = 16_384;
-
 /** Doesn't test for `raw`, because some middleware stores the body under that name. @internal */
 export function messageOf(request: DashboardRequest): IncomingMessage {
   return "pipe" in request ? request : request.raw;
@@ -30,27 +28,4 @@ export function messageOf(request: DashboardRequest): IncomingMessage {
 /** @internal */
 export function queryOf({ url = "" }: IncomingMessage): URLSearchParams {
   return new URLSearchParams(url.replace(/^[^?]*/, ""));
-}
-
-/** Reads the form, unless a body parser already has. @internal */
-export async function formOf(request: DashboardRequest): Promise<URLSearchParams> {
-  const message = messageOf(request);
-  // `body` doesn't tell: Express 4's JSON parser sets it to {} even for a form, which it leaves unread.
-  if (!message.readableDidRead) return new URLSearchParams(await readBody(message));
-
-  const { body } = request as { readonly body?: unknown };
-  if (typeof body === "string" || Buffer.isBuffer(body)) return new URLSearchParams(body.toString());
-  if (typeof body === "object" && body !== null) return new URLSearchParams(body as Record<string, string>);
-  // An empty form would turn a pause of one hour into one without an end.
-  throw new RequestError(500, "the application has read the form, but has not stored it in request.body");
-}
-
-async function readBody(message: IncomingMessage): Promise<string> {
-  let body = "";
-  // A form is percent-encoded, so each character is one byte.
-  for await (const chunk of message.setEncoding("utf8").iterator({ destroyOnReturn: false })) {
-    body += chunk as string;
-    if (body.length > MAX_FORM_BYTES) throw new RequestError(413, `the form exceeds ${MAX_FORM_BYTES} bytes`);
-  }
-  return body;
 }

@@ -6,21 +6,16 @@ import { findAllJobs, missingJobsText } from "../summary/find-jobs.js";
 import { findLocks } from "../summary/lock-summary.js";
 import { failureText } from "./failure-text.js";
 import { Feed } from "./feed.js";
-import { offerFor } from "./job-actions.js";
 import { jobPage, overviewPage, type JobDetails, type JobListing, type PageContext } from "./page.js";
 import { RoundTrips } from "./round-trips.js";
 
 export interface PageReader {
   overview(context: PageContext): Promise<string>;
   job(context: PageContext, name: string): Promise<string>;
-  /** Discards what was read before a job was changed. */
-  invalidate(): void;
 }
 
 /** Bounds the memory and the time of a listing. The page says when there are more. */
 const MAX_LOCKS = 20_000;
-/** The overview offers to repeat the runs of this many failing jobs. Each offer costs a few requests per refresh. */
-const MAX_OFFERS = 10;
 /** The details of this many jobs are cached. */
 const MAX_JOB_FEEDS = 50;
 
@@ -50,24 +45,13 @@ export function createPageReader(locker: Locker): PageReader {
     // The previous listing is worth more than an empty one.
     if (fault !== undefined && reports.length === 0) throw fault;
 
-    const offers = reports
-      .filter(({ problems }) => problems.length > 0)
-      .slice(0, MAX_OFFERS)
-      .map(async ({ name }) => [name, await offerFor(locker, name)] as const);
-    return { reports, offers: new Map(await Promise.all(offers)), gap: fault && missingJobsText(fault) };
+    return { reports, gap: fault && missingJobsText(fault) };
   }
 
-  async function readJob(name: string): Promise<JobDetails> {
-    const report = await locker.admin.job(name);
-    return { report, offer: await offerFor(locker, name) };
-  }
-
-  /** The page that follows a change has a new `changeId`, so that no instance answers it with older data. */
-  function jobFeed(name: string, changeId: string | null): Feed<JobDetails> {
-    const key = JSON.stringify([name, changeId]);
-    if (!jobFeeds.has(key) && jobFeeds.size >= MAX_JOB_FEEDS) jobFeeds.clear();
-    const feed = jobFeeds.get(key) ?? feedOf(() => readJob(name));
-    jobFeeds.set(key, feed);
+  function jobFeed(name: string): Feed<JobDetails> {
+    if (!jobFeeds.has(name) && jobFeeds.size >= MAX_JOB_FEEDS) jobFeeds.clear();
+    const feed = jobFeeds.get(name) ?? feedOf(async () => ({ report: await locker.admin.job(name) }));
+    jobFeeds.set(name, feed);
     return feed;
   }
 
@@ -77,16 +61,7 @@ export function createPageReader(locker: Locker): PageReader {
       return overviewPage(context, await health.get(), ...(await Promise.all([jobs.get(), locks.get()])));
     },
     async job(context, name) {
-      return jobPage(
-        context,
-        name,
-        await health.get(),
-        await jobFeed(name, context.query.get("change")).get(),
-      );
-    },
-    invalidate() {
-      jobs.invalidate();
-      jobFeeds.clear();
+      return jobPage(context, name, await health.get(), await jobFeed(name).get());
     },
   };
 }

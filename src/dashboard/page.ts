@@ -31,21 +31,17 @@ import { keyText, printable, roughMs, timeText, timeZoneText } from "../summary/
 import type { Status } from "../summary/tone.js";
 import type { Reading } from "./feed.js";
 import { html, Html } from "./html.js";
-import { PAUSE_DURATIONS, runParameters, type RunOffer } from "./job-actions.js";
 import { SCRIPT } from "./script.js";
 import { STYLE } from "./style.js";
 
 export interface PageContext {
   readonly token: string | undefined;
-  readonly isReadOnly: boolean;
   readonly caveat: string;
   readonly query: URLSearchParams;
 }
 
 export interface JobListing {
   readonly reports: readonly JobReport[];
-  /** By job name. A job without an offer links to its own page instead. */
-  readonly offers: ReadonlyMap<string, RunOffer>;
   /** Why jobs may be missing. */
   readonly gap?: string | undefined;
 }
@@ -53,7 +49,6 @@ export interface JobListing {
 export interface JobDetails {
   /** Undefined if there is no such job. */
   readonly report: JobReport | undefined;
-  readonly offer: RunOffer;
 }
 
 const ROWS_PER_PAGE = 50;
@@ -64,7 +59,7 @@ const STYLE_ELEMENT = new Html(`<style>${STYLE}</style>`);
 const SCRIPT_ELEMENT = new Html(`<script type="module">${SCRIPT}</script>`);
 
 /** A URL that is only a query keeps the browser's path, whatever it is, and whether or not it ends in a slash. */
-export function urlOf(token: string | undefined, parameters: Readonly<Record<string, string>> = {}): string {
+function urlOf(token: string | undefined, parameters: Readonly<Record<string, string>> = {}): string {
   return `?${new URLSearchParams({ ...parameters, ...(token !== undefined && { token }) }).toString()}`;
 }
 
@@ -112,26 +107,16 @@ export function jobPage(
       <div>
         ${isAtRisk && notice(quorumStatus(health), outage === undefined ? html`${status(quorumStatus(health))}: ${health.availability.text}` : html`${outage}`)}
       </div>
-      ${section("Job", details, (found) => jobDetails(context, name, found))}`,
+      ${section("Job", details, (found) => jobDetails(name, found))}`,
   );
 }
 
-/** The response to a change that has failed. It doesn't refresh, so it stays until the operator has read it. */
-export function failurePage(context: PageContext, job: string, why: string): string {
-  const content = html`<div role="alert">${notice({ tone: "bad" }, printable(why))}</div>
-    <p>
-      <a href="${urlOf(context.token, { job })}">← <bdi>${keyText(job)}</bdi></a>
-    </p>`;
-  return documentOf(context, keyText(job), content, { refreshes: false });
-}
-
 function documentOf(
-  { token, isReadOnly, caveat, query }: PageContext,
+  { token, caveat, query }: PageContext,
   headline: string | undefined,
   content: Html,
-  { refreshes } = { refreshes: true },
 ): string {
-  const remarks = [caveat, isReadOnly ? "read-only" : ""].filter((remark) => remark !== "");
+  const remarks = [caveat, `updated ${timeText(new Date())}`].filter((remark) => remark !== "");
   return html`<!doctype html>
     <html lang="en">
       <head>
@@ -139,15 +124,14 @@ function documentOf(
         <meta name="viewport" content="width=device-width, initial-scale=1" />
         <title>${headline !== undefined && `${headline} · `}quorum-lock</title>
         <link rel="icon" href="data:," />
-        ${STYLE_ELEMENT}${refreshes && SCRIPT_ELEMENT}
+        ${STYLE_ELEMENT}${SCRIPT_ELEMENT}
       </head>
       <body>
         <div id="offline" role="alert"></div>
-        <div id="waiting" role="status"></div>
         <main>
           <header>
             <h1><a id="home" href="${urlOf(token)}">quorum-lock</a></h1>
-            <small>${[...remarks, `updated ${timeText(new Date())}`].join(" · ")}</small>
+            <small>${remarks.join(" · ")}</small>
             <form role="search">
               ${token !== undefined && html`<input type="hidden" name="token" value="${token}" />`}
               <input
@@ -253,29 +237,19 @@ function jobsTable(context: PageContext, jobs: readonly JobSummary[], listing: J
   const titles = ["Name", "Status", "Recent runs", "Last run", "Host", "Next run"];
   const table = pagedTable(context, {
     what: "jobs",
-    titles: context.isReadOnly ? titles : [...titles, ""],
+    titles,
     items: jobs,
     searchedIn: ({ report }) => [report.name, report.lastRun?.label],
-    row: (job) => jobRow(context, job, listing?.offers.get(job.report.name)),
+    row: (job) => jobRow(context, job),
   });
   return html`<div>${listing?.gap !== undefined && notice({ tone: "doubtful" }, printable(listing.gap))}</div>
     ${table}`;
 }
 
-function jobRow(context: PageContext, job: JobSummary, offer: RunOffer | undefined): Html {
+function jobRow(context: PageContext, job: JobSummary): Html {
   const { report, name, recentRuns, lastRun, host, nextRun } = job;
   const id = idOf(report.name);
   const url = urlOf(context.token, { job: report.name });
-  const buttons = html`${
-    offer?.kind !== "repeat"
-      ? html`<a id="run-${id}" class="button" href="${url}" aria-label="Run ${name}…">Run…</a>`
-      : runForm(context, report.name, offer)
-  }
-  ${
-    job.pause === undefined
-      ? html`<a id="pause-${id}" class="button" href="${url}" aria-label="Pause ${name}…">Pause…</a>`
-      : resumeForm(context, report.name)
-  }`;
 
   return html`<tbody id="job-${id}">
     <tr>
@@ -285,18 +259,16 @@ function jobRow(context: PageContext, job: JobSummary, offer: RunOffer | undefin
       <td>${status(job.status)}</td>
       <td>${marks(recentRuns)}</td>
       ${cell("last", lastRun)}${cell("on", host, "text")}${cell("next", nextRun)}
-      ${!context.isReadOnly && html`<td class="actions"><div>${buttons}</div></td>`}
     </tr>
-    ${notesRow(7, jobNotes(job))}
+    ${notesRow(6, jobNotes(job))}
   </tbody>`;
 }
 
-function jobNotes({ problems, pause }: JobSummary): readonly Status[] {
-  const notes = problems.map((text): Status => ({ text, tone: "bad" }));
-  return pause === undefined ? notes : [...notes, { text: pause, tone: "doubtful" }];
+function jobNotes({ problems }: JobSummary): readonly Status[] {
+  return problems.map((text): Status => ({ text, tone: "bad" }));
 }
 
-function jobDetails(context: PageContext, name: string, { report, offer }: JobDetails): Html {
+function jobDetails(name: string, { report }: JobDetails): Html {
   if (report === undefined)
     return html`<p class="card padded"><bdi>There is no job ${keyText(name)}.</bdi></p>`;
 
@@ -306,10 +278,6 @@ function jobDetails(context: PageContext, name: string, { report, offer }: JobDe
       html`<dt>${label}</dt>
         <dd><bdi>${text}</bdi></dd>`,
   );
-  const controls = html`<div class="padded">${runForm(context, name, offer, offerText(offer))}</div>
-    <div class="padded">
-      ${job.pause === undefined ? pauseForm(context, name) : resumeForm(context, name)}
-    </div>`;
   const titles = ["Scheduled", "Result", "Started", "Took", "Host", "Attempt"];
 
   return html`<div class="card">
@@ -320,7 +288,6 @@ function jobDetails(context: PageContext, name: string, { report, offer }: JobDe
         <div>${jobNotes(job).map(note)}</div>
         <dl>${facts}</dl>
       </div>
-      ${!context.isReadOnly && controls}
     </div>
     <div class="heading"><h2>Recent runs</h2></div>
     ${table(titles, report.runs.map(summarizeRun).map(runRow), "It has not run yet.")}`;
@@ -336,53 +303,6 @@ function runRow({ scheduled, outcome, started, took, host, attempt, details }: R
     </tr>
     ${notesRow(6, details === "" ? [] : [{ text: details, tone }])}
   </tbody>`;
-}
-
-function runForm({ token }: PageContext, job: string, offer: RunOffer, explanation?: string): Html {
-  const url = urlOf(token, { action: "run", job, ...runParameters(offer) });
-  const label = offer.kind === "repeat" ? `Rerun ${timeText(offer.scheduledAt)}` : "Run now";
-  const isDisabled = offer.kind === "unavailable";
-  const isPrimary = offer.kind === "repeat" && explanation !== undefined;
-  return html`<form method="post" action="${url}" data-waits>
-    <button id="run-${idOf(job)}" class="${isPrimary ? "primary" : ""}" ${isDisabled && "disabled"}>
-      ${label}
-    </button>
-    ${explanation !== undefined && html`<small><bdi>${explanation}</bdi></small>`}
-  </form>`;
-}
-
-function offerText(offer: RunOffer): string {
-  switch (offer.kind) {
-    case "repeat":
-      return "Repeats that run on a live host, with the same inputs. It may have done part of its work already.";
-    case "manual":
-      return "Starts a manual run on a live host. It doesn't replace the next scheduled run.";
-    case "unavailable":
-      return offer.why;
-  }
-}
-
-function pauseForm({ token }: PageContext, job: string): Html {
-  const options = PAUSE_DURATIONS.map(([value, text]) => html`<option value="${value}">${text}</option>`);
-  return html`<form method="post" action="${urlOf(token, { action: "pause", job })}">
-    <button id="pause-${idOf(job)}">Pause</button>
-    <select id="for" name="forMs" aria-label="Duration of the pause">
-      ${options}
-    </select>
-    <input
-      id="reason"
-      name="reason"
-      placeholder="Reason (optional)"
-      aria-label="Reason for the pause"
-      autocomplete="off"
-    />
-  </form>`;
-}
-
-function resumeForm({ token }: PageContext, job: string): Html {
-  return html`<form method="post" action="${urlOf(token, { action: "resume", job })}">
-    <button id="pause-${idOf(job)}">Resume</button>
-  </form>`;
 }
 
 function locksTable(context: PageContext, found: FoundLocks): Html {

@@ -5,7 +5,6 @@
 export const SCRIPT: string = `
 const REFRESH_MS = 2000;
 const OFFLINE_AFTER_MS = 10000;
-const MAX_WAITING_MS = 30000;
 let updatedMs = Date.now();
 let isPointerDown = false;
 
@@ -58,14 +57,4 @@ document.addEventListener("visibilitychange", checkAge);
 
 addEventListener("pointerdown", (event) => (isPointerDown = event.button === 0));
 for (const name of ["pointerup", "pointercancel", "blur"]) addEventListener(name, () => (isPointerDown = false));
-// A Run form gets its response once a host has started the run. The user may cancel that wait, or come back here.
-const showWaiting = (text) => (document.getElementById("waiting").textContent = text);
-addEventListener("submit", (event) => {
-  if (!event.target.hasAttribute("data-waits")) return;
-  showWaiting("Waiting for a host to start the run…");
-  setTimeout(showWaiting, MAX_WAITING_MS, "");
-});
-addEventListener("pageshow", () => showWaiting(""));
-// The second click of a double click may land on a button of the next page.
-addEventListener("click", (event) => event.detail > 1 && event.target.closest("button") && event.preventDefault());
 `;

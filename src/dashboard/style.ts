@@ -31,14 +31,12 @@ header, .heading, form, .pages { display: flex; flex-wrap: wrap; gap: 8px; align
 header { margin-bottom: 12px } header form { margin-left: auto }
 .heading { margin: 20px 0 6px; align-items: baseline } .heading small { margin-left: auto }
 .pages { margin-top: 8px; gap: 16px }
-button, .button, input, select {
+button, .button, input {
   font: inherit; font-size: 13px; color: inherit; padding: 3px 10px; min-width: 0;
   background: var(--card); border: 1px solid color-mix(in srgb, var(--muted) 55%, var(--card)); border-radius: 6px;
 }
 button, .button { display: inline-block; flex: none; cursor: pointer; text-decoration: none }
 button:hover, .button:hover { border-color: var(--text) }
-button.primary { background: var(--active); border-color: var(--active); color: var(--card); font-weight: 600 }
-button:disabled { opacity: .5; cursor: default }
 
 .tiles { display: grid; grid-template-columns: repeat(3, 1fr); gap: 10px }
 .tile, .card, .notice { background: var(--card); border: 1px solid var(--line); border-radius: 8px }
@@ -60,22 +58,19 @@ tr > :first-child { padding-left: 14px }
 thead th { font-weight: 400; white-space: nowrap } tbody th { font-weight: 600 }
 tbody + tbody, thead + tbody { border-top: 1px solid var(--line) }
 td.short { white-space: nowrap } tr.notes td { padding-top: 0 }
-.actions > div { display: flex; gap: 6px; justify-content: flex-end; white-space: nowrap }
-.padded { padding: 12px 14px; display: grid; gap: 8px } .padded + .padded { border-top: 1px solid var(--line) }
-.padded input { flex: 0 1 320px }
+.padded { padding: 12px 14px; display: grid; gap: 8px }
 .summary { padding: 6px 14px; border-top: 1px solid var(--line) }
 dl { display: grid; grid-template-columns: auto 1fr; gap: 2px 16px; align-items: baseline }
 
-#offline, #waiting { position: sticky; top: 0; z-index: 1; padding: 10px 16px; background: var(--doubtful); color: var(--card); font-weight: 600; text-align: center }
-#waiting { background: var(--active) }
-#offline:empty, #waiting:empty { padding: 0 }
+#offline { position: sticky; top: 0; z-index: 1; padding: 10px 16px; background: var(--doubtful); color: var(--card); font-weight: 600; text-align: center }
+#offline:empty { padding: 0 }
 #offline:not(:empty) ~ main, .stale { filter: grayscale(1); opacity: .7 }
 
 @media (max-width: 860px) {
   main { padding-inline: 10px }
-  header form { flex: 1 0 100%; flex-wrap: nowrap } header input, .padded input { flex: 1 1 100% }
+  header form { flex: 1 0 100%; flex-wrap: nowrap } header input { flex: 1 1 100% }
   .tiles { grid-template-columns: 1fr; gap: 6px } .tile { padding-block: 6px }
-  button, .button, input, select { padding: 8px 12px } input, select { font-size: 16px }
+  button, .button, input { padding: 8px 12px } input { font-size: 16px }
   thead { display: none } thead + tbody { border: 0 }
   table { display: block } tr { display: contents }
   tbody { display: flex; flex-wrap: wrap; gap: 2px 12px; align-items: center; padding: 8px 12px }
@@ -84,6 +79,5 @@ dl { display: grid; grid-template-columns: auto 1fr; gap: 2px 16px; align-items:
   td[data-label]::before { content: attr(data-label) " "; color: var(--muted) }
   td.none, td.wide { display: none }
   tr.notes td { flex: 1 0 100% } .summary, .padded { padding-inline: 12px }
-  td.actions { order: 1; margin: 2px 0 2px auto } .actions > div { flex-wrap: wrap }
 }
 `;

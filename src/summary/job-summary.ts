@@ -19,12 +19,10 @@ export interface JobRow {
   readonly status: Status;
   /** One sentence for each problem, the most serious first. Empty for a healthy job. */
   readonly problems: readonly string[];
-  /** Since when or until when it is paused, by whom, and why. */
-  readonly pause: string | undefined;
   /** When the last run started, such as "7h ago". */
   readonly lastRun: string;
   readonly host: string;
-  /** Such as "in 16h", "retry in 5m", "3m late" or "paused 2d ago". */
+  /** Such as "in 16h", "retry in 5m" or "3m late". */
   readonly nextRun: string;
   /** Oldest first. */
   readonly recentRuns: readonly Outcome[];
@@ -33,7 +31,6 @@ export interface JobRow {
 export interface JobCounts {
   readonly total: number;
   readonly unhealthy: number;
-  readonly paused: number;
 }
 
 export interface Outcome extends Status {
@@ -71,10 +68,9 @@ export function summarizeJobs(reports: readonly JobReport[]): readonly JobSummar
   return byUrgency(reports.map(summarizeJob));
 }
 
-/** Jobs with a problem first, then paused jobs, and otherwise by name. */
+/** Jobs with a problem first, and otherwise by name. */
 export function byUrgency<Row extends JobRow>(jobs: readonly Row[]): readonly Row[] {
-  const rank = ({ problems, pause }: JobRow): number =>
-    problems.length > 0 ? 0 : pause === undefined ? 2 : 1;
+  const rank = ({ problems }: JobRow): number => (problems.length > 0 ? 0 : 1);
   return jobs.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
 }
 
@@ -88,7 +84,6 @@ export function jobRow(report: JobReport): JobRow {
     name: keyText(report.name),
     status: statusOf(report, problems[0]),
     problems: problems.map((problem) => problemText(report, problem)),
-    pause: pauseText(report),
     lastRun: report.lastRun?.startedAt === undefined ? NONE : `${ageText(report.lastRun.startedAt)} ago`,
     host: report.lastRun === undefined ? NONE : keyText(report.lastRun.label),
     nextRun: nextRunText(report),
@@ -96,21 +91,19 @@ export function jobRow(report: JobReport): JobRow {
   };
 }
 
-/** Such as "2 of 5 jobs need attention, 1 is paused". */
+/** Such as "2 of 5 jobs need attention". */
 export function jobsStatus(jobs: readonly JobSummary[]): Status {
   const unhealthy = jobs.filter(({ problems }) => problems.length > 0).length;
-  const paused = jobs.filter(({ pause }) => pause !== undefined).length;
-  return statusOfCounts({ total: jobs.length, unhealthy, paused });
+  return statusOfCounts({ total: jobs.length, unhealthy });
 }
 
-export function statusOfCounts({ total, unhealthy, paused }: JobCounts): Status {
+export function statusOfCounts({ total, unhealthy }: JobCounts): Status {
   const all = `${total} ${total === 1 ? "job" : "jobs"}`;
-  const pauses = paused === 0 ? "" : `, ${paused} paused`;
 
   if (total === 0) return { text: "no jobs", tone: "neutral" };
-  if (unhealthy === 0) return { text: `${all}, none failing${pauses}`, tone: "good" };
+  if (unhealthy === 0) return { text: `${all}, none failing`, tone: "good" };
   return {
-    text: `${unhealthy} of ${all} ${unhealthy === 1 ? "needs" : "need"} attention${pauses}`,
+    text: `${unhealthy} of ${all} ${unhealthy === 1 ? "needs" : "need"} attention`,
     tone: "bad",
   };
 }
@@ -132,7 +125,7 @@ export function jobFacts(job: JobReport): readonly (readonly [label: string, tex
 }
 
 export function summarizeRun(run: RunReport): RunSummary {
-  const { scheduledAt, startedAt, endedAt, label, attempt, outcome, missed, repeatOf, requestedBy } = run;
+  const { scheduledAt, startedAt, endedAt, label, attempt, outcome, missed, repeatOf } = run;
   const untilMs = endedAt?.getTime() ?? (outcome === "running" ? Date.now() : undefined);
   const tookMs = startedAt === undefined || untilMs === undefined ? undefined : untilMs - startedAt.getTime();
   const details = [
@@ -140,7 +133,6 @@ export function summarizeRun(run: RunReport): RunSummary {
     run.interrupted &&
       `an earlier attempt was interrupted on ${keyText(run.interrupted.label)} (token ${run.interrupted.token})`,
     repeatOf === undefined ? undefined : `repeats the run of ${timeText(repeatOf)}`,
-    requestedBy === undefined ? undefined : `requested by ${printable(requestedBy)}`,
     missed === 0 ? undefined : `${missed} missed before it`,
   ];
   return {
@@ -184,9 +176,6 @@ function statusOf(job: JobReport, problem: JobProblem | undefined): Status {
     return { text: activity === undefined ? word : `${word}, ${activity.text}`, tone: "bad" };
   }
 
-  if (job.pausedAt !== undefined) {
-    return { text: activity === undefined ? "paused" : `paused, ${activity.text}`, tone: "doubtful" };
-  }
   return job.state === "scheduled" ? { text: "not run yet", tone: "neutral" } : STATES[job.state];
 }
 
@@ -257,17 +246,7 @@ function blockedRuns({ runs, lastRun }: JobReport): number {
   ).length;
 }
 
-function pauseText({ pausedAt, pausedBy = "", pausedUntil, pauseReason }: JobReport): string | undefined {
-  if (pausedAt === undefined) return undefined;
-  const when = pausedUntil === undefined ? `${ageText(pausedAt)} ago` : `until ${timeText(pausedUntil)}`;
-  // The reason comes before the host, because a narrow terminal cuts off the end.
-  const why = pauseReason === undefined ? "" : `: ${printable(pauseReason)}`;
-  return `paused ${when}${why} (by ${printable(pausedBy)})`;
-}
-
-function nextRunText({ pausedAt, pausedUntil, retryAt, nextRunAt }: JobReport): string {
-  if (pausedUntil !== undefined) return `resumes in ${roughMs(pausedUntil.getTime() - Date.now())}`;
-  if (pausedAt !== undefined) return `paused ${ageText(pausedAt)} ago`;
+function nextRunText({ retryAt, nextRunAt }: JobReport): string {
   if (retryAt !== undefined) return `retry ${dueText(retryAt)}`;
   return nextRunAt === undefined ? NONE : dueText(nextRunAt);
 }

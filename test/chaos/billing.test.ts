@@ -263,18 +263,17 @@ await describeWithServer("postgres", "the billing example", () => {
     );
     const provider = await startProvider(() => undefined);
     const env = { QUORUM_LOCK_BACKENDS: server.url, DATABASE_URL: server.url, PAYMENTS_URL: provider.url };
-    const child = spawn(process.execPath, [join(ROOT, "examples/billing.mjs")], { env, stdio: "ignore" });
+    const child = spawn(process.execPath, [join(ROOT, "examples/billing.mjs"), new Date().toISOString()], {
+      env,
+      stdio: "ignore",
+    });
     onTestFinished(() => void child.kill("SIGKILL"));
+    expect(await once(child, "exit")).toEqual([1, null]);
 
     const operator = await openLocker({ env });
     onTestFinished(async () => void (await operator.close()));
-    await waitUntil(
-      { what: "the schedule", timeoutMs: 30_000 },
-      async () => (await operator.admin.job("billing")) !== undefined,
-    );
-    const run = await operator.admin.requestRun("billing");
 
-    expect(run.reason).toMatch(
+    expect((await operator.admin.job("billing"))?.lastRun?.reason).toMatch(
       /^2 of 200 failed: customer c007: its idempotency key may have expired.*; customer c002: /,
     );
     expect(await query("SELECT customer FROM invoices")).toHaveLength(CUSTOMERS - 2);

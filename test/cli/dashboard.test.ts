@@ -1,12 +1,11 @@
 // `quorum-lock dashboard` over HTTP. nightly/dashboard.test.ts drives it in a browser.
 import { join } from "node:path";
 import { expect } from "vitest";
-import { formIn, OWN_FORM, pageWith, send, urlWith } from "../tools/dashboard-client.js";
-import { waitUntil } from "../tools/servers/wait-until.js";
+import { pageWith, send, urlWith } from "../tools/dashboard-client.js";
 import { test } from "./running-cli.js";
 import { NEVER, startDashboard, startHost } from "./running-dashboard.js";
 
-test("only a POST with the token, from the dashboard's own origin, changes a job", async ({
+test("only a request with the token, from the dashboard's own origin, gets the page", async ({
   cli,
   folder,
 }) => {
@@ -15,14 +14,13 @@ test("only a POST with the token, from the dashboard's own origin, changes a job
   await host.schedule("report", NEVER, () => undefined);
   const { url } = await startDashboard(cli, ["--backend", backend]);
   await pageWith(url, "report");
-  const pause = urlWith(url, { action: "pause", job: "report" });
 
   const rejected = {
     "a page without the token": await send(new URL("/", url)),
-    "a wrong token": await send(urlWith(pause, { token: "x".repeat(32) }), "POST", OWN_FORM),
-    "another origin": await send(pause, "POST", { origin: "https://evil.example" }),
-    "another port of this host": await send(pause, "POST", { origin: "http://127.0.0.1:1" }),
-    "a sandboxed frame": await send(pause, "POST", { origin: "null" }),
+    "a wrong token": await send(urlWith(url, { token: "x".repeat(32) })),
+    "another origin": await send(url, "GET", { origin: "https://evil.example" }),
+    "another port of this host": await send(url, "GET", { origin: "http://127.0.0.1:1" }),
+    "a sandboxed frame": await send(url, "GET", { origin: "null" }),
     "an image on another site": await send(url, "GET", {
       "sec-fetch-site": "cross-site",
       "sec-fetch-dest": "image",
@@ -33,82 +31,23 @@ test("only a POST with the token, from the dashboard's own origin, changes a job
   for (const [what, { status, body }] of Object.entries(rejected)) {
     expect([status, body.includes("report")], what).toEqual([403, false]);
   }
-  await send(pause);
-  expect((await send(pause, "PUT", OWN_FORM)).status).toBe(405);
-  expect((await send(pause, "POST", OWN_FORM, "x".repeat(20_000))).status).toBe(413);
-  expect((await host.admin.job("report"))?.pausedAt).toBeUndefined();
-
-  const accepted = await send(pause, "POST", { origin: url.origin }, "forMs=3600000&reason=bank+outage");
-  expect(accepted.status).toBe(303);
-  expect(await host.admin.job("report")).toMatchObject({
-    pauseReason: "bank outage",
-    pausedUntil: expect.any(Date),
-  });
   const page = await send(url);
-  expect(page.body).toMatch(/paused until [\d: -]+: bank outage/);
   expect(page.headers["content-security-policy"]).toMatch(/default-src 'none'.*frame-ancestors 'none'/);
 
-  await send(formIn(page.body, "resume", url), "POST", OWN_FORM);
-  expect((await host.admin.job("report"))?.pausedAt).toBeUndefined();
-
-  const readOnly = (await startDashboard(cli, ["--backend", backend, "--read-only"])).url;
-  expect(readOnly.search).not.toBe(url.search);
-  for (const each of [readOnly, urlWith(readOnly, { job: "report" })]) {
-    expect(await pageWith(each, "not run yet")).not.toContain('method="post"');
-  }
-  for (const action of ["run", "pause", "resume"]) {
-    expect((await send(urlWith(readOnly, { action, job: "report" }), "POST", OWN_FORM)).status).toBe(403);
-  }
+  expect((await startDashboard(cli, ["--backend", backend])).url.search).not.toBe(url.search);
 });
 
-test("a Run form starts one run however often it is sent, and the page stays responsive meanwhile", async ({
-  cli,
-  folder,
-}) => {
-  const backend = `sqlite:${join(folder, "locks.db")}`;
-  const host = await startHost([backend], "web-1");
-  const finishes: (() => void)[] = [];
-  await host.schedule("report", NEVER, () => new Promise<void>((resolve) => finishes.push(resolve)));
-  const dashboard = await startDashboard(cli, ["--backend", backend]);
-  const url = urlWith(dashboard.url, { job: "report" });
-  const run = formIn(await pageWith(url, "Starts a manual run"), "run", url);
-
-  await Promise.all([send(run, "POST", OWN_FORM), send(run, "POST", OWN_FORM)]);
-  await pageWith(url, "has been running on web-1");
-  await waitUntil({ what: "the run", timeoutMs: 10_000 }, async () => finishes.length > 0);
-  finishes[0]?.();
-  await pageWith(url, "Starts a manual run");
-  expect((await send(run, "POST", OWN_FORM)).body).toContain("started nothing");
-
-  const page = (await send(url)).body;
-  expect(page).toMatch(/requested by \S+ \(dashboard\)/);
-  expect(finishes).toHaveLength(1);
+test("Ctrl-C stops it quietly", async ({ cli, folder }) => {
+  const dashboard = await startDashboard(cli, ["--backend", `sqlite:${join(folder, "locks.db")}`]);
 
   dashboard.signal("SIGINT");
   expect([await dashboard.exited, dashboard.stderr()]).toEqual([130, ""]);
 });
 
-test("Ctrl-C withdraws a request that no host has taken", async ({ cli, folder }) => {
-  const backend = `sqlite:${join(folder, "locks.db")}`;
-  const host = await startHost([backend], "web-1");
-  const job = await host.schedule("report", NEVER, () => undefined);
-  const dashboard = await startDashboard(cli, ["--backend", backend]);
-  const url = urlWith(dashboard.url, { job: "report" });
-  const run = formIn(await pageWith(url, "Starts a manual run"), "run", url);
-  await job.stop();
-  const sent = Promise.allSettled([send(run, "POST", OWN_FORM)]);
-  await pageWith(url, "that is waiting for a host");
-
-  dashboard.signal("SIGINT");
-  await Promise.all([sent, dashboard.exited]);
-
-  expect(await host.admin.planRun("report")).toMatchObject({ scheduledAt: "now" });
-});
-
-test("the demo shows healthy, failing and paused jobs, and takes no port that is in use", async ({ cli }) => {
+test("the demo shows healthy and failing jobs, and takes no port that is in use", async ({ cli }) => {
   const { url } = await startDashboard(cli, ["--demo"]);
 
-  const page = await pageWith(url, "2 of 6 jobs need attention, 1 paused");
+  const page = await pageWith(url, "2 of 6 jobs need attention");
   expect(page).toContain("ENOSPC");
   expect(page).toContain("3 of 3 voting");
 

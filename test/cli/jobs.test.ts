@@ -128,23 +128,6 @@ test("jobs marks the recent results, and jobs NAME lists the runs", async ({ cli
   expect(await jobs("backpu")).toMatchObject({ code: 1, stderr: expect.stringContaining('no job "backpu"') });
 });
 
-test("a paused job is skipped until it is resumed", async ({ cli, folder }) => {
-  const { run, jobs } = commandsIn(cli, folder);
-  const nowS = Math.floor(Date.now() / 1_000);
-  const at = (secondsAgo: number) => run("--scheduled-at", String(nowS - secondsAgo), "--", "echo", "ran");
-  await at(20);
-
-  expect((await jobs("--pause", "backup")).code).toBe(0);
-  expect(await at(10)).toEqual({ code: 0, stdout: "", stderr: "" });
-  expect(await jobs()).toMatchObject({
-    code: 0,
-    stdout: expect.stringMatching(/^backup +paused .* paused \w+ ago$/m),
-  });
-
-  expect((await jobs("--resume", "backup")).code).toBe(0);
-  expect((await at(5)).stdout).toBe("ran\n");
-});
-
 test("check mentions a failing job without changing its exit code", async ({ cli, folder }) => {
   const { env, run } = commandsIn(cli, folder);
   await run("--once-per", "1h", "--", "false");

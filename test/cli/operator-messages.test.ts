@@ -5,7 +5,7 @@ import { dispatch } from "../../src/cli/dispatch.js";
 import { explain } from "../../src/cli/explain.js";
 import { withOperatorLocker } from "../../src/cli/open-locker.js";
 import { canAsk, canRedraw, print, printError, writeStderr } from "../../src/cli/output/terminal.js";
-import type { JobReport, RunReport } from "../../src/jobs/records/job-report.js";
+import type { JobReport } from "../../src/jobs/records/job-report.js";
 import { startedStage } from "../unit/locker/stage.js";
 
 vi.mock("../../src/cli/open-locker.js", { spy: true });
@@ -99,7 +99,7 @@ describe("change-servers", () => {
   test.each([
     ["saving", "waiting for b1 to persist"],
     ["unsaved", "data to disk now: disk full"],
-    ["uncopied", "pause any paused jobs again afterwards: disk full"],
+    ["uncopied", "some jobs may lose their history: disk full"],
     ["unlisted", "Not all locks can be listed"],
   ] as const)("explains the state %s, and a failure after it", async (state, text) => {
     const { locker, cli } = await deploy();
@@ -128,31 +128,8 @@ describe("jobs", () => {
     const job = (await stage.wait(locker.admin.job("report"))) as JobReport;
     const runs = job.runs.map((run) => ({ ...run, interrupted: { label: "web-1", token: 7 } }));
     vi.spyOn(locker.admin, "job").mockResolvedValue({ ...job, runs });
-    expect(JSON.parse((await cli("jobs --pause report --json")).slice(2))).toMatchObject({
+    expect(JSON.parse((await cli("jobs --forget report --json")).slice(2))).toMatchObject({
       jobs: [{ runs: [{ interrupted: { label: "web-1", token: "7" } }] }],
     });
-  });
-
-  test.each<[RunReport["outcome"], Partial<RunReport>, RegExp]>([
-    [
-      "interrupted",
-      { outcome: "interrupted" },
-      /^1 .*may still be running on old .*was interrupted on new: its host stopped/,
-    ],
-    [
-      "skipped",
-      { outcome: "succeeded", reason: "a caveat" },
-      /^0 .*which was skipped .*succeeded on new a caveat$/,
-    ],
-  ])("--run repeats a run that was %s, and reports %j", async (outcome, result, output) => {
-    const { locker, cli } = await deploy();
-    const scheduledAt = new Date(60_000);
-    const repeats = { outcome, label: "old" } as RunReport;
-    const planRun = vi
-      .spyOn(locker.admin, "planRun")
-      .mockResolvedValue({ scheduledAt, repeats, hasSucceeded: false });
-    vi.spyOn(locker.admin, "requestRun").mockResolvedValue({ ...result, label: "new" } as RunReport);
-    expect(await cli("jobs --run report --scheduled-at 60")).toMatch(output);
-    expect(planRun).toHaveBeenCalledWith("report", { scheduledAt });
   });
 });

@@ -8,7 +8,7 @@ const OPERATOR_COMMANDS = [
   "jobs",
   "jobs --json",
   "jobs nightly",
-  "jobs --resume nightly",
+  "jobs --forget other",
   "list",
   "inspect nightly",
   "release other --force --yes",

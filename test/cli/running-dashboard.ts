@@ -26,7 +26,7 @@ export async function startDashboard(
 
 /** It is closed after the test. */
 export async function startHost(backends: readonly string[], label: string): Promise<Locker> {
-  const host = await openLocker({ backends, label, jobPollIntervalMs: 1_000, maxBlockMs: 0 });
+  const host = await openLocker({ backends, label, maxBlockMs: 0 });
   onTestFinished(async () => void (await host.close()));
   return host;
 }

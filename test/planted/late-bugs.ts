@@ -75,9 +75,4 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [{ file: "src/jobs/rules/job-copy", find: "before.claimedMs ?? -Infinity", put: "-Infinity" }],
     history: "doesn't shorten a period that a host with a slow clock has started in the meantime",
   },
-  {
-    without: "only intact servers prove that a run request has started nothing",
-    edits: [{ file: "src/jobs/admin/request-run", find: '!isCancelled || verdict !== "due"', put: "false" }],
-    history: "doesn't deny a run whose record was lost while its sender was frozen",
-  },
 ];

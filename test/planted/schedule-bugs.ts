@@ -5,7 +5,6 @@ const PRECHECK = "src/jobs/rules/start-precheck";
 const SCHEDULE = "src/jobs/schedule/schedule";
 const START = "src/jobs/run/start";
 const RUN_OPTIONS = "src/jobs/run/run-options";
-const CLAIM = "src/jobs/rules/claim";
 const TRACKER = "src/jobs/run/run-tracker";
 const JOB_VIEW = "src/jobs/schedule/job-view";
 const JOB_RECORD = "src/jobs/rules/job-record";
@@ -42,7 +41,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     { file: SCHEDULE, find: "!isNew && ", put: "false && " },
   ],
   "a started run is retried after the catch-up window": [
-    { file: PRECHECK, find: 'if (isRetry) return "start";', put: "" },
+    { file: PRECHECK, find: 'if (hasStarted(record, scheduledMs)) return "start";', put: "" },
     { file: SCHEDULE, find: "maxAttempts === 1 ||", put: "true ||" },
   ],
   "retries are limited across hosts": [{ file: LAST_RUN, find: "attemptsUsed(run) < limit", put: "true" }],
@@ -74,7 +73,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a missed time is caught up": [{ file: SCHEDULE, find: "scheduledMs > sinceMs &&", put: "false &&" }],
   "skipped times are reported": [
     { file: SCHEDULE, find: "if (missed > 0)", put: "if (false)" },
-    { file: SCHEDULE, find: "if (isIrrelevant ||", put: "if (true ||" },
+    { file: SCHEDULE, find: "if (scheduledMs > this.#nowMs() ||", put: "if (true ||" },
   ],
   "times that no host saw are reported": [{ file: SCHEDULE, find: "if (missed > 0)", put: "if (false)" }],
   "an unfinished run is reported": [
@@ -83,68 +82,9 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "two schedules cause a warning": [
     { file: JOB_VIEW, find: "this.#reportedRevision !== stored.revision", put: "false" },
   ],
-  "a late write cannot undo a pause": [
-    { file: JOB_RECORD, find: "greater(a.pause, b.pause, comparePauses)", put: "b.pause" },
-  ],
-  "hosts restore a pause that the servers have lost": [
-    { file: JOB_VIEW, find: "withPauseAt(mergeJobs(this.record, update),", put: "withPauseAt(update," },
-    {
-      file: "src/jobs/records/job-store",
-      find: "mergeCopies(replies, known)",
-      put: "mergeCopies(replies, NO_JOB)",
-    },
-  ],
-  "paused times are not caught up": [
-    { file: PRECHECK, find: "scheduledMs <= resumedMs &&", put: "false &&" },
-  ],
   "forgetting a job keeps its claim": [
     { file: JOB_RECORD, find: "isVoid ? undefined : claim", put: "kept(claim)" },
   ],
-};
-
-const REQUEST = "src/jobs/rules/run-request";
-
-/** One bug for each rule of run requests, for the worlds of `simulation/request-world.ts`. */
-export const REQUEST_BUGS: Readonly<Record<string, readonly Edit[]>> = {
-  "a request is marked as taken": [{ file: CLAIM, find: "{ ...request, isTaken: true }", put: "request" }],
-  "a stale copy can't make a request untaken": [
-    { file: JOB_RECORD, find: "a.isTaken || b.isTaken", put: "b.isTaken" },
-  ],
-  "a server that has lost data cannot declare a request untaken": [
-    {
-      file: LAST_RUN,
-      find: "copy.intactForMs >= neededMs",
-      put: 'identity.kind === "requested" || copy.intactForMs >= neededMs',
-    },
-  ],
-  "the request is read again under the lock": [
-    {
-      file: START,
-      find: "obstacleOf(run, snapshot,",
-      put: 'obstacleOf(run, cause.kind === "requested" ? { ...snapshot, verdict: "due" } : snapshot,',
-    },
-  ],
-  "the lock is checked after a request is taken": [
-    { file: START, find: "const loss = lossOf(lease);", put: "const loss = undefined;" },
-  ],
-  "a request expires": [{ file: REQUEST, find: "nowMs >= request.deadlineMs", put: "false" }],
-  "a cancelled request starts nothing": [
-    { file: REQUEST, find: "if (stored.isCancelled)", put: "if (false)" },
-  ],
-  "a host looks for a cancellation after it has taken a request": [
-    { file: START, find: "vetoAfterClaim(cause, tracker, clocksOf(lease))", put: "undefined" },
-  ],
-  "the operator cancels a request that a host has withdrawn": [
-    {
-      file: "src/jobs/admin/request-run",
-      find: "await this.#write({ ...request, isCancelled: true })",
-      put: "this.#run() !== undefined || (await this.#write({ ...request, isCancelled: true }))",
-    },
-  ],
-  "a run that has succeeded meanwhile isn't repeated": [
-    { file: REQUEST, find: "isRepeatOfSuccess && ", put: "false && " },
-  ],
-  "hosts read the inbox": [{ file: REQUEST, find: "nowMs < (inbox[slot] ?? 0)", put: "false" }],
 };
 
 /** These only show after a forced release, which `unit/jobs/run/slow/start.test.ts` tries at every step of a start. */

@@ -17,7 +17,7 @@ import { PROPERTY_BUGS } from "./property-bugs.js";
 import { RESTART_BUGS } from "./restart-bugs.js";
 import { RETENTION_BUGS } from "./retention-bugs.js";
 import { RUN_BUGS } from "./run-bugs.js";
-import { FENCE_BUGS, REQUEST_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.js";
+import { FENCE_BUGS, SCHEDULE_BUGS } from "./schedule-bugs.js";
 import { SPECIFICATION_BUGS } from "./specification-bugs.js";
 
 export interface PlantedBug {
@@ -34,7 +34,6 @@ export const ALL_BUGS: readonly PlantedBug[] = [
   ...Object.entries({
     ...SCHEDULE_BUGS,
     ...FENCE_BUGS,
-    ...REQUEST_BUGS,
     ...ADDRESS_BUGS,
     ...MAINTENANCE_BUGS,
   }).map(([name, edits]) => ({

@@ -128,15 +128,8 @@ export const LONG_OPERATIONS = {
     ],
   },
   schedule: { steps: [schedule] },
-  requestRun: { steps: [schedule, { call: "requestRun", afterMs: 1_000 }] },
-  "pause, resume and forget a job": {
-    steps: [
-      schedule,
-      { call: "pauseJob", afterMs: 11_000 },
-      { call: "resumeJob", afterMs: 500 },
-      { call: "forgetJob", afterMs: 500 },
-      { call: "jobs", afterMs: 500 },
-    ],
+  "forget a job": {
+    steps: [schedule, { call: "forgetJob", afterMs: 11_000 }, { call: "jobs", afterMs: 500 }],
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;
 

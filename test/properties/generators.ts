@@ -64,7 +64,7 @@ const lockCommand = fc.oneof(
   fc.record({ call: fc.constant("list") }),
 );
 const jobCommand = fc.record({
-  call: fc.constantFrom("jobs", "requestRun", "requestRun", "pauseJob", "resumeJob", "forgetJob"),
+  call: fc.constantFrom("jobs", "forgetJob"),
 });
 
 /** Calls that can get in each other's way. */

@@ -132,24 +132,23 @@ export const PROPERTIES = {
       return counted.length > retries || earlier.some((each) => couldRecordSuccess(history, each));
     });
 
-    const manual = history.attempts.filter(
+    const unscheduled = history.attempts.filter(
       ({ job, scheduledMs }) => job === SCHEDULED_JOB && scheduledMs % PERIOD_MS !== 0,
     );
-    const requests = history.calls.filter(({ step }) => step.call === "requestRun");
     return [
       ...repeated.map(
         ({ job, scheduledMs, hold }) => `${hold.call.host.name} repeated ${job} for ${timeText(scheduledMs)}`,
       ),
-      ...(manual.length > requests.length
-        ? [`${requests.length} requests started ${manual.length} runs`]
-        : []),
+      ...unscheduled.map(
+        ({ job, scheduledMs }) => `${job} ran for ${timeText(scheduledMs)}, which isn't scheduled`,
+      ),
     ];
   },
 
   /** A run that was due either starts, or a host says that it hasn't. Only a host that ends just after its claim can't. */
   "a run is not skipped silently"(history) {
     const { dueRuns, skipReports, scenario } = history;
-    if (made(history, "pauseJob") || made(history, "forgetJob")) return [];
+    if (made(history, "forgetJob")) return [];
     if ((scenario.retries ?? 0) === 0 && (struck(history, "kill") || struck(history, "drain"))) return [];
 
     return dueRuns

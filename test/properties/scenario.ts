@@ -65,7 +65,7 @@ export type Call =
   | { readonly call: "raiseToken"; readonly key: string; readonly aheadMs: number }
   | { readonly call: "forceRelease" | "inspect"; readonly key: string }
   | { readonly call: "quarantine"; readonly server: number }
-  | { readonly call: "list" | "jobs" | "requestRun" | "pauseJob" | "resumeJob" | "forgetJob" }
+  | { readonly call: "list" | "jobs" | "forgetJob" }
   | { readonly call: "bootstrap" | "changeServers" };
 
 /** These hit the servers, for all hosts. */

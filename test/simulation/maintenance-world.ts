@@ -36,17 +36,16 @@ const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
     const [holder, { admin }] = [world.newHost(), world.newHost()];
     // A request is only sent again if its connection has worked before.
     await world.tryToLock("earlier", holder);
+    await world.until(holder.runOnce("old", { everyMs: PERIOD_MS }, () => undefined));
     world.server.isStandbyStalled = true;
     await world.tryToLock("stalled", holder);
-    const isPaused = await world.succeeds(() => admin.pauseJob("job"));
+    const isForgotten = await world.succeeds(() => admin.forgetJob("old"));
     await world.time.advance(world.upTo(5_000));
     world.server.promoteStandby();
 
     await world.tryToLock("stalled");
-    if (isPaused && (await world.until(admin.job("job")))?.pausedAt === undefined)
-      world.wrong.add("a confirmed pause was lost");
-    // A pause that has failed may still take effect.
-    await world.until(admin.resumeJob("job"));
+    if (isForgotten && (await world.until(admin.job("old"))) !== undefined)
+      world.wrong.add("a forgotten job came back");
   },
 
   async "a failover that loses data"(world) {

@@ -17,8 +17,6 @@ export interface JudgedJob {
   readonly name: string;
   readonly everyMs: number;
   readonly retries?: number;
-  /** The times that were rightly not run. */
-  readonly isPaused?: (scheduledMs: number) => boolean;
 }
 
 export interface Attempt {
@@ -45,7 +43,7 @@ export function attemptsOf(entries: readonly Entry[], name: string): readonly At
 }
 
 export function judgeRuns(entries: readonly Entry[], job: JudgedJob): JudgedRuns {
-  const { name, everyMs, retries = 0, isPaused } = job;
+  const { name, everyMs, retries = 0 } = job;
   const attempts = attemptsOf(entries, name);
   const reported = reportedTimes(entries, job);
   const times = attempts.map(({ scheduledMs }) => scheduledMs);
@@ -62,7 +60,7 @@ export function judgeRuns(entries: readonly Entry[], job: JudgedJob): JudgedRuns
     const mayRepeat = retries > 0 && hasLostData(ms - 5_000, ms + everyMs);
     if (own.length > retries + 1 && !mayRepeat) wrong.push(`${textOf(ms)} started ${own.length} times`);
 
-    if (own.length === 0 && !reported.has(ms) && isPaused?.(ms) !== true) {
+    if (own.length === 0 && !reported.has(ms)) {
       wrong.push(`${textOf(ms)} was skipped silently`);
     }
   }

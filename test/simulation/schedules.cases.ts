@@ -16,16 +16,9 @@ const PERIODS_PER_WORLD = 25;
 
 function violationsOf({ entries, expectations }: World, name: JobName): readonly string[] {
   const { retries } = JOBS[name];
-  const isPaused = (ms: number): boolean => expectations.get(ms)?.expected === "does-not-run";
-  const job = { name, everyMs: PERIOD_MS, retries, isPaused };
+  const job = { name, everyMs: PERIOD_MS, retries };
   const attempts = attemptsOf(entries, name);
   const reported = reportedTimes(entries, job);
-
-  /** A later incident may erase the pause from the servers, and a host with an old view then counts its times as missed. */
-  const isReportedByNextRun = (dueMs: number): boolean => {
-    const next = entries.findIndex(({ job: of, scheduledMs = 0 }) => of === name && scheduledMs > dueMs);
-    return reportedTimes(next === -1 ? entries : entries.slice(0, next), job).has(dueMs);
-  };
 
   const wrong = [...judgeRuns(entries, job).wrong];
   if (attempts.some(({ scheduledMs }) => scheduledMs % PERIOD_MS !== 0))
@@ -38,9 +31,6 @@ function violationsOf({ entries, expectations }: World, name: JobName): readonly
 
     if (expected === "runs-if-repeatable" && retries > 0 && own.length === 0) complain("did not run");
     if (expected === "runs" && own.length === 0) complain("did not run");
-    if (expected === "does-not-run" && own.length > 0) complain("ran during a pause");
-    if (expected === "does-not-run" && isReportedByNextRun(dueMs))
-      complain("was reported, although it was paused");
     if (expected === "retried" && retries > 0 && own.length < 2) complain("was not retried");
     if (expected === "retried" && retries === 0 && !reported.has(dueMs)) complain("ended unreported");
 

@@ -10,7 +10,6 @@ import { trackRequests } from "../tools/track-requests.js";
 
 type Job = (lease: Pick<Lease, "signal">) => Promise<unknown>;
 
-const NEVER_DUE = "0 0 1 1 *";
 const TENANTS = ["a", "b", "c"];
 
 const CALLS: Readonly<Record<string, (locker: Locker, key: string, job: Job) => Promise<unknown>>> = {
@@ -32,16 +31,13 @@ const CALLS: Readonly<Record<string, (locker: Locker, key: string, job: Job) => 
     );
   },
   runOnce: (locker, key, job) => locker.runOnce(key, { everyMs: 60_000 }, job),
-  "schedule, and an operator's request": async (locker, key, job) => {
-    await new Promise((resolve, reject) => {
-      locker
-        .schedule(key, { cron: NEVER_DUE }, (run) => job(run).finally(() => resolve(undefined)))
-        .then(() => eventually("the job", async () => (await locker.admin.job(key)) !== undefined))
-        .then(() =>
-          request.run("operator", () => locker.admin.requestRun(key, { scheduledAt: "now", waitMs: 30_000 })),
-        )
-        .catch(reject);
+  async schedule(locker, key, job) {
+    let hasRun = false;
+    const scheduled = await locker.schedule(key, { cron: "* * * * * *", ifUnknown: "run" }, async (run) => {
+      await scheduled.stop();
+      await job(run).finally(() => (hasRun = true));
     });
+    await eventually("the run", async () => hasRun);
   },
 };
 
@@ -58,7 +54,7 @@ function setUp() {
   const logger = { debug: log, info: log, warn: log, error: log } as Logger;
 
   const locker = request.run("first", () =>
-    createLocker({ backends: [backend], ttlMs: 1_000, maxBlockMs: 0, jobPollIntervalMs: 1_000, logger }),
+    createLocker({ backends: [backend], ttlMs: 1_000, maxBlockMs: 0, logger }),
   );
   observeLocker(locker, {
     acquired: ({ key }) => note("span started", key),

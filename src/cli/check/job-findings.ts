@@ -29,11 +29,10 @@ export async function jobFindings(locker: Locker, report: CheckReport): Promise<
 }
 
 async function findingsAbout(reports: AsyncIterable<JobReport>): Promise<readonly CheckFinding[]> {
-  const counts = { total: 0, unhealthy: 0, paused: 0 };
+  const counts = { total: 0, unhealthy: 0 };
   const names: string[] = [];
   for await (const report of reports) {
     counts.total++;
-    if (report.pausedAt !== undefined) counts.paused++;
     if (report.problems.length === 0) continue;
 
     counts.unhealthy++;

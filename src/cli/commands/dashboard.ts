@@ -21,17 +21,17 @@ export async function dashboard(args: Arguments): Promise<number> {
   const isDemo = args.has("demo");
 
   const serve = async (locker: Locker): Promise<number> => {
-    const { server, token, close } = createDashboardServer(locker, {
-      canChange: !args.has("read-only"),
-      caveat: isDemo ? "demo with sample data" : scopeText().trim(),
-    });
+    const { server, token } = createDashboardServer(
+      locker,
+      isDemo ? "demo with sample data" : scopeText().trim(),
+    );
 
     const ending = signalled();
     print(`http://${HOST}:${await listen(server, wantedPort)}/?token=${token}`);
     printErrorIfTerminal("open this URL in a browser; press Ctrl-C to stop");
 
     const signal = await ending;
-    await close();
+    server.close().closeAllConnections();
     // Service managers treat a non-zero exit code after SIGTERM as a failure.
     return signal === "SIGINT" ? signalExitCode(signal) : EXIT.ok.code;
   };

@@ -74,8 +74,7 @@ export async function startDemo(): Promise<Locker> {
   const clock = new CatchingUpClock();
   const backends = ["memory-a", "memory-b", "memory-c"].map((name) => memory({ name, clock }));
   const options = { backends, maxBlockMs: 0 };
-  const hostOn = (label: string): Locker =>
-    createLocker({ ...options, label, system: clock.system, jobPollIntervalMs: 1_000 });
+  const hostOn = (label: string): Locker => createLocker({ ...options, label, system: clock.system });
 
   await writeHistory(clock, hostOn);
 
@@ -86,9 +85,7 @@ export async function startDemo(): Promise<Locker> {
   await third.acquire("account:1042", { keepAlive: true });
   await second.acquire("import:customers.csv", { keepAlive: true });
 
-  const operator = createLocker({ ...options, label: "on-call", system: clock.system });
-  await operator.admin.pauseJob("payouts", { forMs: 12 * HOUR_MS, reason: "bank maintenance" });
-  return operator;
+  return hostOn("on-call");
 }
 
 /** Runs the past runs in order, and moves the clock forward in between. Afterwards it shows the present. */

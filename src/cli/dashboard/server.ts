@@ -8,52 +8,30 @@ import type { Locker } from "../../api/locker.js";
 import { sha256 } from "../../dashboard/access.js";
 import { createHandler } from "../../dashboard/handler.js";
 import { queryOf, RequestError } from "../../dashboard/http.js";
-import { requester } from "../requester.js";
 
 export interface DashboardServer {
   readonly server: Server;
   /** It travels in the URL. A cookie would also be sent to every other port of this host. */
   readonly token: string;
-  /** Stops serving, and withdraws the run requests that no host has taken yet. */
-  close(): Promise<void>;
 }
 
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The Host values that no web page can have as its own name, unless it is served from this host. */
 const LOCAL_NAME = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i;
 
-export function createDashboardServer(
-  locker: Locker,
-  { canChange, caveat }: { readonly canChange: boolean; readonly caveat: string },
-): DashboardServer {
+export function createDashboardServer(locker: Locker, caveat: string): DashboardServer {
   const token = randomBytes(24).toString("base64url");
-  const user = { name: `${requester()} (dashboard)`, canChange };
-  const closing = new AbortController();
   const handle = createHandler(locker, {
-    async identify(request: IncomingMessage) {
-      checkHostAndToken(request, token);
-      return user;
-    },
+    checkAccess: async (request: IncomingMessage) => checkHostAndToken(request, token),
     token,
     caveat,
-    signal: closing.signal,
   });
 
-  const inProgress = new Set<Promise<unknown>>();
-  const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
-    const handled: Promise<unknown> = handle(request, response).then(() => inProgress.delete(handled));
-    inProgress.add(handled);
-  });
-
-  return {
-    server,
-    token,
-    async close() {
-      server.close().closeAllConnections();
-      closing.abort();
-      await Promise.all(inProgress);
-    },
-  };
+  const server = createServer(
+    { requestTimeout: REQUEST_TIMEOUT_MS },
+    (request, response) => void handle(request, response),
+  );
+  return { server, token };
 }
 
 function checkHostAndToken(request: IncomingMessage, token: string): void {

@@ -39,10 +39,10 @@ const NOTE_WIDTH_IN_PIPE = 120;
 const NAME_WIDTH_IN_NOTE = 30;
 const LABEL_WIDTH = "Last success: ".length;
 
-/** One row for each job, followed by one line for each job that has a problem or is paused. */
+/** One row for each job, followed by one line for each job that has a problem. */
 export function jobListText(rows: readonly JobRow[]): string {
   const jobs = byUrgency(rows);
-  const notes = [...notesText(jobs, ({ problems }) => problems[0]), ...notesText(jobs, ({ pause }) => pause)];
+  const notes = notesText(jobs);
   const hint = `For details, run quorum-lock jobs NAME.${notes.length === 0 ? "" : ` ${timeZoneText()}`}`;
   const footer = [...legendText(jobs), hint].map((line) => wrapped(line));
   const paragraphs = [fittedTable(JOB_COLUMNS, jobs), notes.join("\n"), footer.join("\n")];
@@ -51,14 +51,14 @@ export function jobListText(rows: readonly JobRow[]): string {
 
 /** One job with its schedule and its runs. Errors are wrapped, and never shortened. */
 export function jobDetailText(report: JobReport): string {
-  const { name, status, problems, pause } = summarizeJob(report);
+  const { name, status, problems } = summarizeJob(report);
   const indent = " ".repeat(LABEL_WIDTH);
   const facts = jobFacts(report).map(
     ([label, text]) => `${label}:`.padEnd(LABEL_WIDTH) + wrapped(text, indent).slice(LABEL_WIDTH),
   );
   return [
     `${name}: ${painted(status)}`,
-    ...[...problems, pause].flatMap((note) => (note === undefined ? [] : wrapped(note, "  "))),
+    ...problems.map((problem) => wrapped(problem, "  ")),
     "",
     ...facts,
     ...(report.runs.length === 0 ? [] : ["", ...runsText(report.runs.map(summarizeRun))]),
@@ -69,11 +69,10 @@ export function jobDetailText(report: JobReport): string {
 
 /** The state of a job in one sentence. */
 export function jobText(report: JobReport): string {
-  const { status, problems, pause, lastRun, host, nextRun } = summarizeJob(report);
+  const { status, problems, lastRun, host, nextRun } = summarizeJob(report);
   return [
     ...(problems.length === 0 ? [painted(status)] : problems.map((text) => painted({ ...status, text }))),
     ...(report.lastRun === undefined ? [] : [`last run ${lastRun} on ${host}`]),
-    ...(pause === undefined ? [] : [pause]),
     ...(report.nextRunAt === undefined || report.retryAt !== undefined ? [] : [`next run ${nextRun}`]),
   ].join("; ");
 }
@@ -87,12 +86,12 @@ function runsText(runs: readonly RunSummary[]): readonly string[] {
   return [header, ...withDetails];
 }
 
-function notesText(jobs: readonly JobRow[], noteOf: (job: JobRow) => string | undefined): readonly string[] {
-  const noted = jobs.filter((job) => noteOf(job) !== undefined);
+function notesText(jobs: readonly JobRow[]): readonly string[] {
+  const noted = jobs.filter(({ problems }) => problems.length > 0);
   const width = columnsOfStdout() ?? NOTE_WIDTH_IN_PIPE;
   const lines = noted
     .slice(0, MAX_NOTES)
-    .map((job) => cut(`${shortened(job.name, NAME_WIDTH_IN_NOTE)}: ${noteOf(job)}`, width));
+    .map((job) => cut(`${shortened(job.name, NAME_WIDTH_IN_NOTE)}: ${job.problems[0]}`, width));
   return noted.length > MAX_NOTES ? [...lines, `… and ${noted.length - MAX_NOTES} more`] : lines;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Merges the records of all jobs into servers that may lack them: new members, and members that have lost data.
  *
- * Suppose a job is paused for maintenance, and A, B and C are then restarted or replaced one by one. Without this, the
- * pause would be gone with the last of them, and the job would start in the middle of the maintenance.
+ * Suppose a monthly job has run, and A, B and C are then restarted or replaced one by one. Without this, its claim and its
+ * history would be gone with the last of them, and the next call of `runOnce` would repeat the run.
  *
  * Copying never makes a run due. Only a server that has lost no data since the scheduled time can declare that
  * (`jobs/rules/last-run.ts`), and a copy doesn't change when a server last lost data. A claim keeps its age.
@@ -13,8 +13,7 @@ import { optionalRequest, type Endpoint } from "../../locker/endpoint/endpoint.j
 import { query } from "../../locker/query/query.js";
 import { isJob, NO_JOB } from "../rules/job-record.js";
 import { hasLapsed } from "../rules/job-retention.js";
-import { agreedClaimAgeMs, copiesIn, mergeCopies } from "../rules/last-run.js";
-import { withPauseConfirmed } from "../rules/pause-doubt.js";
+import { agreedClaimAgeMs, mergeCopies } from "../rules/last-run.js";
 import { jobNamesOn } from "./job-store.js";
 import type { JobCore } from "./job-core.js";
 
@@ -97,8 +96,7 @@ async function copyJob(
   name: string,
   { members, joining }: { readonly members: readonly Endpoint[]; readonly joining: readonly Endpoint[] },
 ): Promise<{ readonly faults: readonly BackendError[]; readonly isLive: boolean }> {
-  const { system, membership, clockWatch, resolved } = core;
-  // A resume could be written while the reads are under way, so they only confirm the pause as of their start.
+  const { system, clockWatch } = core;
   const nowMs = clockWatch.timeOfDayMs();
   const answers = await Promise.all(
     members.map((endpoint) =>
@@ -107,18 +105,8 @@ async function copyJob(
   );
 
   const replies = answers.map((answer) => (answer.kind === "reply" ? answer.reply : "fault"));
-  const merged = mergeCopies(replies, NO_JOB);
-  const claimAgeMs = agreedClaimAgeMs(replies, merged, system.wallMs());
-  const { size, quorum } = membership;
-  const { clockSkewMs } = resolved.deployment;
-  const record = withPauseConfirmed({
-    record: merged,
-    copies: copiesIn(replies),
-    size,
-    quorum,
-    nowMs,
-    clockSkewMs,
-  });
+  const record = mergeCopies(replies, NO_JOB);
+  const claimAgeMs = agreedClaimAgeMs(replies, record, system.wallMs());
 
   // A corrupt copy is left to the job's hosts, which report it when they replace it.
   const behind = members.filter((_, i) => {

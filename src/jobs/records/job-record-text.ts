@@ -7,7 +7,6 @@ import {
   type JobRecord,
   type Outcome,
   type RunEntry,
-  type RunRequest,
   type StoredSchedule,
 } from "../rules/job-record.js";
 import type { ParsedJob, StoredJob } from "../rules/job-copy.js";
@@ -19,12 +18,11 @@ import {
   storedLabel,
   storedReason,
 } from "../rules/job-limits.js";
-import { INBOX_SLOTS } from "../rules/run-request.js";
 
 const FORMAT = 1;
 
 export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): string {
-  const { claim, fence, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone, inbox } = record;
+  const { claim, fence, schedule, runs, lastSuccess, lastFailure, tombstone } = record;
   // JSON omits the fields that are undefined.
   return asciiJson({
     format: FORMAT,
@@ -33,18 +31,8 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
       timeZone: schedule.timeZone,
       since: isoOf(schedule.sinceMs),
       next: isoOf(schedule.nextMs),
-      pollMs: schedule.pollMs === Infinity ? 0 : schedule.pollMs,
       label: schedule.label,
       revision: schedule.revision,
-    },
-    pause: pause && {
-      pausedAt: isoOf(pause.pausedMs),
-      resumedAt: isoOf(pause.resumedMs),
-      confirmedAt: isoOf(pause.confirmedMs),
-      until: isoOf(pause.untilMs),
-      reason: pause.reason,
-      label: pause.label,
-      revision: pause.revision,
     },
     claim: claim && {
       scheduledAt: isoOf(claim.scheduledMs),
@@ -56,20 +44,6 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
     runs: runs.map(runJson),
     lastSuccess: lastSuccess && runJson(lastSuccess),
     lastFailure: lastFailure && runJson(lastFailure),
-    request: request && {
-      requestedAt: isoOf(request.requestedMs),
-      deadline: isoOf(request.deadlineMs),
-      repeat: request.repeat && {
-        scheduledAt: isoOf(request.repeat.scheduledMs),
-        previous: isoOf(request.repeat.previousMs),
-      },
-      forced: request.isForced,
-      taken: request.isTaken,
-      cancelled: request.isCancelled,
-      label: request.label,
-      revision: request.revision,
-    },
-    inbox: inbox.length > 0 ? inbox : undefined,
     tombstone: tombstone && {
       revision: tombstone.revision,
       voided: tombstone.voided && {
@@ -85,7 +59,7 @@ export function formatStoredJob({ record, claimedMs, rebuiltMs }: StoredJob): st
  * Never throws. `text` is undefined if the server has no record.
  *
  * Damage rarely leaves valid JSON. So an object with a `format` that we can't read in full counts as a newer version's, even
- * if it only has one unknown field or outcome. If it counted as corrupt, it would be replaced: the job would lose its pause,
+ * if it only has one unknown field or outcome. If it counted as corrupt, it would be replaced: the job would lose its history,
  * and its last run could start again.
  */
 export function parseStoredJob(
@@ -136,7 +110,6 @@ function fieldsOf(run: RunEntry): object {
     scheduledAt: isoOf(run.scheduledMs),
     for: isoOf(run.forMs),
     previous: isoOf(run.previousMs),
-    request: run.request && { label: run.request.label, revision: run.request.revision },
     outcome: run.outcome,
     attempt: run.attempt,
     handovers: run.handovers,
@@ -157,15 +130,6 @@ function recordIn(fields: Fields): JobRecord {
   // Merging restores the order and the limit of the runs, in case the text was edited.
   return mergeJobs(NO_JOB, {
     schedule: fields.optional("schedule", scheduleIn),
-    pause: fields.optional("pause", (pause) => ({
-      pausedMs: pause.time("pausedAt"),
-      resumedMs: pause.optionalTime("resumedAt"),
-      ...(pause.has("confirmedAt") && { confirmedMs: pause.time("confirmedAt") }),
-      ...(pause.has("until") && { untilMs: pause.time("until") }),
-      ...(pause.has("reason") && { reason: storedReason(pause.text("reason")) }),
-      label: storedLabel(pause.text("label")),
-      revision: pause.number("revision"),
-    })),
     claim: fields.optional("claim", (claim) => ({
       scheduledMs: claim.time("scheduledAt"),
       ...(claim.has("maxAttempts") && {
@@ -180,8 +144,6 @@ function recordIn(fields: Fields): JobRecord {
     runs: fields.list("runs").map(runIn),
     lastSuccess: fields.optional("lastSuccess", runIn),
     lastFailure: fields.optional("lastFailure", runIn),
-    request: fields.optional("request", requestIn),
-    inbox: fields.has("inbox") ? fields.numbers("inbox", INBOX_SLOTS) : [],
     tombstone: fields.optional("tombstone", (tombstone) => ({
       revision: tombstone.number("revision"),
       voided: tombstone.optional("voided", (voided) => ({
@@ -193,35 +155,14 @@ function recordIn(fields: Fields): JobRecord {
 }
 
 function scheduleIn(schedule: Fields): StoredSchedule {
-  const pollMs = schedule.optionalNumber("pollMs");
   return {
     cron: schedule.text("cron", MAX_CRON_LENGTH),
     timeZone: schedule.text("timeZone", MAX_LABEL_LENGTH),
     sinceMs: schedule.time("since"),
     nextMs: schedule.optionalTime("next") ?? Infinity,
-    pollMs: pollMs === 0 ? Infinity : pollMs,
     label: storedLabel(schedule.text("label")),
     revision: schedule.number("revision"),
   };
-}
-
-function requestIn(request: Fields): RunRequest {
-  return {
-    requestedMs: request.time("requestedAt"),
-    deadlineMs: request.time("deadline"),
-    repeat: request.optional("repeat", (repeat) => ({
-      scheduledMs: repeat.time("scheduledAt"),
-      previousMs: repeat.optionalTime("previous"),
-    })),
-    isForced: request.boolean("forced"),
-    isTaken: request.boolean("taken"),
-    isCancelled: request.boolean("cancelled"),
-    ...requesterIn(request),
-  };
-}
-
-function requesterIn(request: Fields): Pick<RunRequest, "label" | "revision"> {
-  return { label: storedLabel(request.text("label")), revision: request.number("revision") };
 }
 
 function holderIn(attempt: Fields): Pick<RunEntry, "label" | "token"> {
@@ -233,7 +174,6 @@ function runIn(run: Fields): RunEntry {
     scheduledMs: run.optionalTime("scheduledAt"),
     ...(run.has("for") && { forMs: run.time("for") }),
     ...(run.has("previous") && { previousMs: run.time("previous") }),
-    ...(run.has("request") && { request: requesterIn(run.object("request")) }),
     attempt: run.number("attempt"),
     ...(run.has("handovers") && { handovers: run.number("handovers") }),
     ...(run.has("withdrawn") && run.boolean("withdrawn") && { isWithdrawn: true }),
@@ -306,13 +246,6 @@ class Fields {
     const isValid = typeof value === "number" && Number.isInteger(value) && Math.abs(value) <= 2 ** 53;
     if (!isValid) throw this.#invalid(name, "an integer");
     return value;
-  }
-
-  numbers(name: string, maxLength: number): readonly number[] {
-    const value = this.#read(name);
-    const isValid = Array.isArray(value) && value.length <= maxLength && value.every(Number.isSafeInteger);
-    if (!isValid) throw this.#invalid(name, "a short list of integers");
-    return value as readonly number[];
   }
 
   boolean(name: string): boolean {

@@ -1,7 +1,6 @@
 /** A job and its runs, as operators and metrics see them. Times are by the clock of the host that recorded them. */
 import {
   attemptsStarted,
-  isPaused,
   repeatedMs,
   type JobRecord,
   type Outcome,
@@ -17,8 +16,6 @@ export interface RunReport {
   readonly scheduledAt: Date | undefined;
   /** The scheduled time of the run that a manual run repeats. */
   readonly repeatOf: Date | undefined;
-  /** Who asked for a manual run with `requestRun` or `quorum-lock jobs --run`. */
-  readonly requestedBy: string | undefined;
   /**
    * - "running": it is running now.
    * - "succeeded": the job returned before its signal had aborted.
@@ -66,16 +63,10 @@ export interface JobReport {
   /** The cron expression. `cron` and `timeZone` are undefined for a job started by an external scheduler. */
   readonly cron: string | undefined;
   readonly timeZone: string | undefined;
-  /** Undefined while the job is paused, and for a job started by an external scheduler. */
+  /** Undefined for a job started by an external scheduler. */
   readonly nextRunAt: Date | undefined;
-  /** When the next attempt of a run that failed or was handed over is due. Undefined while the job is paused, and if no host has started the retry two minutes later. */
+  /** When the next attempt of a run that failed or was handed over is due. Undefined if no host has started the retry two minutes later. */
   readonly retryAt: Date | undefined;
-  /** When the job was paused. The four fields about the pause are undefined unless the job is currently paused. */
-  readonly pausedAt: Date | undefined;
-  readonly pausedBy: string | undefined;
-  /** Undefined for a pause without an end. */
-  readonly pausedUntil: Date | undefined;
-  readonly pauseReason: string | undefined;
   /** The latest scheduled time that a host has claimed. */
   readonly scheduledAt: Date | undefined;
   /** The run that started most recently. */
@@ -109,7 +100,6 @@ export function jobReport(name: string, observed: JobObservation, nowMs: number)
   const last = lastStarted && runReport(lastStarted);
   const isWaitingForRetry =
     retryMs !== undefined && last?.outcome !== "running" && last?.outcome !== "handed-over";
-  const pause = isPaused(record) ? record.pause : undefined;
 
   return {
     name,
@@ -119,10 +109,6 @@ export function jobReport(name: string, observed: JobObservation, nowMs: number)
     timeZone: record.schedule?.timeZone,
     nextRunAt: dateOf(nextRunMs(record)),
     retryAt: dateOf(retryMs),
-    pausedAt: dateOf(pause?.pausedMs),
-    pausedBy: pause?.label,
-    pausedUntil: dateOf(pause?.untilMs),
-    pauseReason: pause?.reason,
     scheduledAt: dateOf(record.claim?.scheduledMs),
     lastRun: last,
     succeededAt: dateOf(record.lastSuccess?.endedMs),
@@ -133,13 +119,11 @@ export function jobReport(name: string, observed: JobObservation, nowMs: number)
   };
 }
 
-/** @internal */
-export function runReport(run: RunEntry): RunReport {
+function runReport(run: RunEntry): RunReport {
   const hasStarted = run.outcome !== "skipped";
   return {
     scheduledAt: dateOf(run.scheduledMs),
     repeatOf: dateOf(repeatedMs(run)),
-    requestedBy: run.request?.label,
     outcome: run.outcome,
     attempt: hasStarted ? attemptsStarted(run) : run.attempt,
     startedAt: hasStarted ? dateOf(run.startedMs) : undefined,

@@ -9,7 +9,7 @@ const MAX_CLOSE_DELAY_MS = 1_000;
 
 const UNFINISHED =
   "job records were not all copied to a restarted backend before this client closed. If you restart more backends, " +
-  "check with quorum-lock jobs that paused jobs stay paused";
+  "jobs may lose their history, and repeat their last run";
 
 export class JobRestorer {
   readonly #core: JobCore;

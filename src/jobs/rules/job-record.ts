@@ -1,13 +1,12 @@
 /**
- * The record of a job: its schedule, its pause, the scheduled time that was claimed last, its recent runs, and the latest
- * request to run it.
+ * The record of a job: its schedule, the scheduled time that was claimed last, and its recent runs.
  *
  * Every server has a copy, and nobody ever replaces a copy: writers merge into it, field by field. So a host that lost
- * its lock and writes late can complete its own run, but cannot undo a pause or hide a newer attempt. Any host may
+ * its lock and writes late can complete its own run, but cannot hide a newer attempt. Any host may
  * write back what it knows at any time. This is a state-based CRDT (Shapiro et al., "Conflict-free Replicated Data
  * Types", 2011).
  *
- * Times are in milliseconds since 1970. Claims, pauses and schedule changes are ordered by revisions, not by times; see
+ * Times are in milliseconds since 1970. Claims and schedule changes are ordered by revisions, not by times; see
  * {@link nextRevision}.
  */
 
@@ -19,15 +18,11 @@ export interface JobRecord {
    */
   readonly fence: number;
   readonly schedule: StoredSchedule | undefined;
-  readonly pause: Pause | undefined;
   /** The most recent first. */
   readonly runs: readonly RunEntry[];
   readonly lastSuccess: RunEntry | undefined;
   readonly lastFailure: RunEntry | undefined;
-  readonly request: RunRequest | undefined;
   readonly tombstone: Tombstone | undefined;
-  /** Empty, except in the one record that tells hosts which jobs have requests; see `run-request.ts`. */
-  readonly inbox: readonly number[];
 }
 
 /** The latest scheduled time for which a lock holder was about to start the job. Earlier times never start again. */
@@ -57,39 +52,7 @@ export interface StoredSchedule {
   readonly sinceMs: number;
   /** The first scheduled time that has been neither run nor skipped; Infinity if there is none. */
   readonly nextMs: number;
-  /** How often that host looks for requests; Infinity for never. Undefined if cron, not a host, starts the job. */
-  readonly pollMs: number | undefined;
   /** The host that stored it. */
-  readonly label: string;
-  readonly revision: number;
-}
-
-export interface Pause {
-  readonly pausedMs: number;
-  /** Undefined while the job is paused. */
-  readonly resumedMs: number | undefined;
-  /** The last time at which the pause was known to be in force, if later than `pausedMs`; see `pause-doubt.ts`. */
-  readonly confirmedMs?: number | undefined;
-  /** When the pause ends by itself; see {@link withPauseAt}. */
-  readonly untilMs?: number | undefined;
-  readonly reason?: string | undefined;
-  readonly label: string;
-  readonly revision: number;
-}
-
-/** An operator's request that some host run the job now. A newer request replaces it. */
-export interface RunRequest {
-  readonly requestedMs: number;
-  /** No host starts the run after this time. */
-  readonly deadlineMs: number;
-  /** The run to repeat; undefined for a new, manual run. */
-  readonly repeat: RunInputs | undefined;
-  /** The operator has confirmed that the run may be repeated although it has succeeded. */
-  readonly isForced: boolean;
-  /** A lock holder was about to start the run. Like `isCancelled`, this never goes back to false. */
-  readonly isTaken: boolean;
-  readonly isCancelled: boolean;
-  /** Who asked. */
   readonly label: string;
   readonly revision: number;
 }
@@ -131,8 +94,6 @@ export interface RunEntry {
   readonly forMs?: number | undefined;
   /** See {@link RunInputs}. */
   readonly previousMs?: number | undefined;
-  /** The request that started a manual run. */
-  readonly request?: Pick<RunRequest, "label" | "revision"> | undefined;
   /** Counts from 1. It is 0 for a scheduled time that was skipped without being claimed. */
   readonly attempt: number;
   /** How many attempts of this run were handed over, including this one. */
@@ -177,13 +138,10 @@ export const NO_JOB: JobRecord = {
   claim: undefined,
   fence: 0,
   schedule: undefined,
-  pause: undefined,
   runs: [],
   lastSuccess: undefined,
   lastFailure: undefined,
-  request: undefined,
   tombstone: undefined,
-  inbox: [],
 };
 
 /** Merges two copies, or a copy and some changed fields. The order of the arguments does not matter. */
@@ -196,13 +154,10 @@ export function mergeJobs(first: JobRecord, second: Partial<JobRecord>): JobReco
     claim: greater(a.claim, b.claim, compareClaims),
     fence: Math.max(a.fence, b.fence),
     schedule: greater(a.schedule, b.schedule, compareSchedules),
-    pause: greater(a.pause, b.pause, comparePauses),
     runs: mergeRuns([...a.runs, ...b.runs]),
     lastSuccess: greater(a.lastSuccess, b.lastSuccess, compareAttempts),
     lastFailure: greater(a.lastFailure, b.lastFailure, compareAttempts),
-    request: mergeRequests(a.request, b.request),
     tombstone,
-    inbox: mergeInboxes(a.inbox, b.inbox),
   };
 }
 
@@ -228,12 +183,12 @@ export function withSkip(
 
 /**
  * A revision above all those in `record`: a Lamport clock that starts from `floor`, which is a fencing token or the
- * time in microseconds. A plain counter would start over after a data loss, and a host that writes back an old pause
- * would then override a newer resume.
+ * time in microseconds. A plain counter would start over after a data loss, and a host that writes back an old schedule
+ * would then override a newer one.
  */
 export function nextRevision(record: JobRecord, floor: number): number {
-  const { claim, fence, schedule, pause, runs, lastSuccess, lastFailure, request, tombstone } = record;
-  const parts = [claim, schedule, pause, lastSuccess, lastFailure, request, tombstone, ...runs];
+  const { claim, fence, schedule, runs, lastSuccess, lastFailure, tombstone } = record;
+  const parts = [claim, schedule, lastSuccess, lastFailure, tombstone, ...runs];
   return Math.max(floor, fence + 1, ...parts.map((part) => (part?.revision ?? 0) + 1));
 }
 
@@ -265,31 +220,8 @@ export function withAbandonedRuns(record: JobRecord, isAbandoned: (run: RunEntry
 }
 
 /** False for a name that was never used as a job, or was forgotten. */
-export function isJob({ schedule, pause, runs }: JobRecord): boolean {
-  return schedule !== undefined || pause !== undefined || runs.length > 0;
-}
-
-export function isPaused({ pause }: JobRecord): boolean {
-  return pause !== undefined && pause.resumedMs === undefined;
-}
-
-/**
- * Ends a pause that has run out. The revision stays the same, so a pause that replaces this one still wins. Each reader
- * decides by its own clock, even if the record shows the end already: a host whose clock had jumped may have written that.
- */
-export function withPauseAt(record: JobRecord, nowMs: number): JobRecord {
-  const { pause } = record;
-  if (pause?.untilMs === undefined) return record;
-  const resumedMs = nowMs < pause.untilMs ? undefined : pause.untilMs;
-  return resumedMs === pause.resumedMs ? record : { ...record, pause: { ...pause, resumedMs } };
-}
-
-/**
- * What is safe to write back from a record that was read long ago. Suppose a host reads a pause, an operator resumes the job,
- * and the servers then lose their data. Nothing is left that outranks the old pause, so it would stop the job indefinitely.
- */
-export function withoutActivePause(record: JobRecord): JobRecord {
-  return isPaused(record) ? { ...record, pause: undefined } : record;
+export function isJob({ schedule, runs }: JobRecord): boolean {
+  return schedule !== undefined || runs.length > 0;
 }
 
 export function runFor({ runs }: JobRecord, scheduledMs: number): RunEntry | undefined {
@@ -320,6 +252,10 @@ export function knownRuns({ runs, lastSuccess, lastFailure }: JobRecord): readon
 /** The scheduled time that the job was given, whether the run was scheduled or manual. */
 export function givenMs(run: RunEntry): number | undefined {
   return run.scheduledMs ?? run.forMs;
+}
+
+export function hasSucceeded(record: JobRecord, scheduledMs: number): boolean {
+  return knownRuns(record).some((run) => run.outcome === "succeeded" && givenMs(run) === scheduledMs);
 }
 
 /** True for a manual run that was given a time that hadn't come yet. */
@@ -371,13 +307,10 @@ function afterTombstone(record: JobRecord, tombstone: Tombstone | undefined): Jo
     claim: isVoid ? undefined : claim,
     fence: record.fence,
     schedule: kept(record.schedule),
-    pause: kept(record.pause),
     runs: record.runs.filter(kept),
     lastSuccess: kept(record.lastSuccess),
     lastFailure: kept(record.lastFailure),
-    request: kept(record.request),
     tombstone,
-    inbox: record.inbox,
   };
 }
 
@@ -417,7 +350,6 @@ function compareAttempts(a: RunEntry, b: RunEntry): number {
     compareOptional(a.reason, b.reason) ||
     compareOptional(a.forMs, b.forMs) ||
     compareOptional(a.previousMs, b.previousMs) ||
-    compareOptional(a.request?.revision, b.request?.revision) ||
     compareOptional(a.retryMs, b.retryMs) ||
     compareOptional(a.handovers, b.handovers) ||
     compareOptional(a.interrupted?.token, b.interrupted?.token)
@@ -435,39 +367,9 @@ function compareClaims(a: Claim, b: Claim): number {
 }
 
 function compareSchedules(a: StoredSchedule, b: StoredSchedule): number {
-  const textOf = ({ label, cron, timeZone, sinceMs, pollMs }: StoredSchedule): string =>
-    `${label} ${cron} ${timeZone} ${sinceMs} ${pollMs}`;
+  const textOf = ({ label, cron, timeZone, sinceMs }: StoredSchedule): string =>
+    `${label} ${cron} ${timeZone} ${sinceMs}`;
   return a.revision - b.revision || compareTexts(textOf(a), textOf(b)) || (a.nextMs > b.nextMs ? 1 : -1);
-}
-
-function comparePauses(a: Pause, b: Pause): number {
-  const textOf = ({ label, pausedMs, resumedMs, untilMs, reason }: Pause): string =>
-    `${label} ${pausedMs} ${untilMs} ${untilMs ?? resumedMs} ${reason}`;
-  return (
-    a.revision - b.revision ||
-    compareTexts(textOf(a), textOf(b)) ||
-    compareOptional(a.resumedMs, b.resumedMs) ||
-    (a.confirmedMs ?? 0) - (b.confirmedMs ?? 0)
-  );
-}
-
-function mergeRequests(a: RunRequest | undefined, b: RunRequest | undefined): RunRequest | undefined {
-  if (a === undefined || b === undefined) return a ?? b;
-  const order = a.revision - b.revision || compareTexts(a.label, b.label);
-  if (order !== 0) return order > 0 ? a : b;
-
-  const textOf = ({ requestedMs, deadlineMs, repeat, isForced }: RunRequest): string =>
-    `${requestedMs} ${deadlineMs} ${repeat?.scheduledMs} ${repeat?.previousMs} ${isForced}`;
-  return {
-    ...(textOf(a) >= textOf(b) ? a : b),
-    isTaken: a.isTaken || b.isTaken,
-    isCancelled: a.isCancelled || b.isCancelled,
-  };
-}
-
-function mergeInboxes(a: readonly number[], b: readonly number[]): readonly number[] {
-  const [longer, shorter] = a.length >= b.length ? [a, b] : [b, a];
-  return shorter.length === 0 ? longer : longer.map((ms, i) => Math.max(ms, shorter[i] ?? 0));
 }
 
 function mergeTombstones(a: Tombstone | undefined, b: Tombstone | undefined): Tombstone | undefined {

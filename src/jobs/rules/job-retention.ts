@@ -5,20 +5,20 @@
  * claim is written no earlier than its scheduled time, and callers may only ask about the last 40 days. Each server keeps
  * the record for a day longer than that, counted from its own last write.
  */
-import { isPaused, nextRevision, type JobRecord } from "./job-record.js";
+import { nextRevision, type JobRecord } from "./job-record.js";
 import type { RunIdentity } from "./last-run.js";
 
 const DAY_MS = 86_400_000;
 
-/** The limit of `scheduledAt`, `everyMs`, `catchUpMs` and a pause's `forMs`. */
+/** The limit of `scheduledAt`, `everyMs` and `catchUpMs`. */
 export const MAX_LOOKBACK_MS: number = 40 * DAY_MS;
 export const JOB_RETENTION_MS: number = MAX_LOOKBACK_MS + DAY_MS;
 /** Half of the extra day is for calls that wait, and the other half is for clocks that disagree. */
 const MAX_RUN_AGE_MS = MAX_LOOKBACK_MS + DAY_MS / 2;
 
-/** A schedule may be yearly, and a pause without an end lasts until an operator ends it. Other pauses end within the look-back. */
+/** A schedule may be yearly. */
 export function mayExpire(record: JobRecord): boolean {
-  return record.schedule === undefined && (!isPaused(record) || record.pause?.untilMs !== undefined);
+  return record.schedule === undefined;
 }
 
 /**

@@ -6,7 +6,6 @@ import {
   givenMs,
   isFailure,
   isInProgress,
-  isPaused,
   knownRuns,
   latestStarted,
   positionMs,
@@ -39,7 +38,7 @@ export interface JobStatus {
   readonly skipped: RunEntry | undefined;
   /** The last attempt that failed, timed out or was interrupted, or that was handed over in vain. */
   readonly lastFailure: RunEntry | undefined;
-  /** When the next attempt of a run is expected. Undefined while the job is paused, and once no host has turned up for it. */
+  /** When the next attempt of a run is expected. Undefined once no host has turned up for it. */
   readonly retryMs: number | undefined;
   readonly problems: readonly JobProblem[];
 }
@@ -84,19 +83,18 @@ export function jobStatus(
   return { record, lastStarted: latestStarted(runs), lastFinished, lastFailure, skipped, retryMs, problems };
 }
 
-/** The attempt that has been handed over, for as long as another host can be expected to take it. A pause extends that time. */
+/** The attempt that has been handed over, for as long as another host can be expected to take it. */
 export function openHandover(record: JobRecord, nowMs: number): RunEntry | undefined {
   const retry = pendingRetry(record);
   const run = retry && runFor(record, retry.scheduledMs);
   if (retry === undefined || run?.outcome !== "handed-over") return undefined;
 
-  const sinceMs = isPaused(record) ? nowMs : Math.max(retry.retryMs, record.pause?.resumedMs ?? 0);
-  return nowMs - sinceMs > OVERDUE_MS ? undefined : run;
+  return nowMs - retry.retryMs > OVERDUE_MS ? undefined : run;
 }
 
 function expectedRetryMs(record: JobRecord, nowMs: number): number | undefined {
   const retryMs = pendingRetry(record)?.retryMs;
-  return retryMs === undefined || isPaused(record) || nowMs - retryMs > OVERDUE_MS ? undefined : retryMs;
+  return retryMs === undefined || nowMs - retryMs > OVERDUE_MS ? undefined : retryMs;
 }
 
 /** Successfully repeating Monday's run doesn't make up for Tuesday's failure. */
@@ -112,9 +110,9 @@ function coveredMs(run: RunEntry | undefined): number {
   return run === undefined ? -Infinity : (repeatedMs(run) ?? positionMs(run));
 }
 
-/** When the job is expected to start next. Infinity if it is paused, or if that is not known. */
+/** When the job is expected to start next. Infinity if that is not known. */
 export function nextRunMs(record: JobRecord): number {
-  return record.schedule === undefined || isPaused(record) ? Infinity : record.schedule.nextMs;
+  return record.schedule?.nextMs ?? Infinity;
 }
 
 /** True if the state of the job depends on whether its lock is held. */

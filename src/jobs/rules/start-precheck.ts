@@ -4,7 +4,7 @@
  * These rules only save work and explain skipped runs. The decision that keeps a run from starting twice is made again
  * under the lock, in `last-run.ts`. `jobs/schedule/schedule.ts` chooses the time to try, and its catch-up window.
  */
-import { attemptsStarted, isPaused, runFor, type JobRecord } from "./job-record.js";
+import { attemptsStarted, runFor, type JobRecord } from "./job-record.js";
 
 export interface StartFacts {
   readonly scheduledMs: number;
@@ -28,7 +28,6 @@ export type StartDecision =
   | "no-quorum"
   | "claimed-in-future"
   | "done"
-  | "paused"
   | "predates-schedule"
   | "too-late";
 
@@ -46,10 +45,7 @@ export function decideStart(facts: StartFacts): StartDecision {
 
   // The catch-up window doesn't apply to retries. Otherwise, a 90-minute job whose host dies after 70 minutes could
   // never be retried with a window of one hour.
-  const isRetry = hasStarted(record, scheduledMs);
-  const isHeldBack = isRetry ? isPaused(record) : isPausedAt(record, scheduledMs, latestMs);
-  if (isHeldBack) return "paused";
-  if (isRetry) return "start";
+  if (hasStarted(record, scheduledMs)) return "start";
 
   // If a job for 03:00 is first deployed at 03:20, the rollout must not start it.
   if (!facts.isExpected) return "predates-schedule";
@@ -58,11 +54,4 @@ export function decideStart(facts: StartFacts): StartDecision {
 
 export function hasStarted(record: JobRecord, scheduledMs: number): boolean {
   return attemptsStarted(runFor(record, scheduledMs)) > 0;
-}
-
-/** True if the job is paused, or the scheduled time fell before the end of a pause. Resuming starts no missed run. */
-export function isPausedAt(record: JobRecord, scheduledMs: number, nowMs: number): boolean {
-  const resumedMs = record.pause?.resumedMs ?? -Infinity;
-  // An operator whose clock is ahead must not prolong the pause.
-  return isPaused(record) || (scheduledMs <= resumedMs && resumedMs <= nowMs);
 }

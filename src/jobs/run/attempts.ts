@@ -1,11 +1,9 @@
 /** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
 import { elapsedMs } from "../../protocol/time.js";
 import { trustedTtlMs } from "../../protocol/validity.js";
-import { readJob } from "../records/job-store.js";
-import { attemptsStarted, isPaused, mergeJobs, runFor } from "../rules/job-record.js";
+import { attemptsStarted, hasSucceeded, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
-import { hasSucceeded } from "../rules/run-request.js";
 import { describeError, LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
@@ -83,20 +81,10 @@ export function attemptRun<T>(
   const retryInMs = (): number | undefined =>
     delayMs !== undefined && nowMs() + delayMs < (supersededMs?.() ?? Infinity) ? delayMs : undefined;
 
-  // A host rarely reads the record during a long run, so it may not know that an operator has paused the job before deploying.
-  let recordAtDrain = record;
-  const stopListening = (maxAttempts > 1 ? handover.announced : NEVER).listen(() => {
-    readJob(core, run.name, { waitFor: "quorum", isReadOnly: true }).then(
-      (snapshot) => (recordAtDrain = snapshot.record),
-      // The locker has closed, so there is nothing left to decide.
-      () => undefined,
-    );
-  });
   // If no host would resume the run, stopping it early would only lose the rest of its work.
   const isResumable = (): boolean => {
     // Only the outer job knows how to resume its steps. If it ignored this one's error, it would even count as a success.
     if (stepOf?.isRunning === true) return false;
-    if (isPaused(mergeJobs(recordAtDrain, run.hooks.known()))) return false;
     const endMs = supersededMs?.() ?? retriesEndMs(record, inputs.scheduledMs);
     return maxAttempts > 1 && nowMs() + handover.drainLeftMs < endMs;
   };
@@ -121,7 +109,6 @@ export function attemptRun<T>(
 
   return run.locks.releaseAfter(lease, async () => {
     const result = await attemptOnce(run, tracker, aftermath);
-    stopListening();
     if (result.kind === "succeeded") await tracker.succeed(recordForMs);
     // A timeout is reported at once, but the delay only begins when the job returns.
     else if (hasAnnouncedRetry && result.kind === "failed" && !result.willRetry)
@@ -260,12 +247,8 @@ async function interruptStep(
   return { kind: "failed", error, willRetry };
 }
 
-/** `which` names the run, as in "the run that alice requested". */
-export function warnOfFailure(
-  { core, name }: Pick<Run, "core" | "name">,
-  which: string,
-  error: unknown,
-): void {
+/** `which` names the run, as in "its run scheduled for 03:00". */
+function warnOfFailure({ core, name }: Pick<Run, "core" | "name">, which: string, error: unknown): void {
   if (error instanceof LeaseLostError && error.key === name)
     warnAboutJob(core, name, { code: "JOB_INTERRUPTED", what: `lost its lock during ${which}`, error });
   else warnAboutJob(core, name, { code: "JOB_FAILED", what: `failed in ${which}`, error });

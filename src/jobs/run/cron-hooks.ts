@@ -28,7 +28,7 @@ export function cronHooks(
       const what = otherScheduleText(record.schedule, times);
       warnAboutJob(core, name, { code: "SUSPICIOUS_CONFIG", what });
     }
-    const stored = { sinceMs: scheduledMs - 1, nowMs, label, pollMs: undefined };
+    const stored = { sinceMs: scheduledMs - 1, nowMs, label };
     return withNextRun(withSchedule(record, times, stored), times, nowMs);
   };
 

@@ -42,17 +42,11 @@ export async function callJob<T>(state: Omit<JobCall, "isRunning">, job: () => T
 
 export class Handover {
   readonly #core: LockerCore;
-  readonly #announced = createInterruption();
   readonly #due = createInterruption();
   #drainEndsAt: Instant | undefined;
 
   constructor(core: LockerCore) {
     this.#core = core;
-  }
-
-  /** Interrupts when the drain begins. */
-  get announced(): Interruption {
-    return this.#announced;
   }
 
   get due(): Interruption {
@@ -69,7 +63,6 @@ export class Handover {
   async startDrain(drainMs: number): Promise<void> {
     const { system, closing } = this.#core;
     const endsAt = after(system.now(), drainMs);
-    this.#announced.interrupt();
     await sleep(system, drainMs / 2, closing);
     if (closing.interrupted()) return;
 

@@ -19,7 +19,6 @@ export type RunOutcome<T> =
   | {
       readonly ran: false;
       /**
-       * - "paused": an operator has paused the job.
        * - "still-running": the job's lock was held for the whole wait, or a run that has lost it is still going here.
        * - "retry-pending": an attempt of this run has failed in another call, and its retry is due after the end of the wait.
        * - "no-quorum": too few backends responded, or too many are quarantined.

@@ -1,12 +1,6 @@
 /** Keeps the schedule in a job record current, so that `jobs` and the alerts know when the next run is expected. */
 import { formatValue } from "../../errors/errors.js";
-import {
-  isPaused,
-  mergeJobs,
-  nextRevision,
-  type JobRecord,
-  type StoredSchedule,
-} from "../rules/job-record.js";
+import { mergeJobs, nextRevision, type JobRecord, type StoredSchedule } from "../rules/job-record.js";
 import { storedLabel } from "../rules/job-limits.js";
 import type { CronSchedule, CronText } from "./cron.js";
 
@@ -21,40 +15,32 @@ export function hasSchedule({ schedule }: JobRecord, times: CronSchedule, nowMs:
 export function withSchedule(
   record: JobRecord,
   times: CronSchedule,
-  {
-    sinceMs,
-    nowMs,
-    label,
-    pollMs,
-  }: Pick<StoredSchedule, "sinceMs" | "label" | "pollMs"> & { readonly nowMs: number },
+  { sinceMs, nowMs, label }: Pick<StoredSchedule, "sinceMs" | "label"> & { readonly nowMs: number },
 ): JobRecord {
   const { cron, timeZone } = times;
   const stored = record.schedule;
   // A start in the future was stored by a host with a wrong clock, and would hide that the job is overdue.
   const isContinued = stored !== undefined && stored.sinceMs <= nowMs && times.isEquivalent(stored, nowMs);
-  if (isContinued && stored.cron === cron && stored.timeZone === timeZone && stored.pollMs === pollMs)
-    return record;
+  if (isContinued && stored.cron === cron && stored.timeZone === timeZone) return record;
 
   const schedule = {
     cron,
     timeZone,
     sinceMs: isContinued ? stored.sinceMs : sinceMs,
     nextMs: 0,
-    pollMs,
     label: storedLabel(label),
     revision: nextRevision(record, nowMs * 1000),
   };
   return withNextRun(mergeJobs(record, { schedule }), times, nowMs);
 }
 
-/** Advances the next run past all times that were claimed, skipped or paused. Leaves another schedule alone. */
+/** Advances the next run past all times that were claimed or skipped. Leaves another schedule alone. */
 export function withNextRun(record: JobRecord, times: CronSchedule, nowMs: number): JobRecord {
   const { schedule, runs } = record;
   if (schedule === undefined || !times.isEquivalent(schedule, nowMs)) return record;
 
   const recordedMs = runs.map(({ scheduledMs = 0 }) => scheduledMs);
-  const pausedUntilMs = isPaused(record) ? nowMs : 0;
-  const nextMs = times.next(Math.max(accountedUntilMs(record), pausedUntilMs, ...recordedMs));
+  const nextMs = times.next(Math.max(accountedUntilMs(record), ...recordedMs));
   return mergeJobs(record, { schedule: { ...schedule, nextMs } });
 }
 
@@ -74,6 +60,6 @@ export function otherScheduleText(stored: CronText & { readonly label: string },
 }
 
 /** No scheduled time up to this one can have been missed. */
-function accountedUntilMs({ claim, schedule, pause }: JobRecord): number {
-  return Math.max(claim?.scheduledMs ?? 0, schedule?.sinceMs ?? 0, pause?.resumedMs ?? 0);
+function accountedUntilMs({ claim, schedule }: JobRecord): number {
+  return Math.max(claim?.scheduledMs ?? 0, schedule?.sinceMs ?? 0);
 }

@@ -7,13 +7,12 @@ import type { SkipReason } from "../../locker/report/events.js";
 import type { WarningCode } from "../../locker/report/warning.js";
 import { isAfterEviction } from "../../protocol/metadata.js";
 import { causeKinds, noQuorumText } from "../../locker/query/condition.js";
-import type { JobSnapshot } from "../records/job-store.js";
 
 /** The next step after a run that may have stopped halfway. */
 export const CHECK_PROGRESS = "Check how far it got";
 
 /** The next step after a run that this host has skipped. */
-export const RUN_IF_NEEDED = "If no host has run it, start it with quorum-lock jobs --run";
+export const RUN_IF_NEEDED = "If no host has run it, start it with the job's trigger()";
 
 export interface JobWarning {
   readonly code: WarningCode;
@@ -33,19 +32,6 @@ export function warnAboutJob(
   const warning = { code, message, job, ...(error !== undefined && { error }) };
   if (oncePer === undefined) reporter.warn(warning);
   else reporter.warnOnce(warning, oncePer);
-}
-
-/** Warns once per locker and pause; see `jobs/rules/pause-doubt.ts`. */
-export function warnIfPauseInDoubt(
-  core: LockerCore,
-  name: string,
-  { record, isPauseInDoubt }: JobSnapshot,
-): void {
-  if (!isPauseInDoubt || record.pause === undefined) return;
-  const what =
-    `has been paused since ${formatTime(record.pause.pausedMs)}, but the backends have restarted or changed since then and may have ` +
-    "lost a resume. Run quorum-lock jobs with --resume to resume it, or with --pause to confirm the pause";
-  warnAboutJob(core, name, { code: "JOB_RECORD_AT_RISK", what, oncePer: `${record.pause.revision} ${name}` });
 }
 
 /** Warns once per locker: with host-local locks, each replica of a service runs each job. */
@@ -72,7 +58,6 @@ export function warnOfNoQuorum(core: LockerCore): void {
 const NOT_RUN_TEXTS: Readonly<Record<Exclude<SkipReason, "unknown" | "no-quorum">, string>> = {
   "already-ran": "another attempt or a later run has started, or the job was forgotten",
   superseded: "a later run had already started",
-  paused: "the job is paused",
   "still-running": "the previous run was still in progress, or another client held the job's lock",
   "retry-pending": "an attempt has failed, and its retry is not due yet; see quorum-lock jobs",
   "lock-lost": "this host was frozen or lost the quorum just before the start",

@@ -6,7 +6,7 @@
  */
 import { createInterruption, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { readJob } from "../records/job-store.js";
-import { isPaused, latestStarted, retryTermsOf, withoutActivePause } from "../rules/job-record.js";
+import { latestStarted, retryTermsOf } from "../rules/job-record.js";
 import { openHandover } from "../rules/job-status.js";
 import type { JobContext } from "../run/start.js";
 import type { JobView } from "./job-view.js";
@@ -64,8 +64,7 @@ export class HandoverWatch {
     const { record } = await readJob(core, name, { waitFor: "quorum", isReadOnly: true }).finally(() =>
       slot.leave(),
     );
-    // Only `JobView.sync` knows when a pause can be trusted, and the host may write back whatever it has learned.
-    this.#view.learn(withoutActivePause(record));
+    this.#view.learn(record);
     return "read";
   }
 
@@ -85,8 +84,6 @@ export class HandoverWatch {
 
   #isHandedOver(): boolean {
     const { record } = this.#view;
-    return (
-      !isPaused(record) && openHandover(record, this.#context.core.clockWatch.timeOfDayMs()) !== undefined
-    );
+    return openHandover(record, this.#context.core.clockWatch.timeOfDayMs()) !== undefined;
   }
 }

@@ -7,11 +7,6 @@ import type { Timer } from "../../protocol/time.js";
 
 export const FREQUENT_POLL_MS = 30_000;
 
-/** False if this locker may not look at a job's record for a long time, so that what it remembers may be outdated. */
-export function pollsFrequently({ resolved }: LockerCore): boolean {
-  return resolved.jobPollIntervalMs <= FREQUENT_POLL_MS;
-}
-
 export interface PollWork {
   readonly poll: () => void;
   /** Looks after the jobs that can't wait for the next poll. Returns whether there are any. */

@@ -3,27 +3,17 @@
  * after the servers have lost it.
  */
 import { jobReport, type JobObservation, type JobReport } from "../records/job-report.js";
-import {
-  isPaused,
-  latestStarted,
-  mergeJobs,
-  NO_JOB,
-  withoutActivePause,
-  withPauseAt,
-  withSkip,
-  type JobRecord,
-} from "../rules/job-record.js";
+import { latestStarted, mergeJobs, NO_JOB, withSkip, type JobRecord } from "../rules/job-record.js";
 import { storedLabel, storedReason } from "../rules/job-limits.js";
 import { nextRunMs, OVERDUE_MS } from "../rules/job-status.js";
 import type { RunQuery } from "../rules/last-run.js";
 import { ownLabelOf } from "../../protocol/owner.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { CronSchedule } from "../run/cron.js";
-import { pollsFrequently } from "./job-poll.js";
 import { observeJob, readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
 import type { ResolvedSchedule } from "./schedule-options.js";
 import { hasSchedule, otherScheduleText, withNextRun, withSchedule } from "../run/stored-schedule.js";
-import { warnAboutJob, warnIfPauseInDoubt } from "../run/warn.js";
+import { warnAboutJob } from "../run/warn.js";
 import type { JobCore } from "../records/job-core.js";
 
 /** For this long after a rollout has stored a new schedule, the hosts with the old one leave it in place. */
@@ -54,26 +44,18 @@ export class JobView {
     return this.#observed.record;
   }
 
-  /** What this host may write back. Only a host that keeps polling can be trusted to have seen the end of a pause. */
-  get known(): JobRecord {
-    return pollsFrequently(this.#core) ? this.record : withoutActivePause(this.record);
-  }
-
   /** When this host began to schedule the job. Computed each time, because the clock may have been wrong back then. */
   get startedMs(): number {
     return Math.round(this.#nowMs() - elapsedMs(this.#startedAt, this.#core.system.now()));
   }
 
   report(): JobReport {
-    const nowMs = this.#nowMs();
-    const current = withPauseAt(this.record, nowMs);
-    const record = current === this.record ? current : this.withNextRun(current);
-    return jobReport(this.#name, { ...this.#observed, record }, nowMs);
+    return jobReport(this.#name, this.#observed, this.#nowMs());
   }
 
   /** Merges a newer state of the record. A run that has not been seen before is assumed to hold its lock. */
   learn(update: JobRecord): void {
-    const record = withPauseAt(mergeJobs(this.record, update), this.#nowMs());
+    const record = mergeJobs(this.record, update);
     const isNewRun = latestStarted(record.runs)?.revision !== latestStarted(this.record.runs)?.revision;
     this.#observed = { ...this.#observed, record, isLocked: isNewRun || this.#observed.isLocked };
   }
@@ -90,22 +72,13 @@ export class JobView {
    */
   async sync(query?: RunQuery): Promise<JobSnapshot> {
     const snapshot = await readJob(this.#core, this.#name, {
-      known: this.known,
+      known: this.record,
       query,
       waitFor: "history",
     });
-    if (snapshot.hasQuorum && !pollsFrequently(this.#core)) this.#forgetPause(snapshot);
     this.learn(snapshot.record);
     this.syncedAt = undefined;
     if (!snapshot.hasQuorum) return snapshot;
-
-    if (isPaused(snapshot.record) && !snapshot.copies.some(({ record }) => isPaused(record))) {
-      const what =
-        "was paused again because the backends lost its paused state. If you had resumed it, resume it again";
-      warnAboutJob(this.#core, this.#name, { code: "JOB_RECORD_AT_RISK", what });
-    } else {
-      warnIfPauseInDoubt(this.#core, this.#name, snapshot);
-    }
 
     const dueMs = query?.identity.kind === "scheduled" ? query.identity.atMs : undefined;
     this.learn(this.withNextRun(this.#withOwnSchedule(this.record, dueMs)));
@@ -120,18 +93,6 @@ export class JobView {
     this.#observed = { ...this.#observed, corruption: isWritten ? undefined : snapshot.corruption };
     if (isWritten) this.syncedAt = snapshot.readAt;
     return snapshot;
-  }
-
-  /** From now on, only the servers say whether the job is paused. */
-  #forgetPause({ record }: JobSnapshot): void {
-    const isLost = isPaused(mergeJobs(this.record, record)) && !isPaused(record);
-    this.#observed = { ...this.#observed, record: withoutActivePause(this.record) };
-    if (!isLost) return;
-
-    const what =
-      "is no longer paused, because the backends lost its paused state and it may have been resumed since this host last " +
-      "polled. If it should be paused, pause it again";
-    warnAboutJob(this.#core, this.#name, { code: "JOB_RECORD_AT_RISK", what });
   }
 
   /** As `sync`, and also finds out whether the run that started last is still alive. */
@@ -163,9 +124,8 @@ export class JobView {
   #withOwnSchedule(record: JobRecord, dueMs: number | undefined): JobRecord {
     const nowMs = this.#nowMs();
     const stored = record.schedule;
-    const host = { label: this.#label, pollMs: this.#core.resolved.jobPollIntervalMs };
     const takeOver = (sinceMs: number): JobRecord =>
-      withSchedule(record, this.#times, { sinceMs, nowMs, ...host });
+      withSchedule(record, this.#times, { sinceMs, nowMs, label: this.#label });
 
     if (stored === undefined || !this.#hasStoredSchedule) return takeOver(this.startedMs);
     if (hasSchedule(record, this.#times, nowMs)) {

@@ -31,10 +31,10 @@ export type ScheduledFunction = (run: ScheduledRun) => unknown;
 /** A job that this process schedules. */
 export interface ScheduledJob {
   readonly name: string;
-  /** The next scheduled time, even while the job is paused. Undefined if there is none, and after `stop`. */
+  /** The next scheduled time. Undefined if there is none, and after `stop`. */
   readonly nextRunAt: Date | undefined;
   /**
-   * Runs the job immediately in this process, under its lock and without retries, even while it is paused. With
+   * Runs the job immediately in this process, under its lock and without retries. With
    * `scheduledAt`, it repeats that run, even if the run has succeeded. The history lists it as a manual run, which does
    * not replace a future one. Rejects with the job's error, or as `withLock` does.
    */

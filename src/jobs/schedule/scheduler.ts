@@ -2,9 +2,8 @@
 import { outsideCaller } from "../../async-context.js";
 import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
 import type { JobReport } from "../records/job-report.js";
-import { mayHaveRequest } from "../rules/run-request.js";
 import { FREQUENT_POLL_MS, JobPoll } from "./job-poll.js";
-import { checkJobName, INBOX, readJob } from "../records/job-store.js";
+import { checkJobName } from "../records/job-store.js";
 import type { JobContext } from "../run/start.js";
 import {
   resolveSchedule,
@@ -19,7 +18,7 @@ import { requireJobStorage } from "../records/require-job-storage.js";
 
 /** With metrics, the records of a few dozen jobs are read at every poll. More jobs are read less often. */
 const METRICS_AGE_MS_PER_JOB = 150;
-/** Most polls only read the inbox. A poll also probes the servers if the next one would be later than this. */
+/** A poll only probes the servers if the next one would be later than this. */
 const MAX_PROBE_INTERVAL_MS = FREQUENT_POLL_MS + 1_000;
 
 export class Scheduler {
@@ -105,10 +104,7 @@ export class Scheduler {
 
     this.#poll = new JobPoll(core, {
       poll: () => {
-        // One after the other, so that an idle host needs only one connection. They reject only if the locker is closed.
-        this.#lookForRequests()
-          .then(() => probe.probeIfOlderThan(MAX_PROBE_INTERVAL_MS - core.resolved.jobPollIntervalMs))
-          .catch(() => undefined);
+        probe.probeIfOlderThan(MAX_PROBE_INTERVAL_MS - core.resolved.jobPollIntervalMs);
         this.#refreshAll(core.reporter.isObserved ? this.#schedules.size * METRICS_AGE_MS_PER_JOB : Infinity);
       },
       betweenPolls: () => {
@@ -119,14 +115,6 @@ export class Scheduler {
     });
     this.#probe = probe;
     return probe;
-  }
-
-  async #lookForRequests(): Promise<void> {
-    const { core } = this.#context;
-    const { record } = await readJob(core, INBOX, { waitFor: "all", isReadOnly: true });
-    const nowMs = core.clockWatch.timeOfDayMs();
-    for (const schedule of this.#all())
-      if (mayHaveRequest(record, schedule.inboxSlot, nowMs)) schedule.refresh(0);
   }
 
   #refreshAll(maxAgeMs: number): void {

@@ -52,7 +52,7 @@ const PLACES: Readonly<Record<string, Place>> = {
   runOnce: warning((locker) => locker.runOnce("once", { everyMs: 60_000, waitMs: 1_500 }, () => undefined)),
   schedule: warning((locker) => locker.schedule("new", NEVER, () => undefined)),
   runAsLeader: warning((locker) => locker.runAsLeader("leader", {}, () => undefined)),
-  pauseJob: failure((locker) => locker.admin.pauseJob("report")),
+  forgetJob: failure((locker) => locker.admin.forgetJob("report")),
   run: command("run", "--key", "c", "--wait", "1500ms", "--", "true"),
   "run --once-per": command("run", "--key", "d", "--once-per", "1h", "--wait", "1500ms", "--", "true"),
   list: { ...command("list"), onlyReads: true },

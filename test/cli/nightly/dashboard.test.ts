@@ -49,54 +49,25 @@ await describeWithServer("chromium", "the dashboard", () => {
   const overflowOf = (page: Page): Promise<number> =>
     page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth");
 
-  test("shows why a job failed, reruns it once on a double click, and turns healthy", async ({
-    cli,
-    redises,
-  }) => {
+  test("shows why a job failed, and turns healthy after its next run", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
     const { page, errors } = await open(dashboard.url);
     await shows(page, "No jobs found");
 
-    const runs: number[] = [];
-    await scheduleAndFail(host, "invoices", ({ scheduledAt }) => {
-      if (runs.push(scheduledAt.getTime()) === 1) throw new Error("no space left on device");
-    });
+    await scheduleAndFail(host, "invoices", () => Promise.reject(new Error("no space left on device")));
     await shows(page, "failed: no space left on device");
     expect(await page.title()).toContain("1 of 1 job needs attention");
 
-    const scheduled = new Date(runs[0] ?? 0).toTimeString().slice(0, 8);
-    await page.getByRole("button", { name: `Rerun ${scheduled}` }).dblclick();
-    await shows(page, "requested by");
-    await page.reload();
-    await shows(page, `repeats the run of ${scheduled}; requested by`);
+    await page.getByRole("link", { name: "invoices" }).click();
+    await shows(page, "none recorded");
+    await host.runOnce("invoices", { everyMs: 1 }, () => undefined);
     await page.getByRole("link", { name: "Overview" }).click();
     await shows(page, "1 job, none failing");
 
-    expect(runs).toEqual([runs[0], runs[0]]);
     expect(errors).toEqual([]);
   });
 
-  test("says so if no host takes the request", async ({ cli, redises }) => {
-    const { host, dashboard } = await deploy(cli, await redises(3));
-    await scheduleAndFail(host, "invoices", () => Promise.reject(new Error("boom")));
-    await host.close();
-    const { page } = await open(dashboard.url);
-
-    await page.getByRole("button", { name: "Rerun" }).waitFor();
-
-    // Playwright can't look at a page whose form is waiting for a response, so the page reports what it shows.
-    const banner = await page.evaluate(
-      'document.querySelector("[data-waits] button").click(), document.getElementById("waiting").innerText',
-    );
-
-    expect(banner).toContain("Waiting for a host");
-    await shows(page, "no host took the request");
-  });
-
-  test("pauses and resumes by keyboard, and a refresh keeps the focus and the input", async ({
-    cli,
-    redises,
-  }) => {
+  test("works by keyboard, and a refresh keeps the focus and the input", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
     const payouts = await host.schedule("payouts", NEVER, () => undefined);
     const { page, errors } = await open(dashboard.url);
@@ -113,23 +84,19 @@ await describeWithServer("chromium", "the dashboard", () => {
     await shows(page, "payouts");
 
     // A new row moves the focused one.
-    await tabTo("pause-");
+    await tabTo("name-");
     await host.schedule("archive", NEVER, () => undefined);
     await shows(page, "archive");
     await page.keyboard.press("Enter");
-    await shows(page, "Starts a manual run");
-    await tabTo("reason");
+    await shows(page, "It has not run yet");
+    await tabTo("filter");
     await page.keyboard.type("bank ");
     await payouts.trigger();
     await page.getByRole("table").waitFor();
     await page.keyboard.type("outage\n");
 
-    await shows(page, /paused \w+ ago: bank outage/);
-    expect((await host.admin.job("payouts"))?.pauseReason).toBe("bank outage");
-    await tabTo("pause-");
-    await page.keyboard.press("Enter");
-    await shows(page, "Next run");
-    expect((await host.admin.job("payouts"))?.pausedAt).toBeUndefined();
+    await shows(page, "No jobs match");
+    expect(await page.getByRole("searchbox").inputValue()).toBe("bank outage");
     expect(errors).toEqual([]);
   });
 
@@ -150,12 +117,9 @@ await describeWithServer("chromium", "the dashboard", () => {
     await page.locator("#locks tbody").waitFor();
     await expectHarmless();
 
-    await page.getByRole("link", { name: "Pause" }).click();
-    await page.getByLabel("Reason").fill(markup);
-    await page.getByRole("button", { name: "Pause" }).click();
-    await shows(page, `ago: ${markup}`);
+    await page.locator("#jobs tbody a").click();
+    await shows(page, "Last success");
     await expectHarmless();
-    expect((await host.admin.job(name))?.pauseReason).toBe(markup);
     expect(errors).toEqual([]);
   });
 
@@ -166,13 +130,10 @@ await describeWithServer("chromium", "the dashboard", () => {
       { what: "the job", timeoutMs: WITHIN_MS },
       async () => (await host.admin.job("payouts")) !== undefined,
     );
-    const { href, origin, search, port } = dashboard.url;
-    const pause = `${origin}/${search}&action=pause&job=payouts`;
+    const { href, search, port } = dashboard.url;
     const hostile = createServer((_request, response) => {
       response.setHeader("content-type", "text/html");
-      response.end(
-        `<iframe src="${href}"></iframe><form method="post" action="${pause}"><button>Win</button></form>`,
-      );
+      response.end(`<iframe src="${href}"></iframe>`);
     });
     await once(hostile.listen(0, "127.0.0.1"), "listening");
     onTestFinished(() => hostile.close().closeAllConnections());
@@ -183,13 +144,9 @@ await describeWithServer("chromium", "the dashboard", () => {
       expect(
         await page.evaluate(`fetch("${href}").then((response) => response.text(), () => "blocked")`),
       ).toBe("blocked");
-      await page.evaluate(`fetch("${pause}", { method: "POST", mode: "no-cors" }).catch(() => undefined)`);
-      await page.getByRole("button").click();
-      await shows(page, "requests from other web pages are not allowed");
     }
     const rebound = await open(`http://evil.example:${port}/${search}`);
     await shows(rebound.page, "this Host value is not allowed");
-    expect((await host.admin.job("payouts"))?.pausedAt).toBeUndefined();
   });
 
   test("shows a dead server, a lost quorum, and that its data is stale", async ({ cli, redises }) => {

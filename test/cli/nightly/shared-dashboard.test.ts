@@ -1,4 +1,4 @@
-// A team's dashboard: Chromium, HAProxy with TLS, and two instances of an Express application with a cookie login.
+// A team's dashboard: Chromium, HAProxy with TLS, and an Express application with a cookie login.
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
@@ -6,7 +6,7 @@ import express, { type Express } from "express";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { launchChromium } from "../../../scripts/chromium.mjs";
-import { createDashboard, type DashboardUser } from "../../../src/dashboard/index.js";
+import { createDashboard } from "../../../src/dashboard/index.js";
 import type { Locker } from "../../../src/index.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
@@ -20,29 +20,19 @@ const REWRITING = {
   rules: ["http-request replace-path /locks/?(.*) /\\1", "http-request set-header Host app:3000"],
 };
 
-function application(locker: Locker, sessions: Map<string, DashboardUser>, mountPath: string): Express {
+function application(locker: Locker, sessions: Set<string>, mountPath: string): Express {
   return express()
-    .use(express.urlencoded())
     .get("/login", (_request, response) => response.send('<form method="post"><input name="name"></form>'))
-    .post("/login", (request, response) => {
-      const { name } = request.body as { name: string };
+    .post("/login", (_request, response) => {
       const id = randomUUID();
-      sessions.set(`session=${id}`, { name, canChange: name === "alice" });
-      // The weakest kind of cookie, which the browser also sends with the forms of other sites.
+      sessions.add(`session=${id}`);
+      // The weakest kind of cookie, which the browser also sends from other sites.
       response.cookie("session", id, { secure: true, httpOnly: true, sameSite: "none" }).redirect("/locks/");
     })
     .use(
       mountPath,
-      createDashboard(locker, { authorize: ({ headers }) => sessions.get(headers.cookie ?? "") }),
+      createDashboard(locker, { authorize: ({ headers }) => sessions.has(headers.cookie ?? "") }),
     );
-}
-
-/** Resolves to the status that the browser gets for a form on the page's current origin. */
-async function forge(page: Page, action: URL): Promise<number> {
-  await page.setContent(`<form method="post" action="${action.href}"><button>Win</button></form>`);
-  const response = page.waitForResponse(action.href);
-  await page.getByRole("button").click();
-  return (await response).status();
 }
 
 await describeWithAllServers(["chromium", "haproxy"], "a shared dashboard", () => {
@@ -74,12 +64,9 @@ await describeWithAllServers(["chromium", "haproxy"], "a shared dashboard", () =
     const urls = servers.map(({ url }) => url);
     const host = await startHost(urls, "worker-1");
     await host.admin.bootstrap();
-    const runs: number[] = [];
-    await scheduleAndFail(host, "invoices", ({ scheduledAt }) => {
-      if (runs.push(scheduledAt.getTime()) === 1) throw new Error("disk full");
-    });
+    await scheduleAndFail(host, "invoices", () => Promise.reject(new Error("disk full")));
 
-    const sessions = new Map<string, DashboardUser>();
+    const sessions = new Set<string>();
     const startInstance = async (label: string): Promise<number> => {
       const server = application(await startHost(urls, label), sessions, mountPath).listen(0, "127.0.0.1");
       onTestFinished(() => server.close().closeAllConnections());
@@ -87,75 +74,59 @@ await describeWithAllServers(["chromium", "haproxy"], "a shared dashboard", () =
       return (server.address() as AddressInfo).port;
     };
     const proxy = await startReverseProxy({
-      getPort: await startInstance("web-1"),
-      postPort: await startInstance("web-2"),
+      port: await startInstance("web-1"),
       rules,
     });
     onTestFinished(() => proxy.stop());
 
     const alice = await logIn(proxy.url, "alice");
-    const action = await alice.locator("form", { hasText: "Rerun" }).getAttribute("action");
-    return { host, runs, sessions, proxy, alice, rerun: new URL(action ?? "", alice.url()) };
+    return { sessions, proxy, alice };
   }
 
   test.for([
     { what: "passes requests on", setup: TRANSPARENT, path: "/locks/" },
     { what: "strips the path and rewrites Host", setup: REWRITING, path: "/locks" },
   ])(
-    "lets a user log in and rerun a job at $path, behind a proxy that $what",
+    "lets a user log in and browse at $path, behind a proxy that $what",
     async ({ setup, path }, { redises }) => {
-      const { host, runs, proxy, alice } = await deploy(await redises(3), setup);
+      const { proxy, alice } = await deploy(await redises(3), setup);
       await alice.goto(proxy.url + path);
       const paths = new Set<string>();
       alice.on("request", (request) => paths.add(new URL(request.url()).pathname));
 
-      await alice.getByRole("button", { name: "Rerun" }).click();
+      await alice.getByRole("link", { name: "invoices" }).click();
       expect([...paths]).toEqual([path]);
-      await alice.getByText("requested by alice").waitFor();
+      await alice.getByText("Last success").waitFor();
       await alice.getByRole("link", { name: "Overview" }).click();
-      await alice.getByText("1 job, none failing").waitFor();
+      await alice.getByText("1 of 1 job needs attention").waitFor();
       await alice.getByRole("searchbox").fill("payouts");
       await alice.keyboard.press("Enter");
       await alice.getByText("No jobs match").waitFor();
 
       expect([...paths]).toEqual([path]);
-      expect(runs).toEqual([runs[0], runs[0]]);
-      expect((await host.admin.job("invoices"))?.lastRun?.requestedBy).toBe("alice");
     },
   );
 
   test("gives nothing to an anonymous visitor, or to a user whose session has ended", async ({ redises }) => {
-    const { runs, sessions, proxy, alice, rerun } = await deploy(await redises(3));
+    const { sessions, proxy, alice } = await deploy(await redises(3));
     const visitor = await newVisitor();
 
     expect((await visitor.goto(`${proxy.url}/locks/`))?.status()).toBe(403);
     expect(await visitor.content()).not.toContain("invoices");
-    await visitor.goto(`${proxy.url}/login`);
-    expect([await forge(visitor, rerun), runs.length]).toEqual([403, 1]);
 
     sessions.clear();
     await alice.getByText("you no longer have access").waitFor();
   });
 
-  test("lets a read-only user look, but not rerun", async ({ redises }) => {
-    const { runs, proxy, rerun } = await deploy(await redises(3));
-    const bob = await logIn(proxy.url, "bob");
-
-    expect(await bob.getByRole("button", { name: "Rerun" }).count()).toBe(0);
-    await bob.goto(`${proxy.url}/login`);
-    expect([await forge(bob, rerun), runs.length]).toEqual([403, 1]);
-  });
-
   test.for(["evil.example", "blog.locks.internal"])(
-    "lets the hostile origin %s neither frame it nor rerun",
+    "doesn't let the hostile origin %s frame it",
     async (name, { redises }) => {
-      const { runs, proxy, alice, rerun } = await deploy(await redises(3));
+      const { proxy, alice } = await deploy(await redises(3));
       // Any page under that name will do, since the test replaces its content.
       await alice.goto(`https://${name}:${proxy.port}/login`);
 
       await alice.setContent(`<iframe src="${proxy.url}/locks/"></iframe>`);
-      expect.soft(alice.frames()[1]?.url()).toMatch(/^chrome-error:/);
-      expect([await forge(alice, rerun), runs.length]).toEqual([403, 1]);
+      expect(alice.frames()[1]?.url()).toMatch(/^chrome-error:/);
     },
   );
 });

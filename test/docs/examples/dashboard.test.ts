@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { NEVER, startHost } from "../../cli/running-dashboard.js";
-import { formIn, OWN_FORM, pageWith, send, urlWith } from "../../tools/dashboard-client.js";
+import { pageWith, send, urlWith } from "../../tools/dashboard-client.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { install, root, type Installed } from "../package/installed.js";
 
@@ -14,7 +14,7 @@ function example(title: string): string {
 
 const LOGIN = `
 export async function userOf({ headers: { cookie } }: { headers: { cookie?: string } }) {
-  return cookie === undefined ? undefined : { email: cookie + "@example.com", isOnCall: cookie === "alice" };
+  return cookie === undefined ? undefined : {  isOnCall: cookie === "alice" };
 }`;
 
 const nestOn = (adapter: string): string => `${example("NestJS")}
@@ -64,21 +64,12 @@ test.each(Object.keys(PROGRAMS))("%s serves it with and without a trailing slash
     stdio: ["ignore", "ignore", "inherit"],
   });
   onTestFinished(() => void child.kill("SIGKILL"));
-  const alice = { ...OWN_FORM, cookie: "alice" };
 
   for (const path of ["/locks", "/locks/"]) {
     const url = urlWith(new URL(path, `http://127.0.0.1:${port}`), { job: "report" });
-    const pause = formIn(await pageWith(url, "until resumed", alice), "pause", url);
+    await pageWith(url, "not run yet", { cookie: "alice" });
     expect((await send(url)).status).toBe(403);
-    expect((await send(pause, "POST", { ...alice, cookie: "bob" })).status).toBe(403);
-
-    const { headers } = await send(pause, "POST", alice, "forMs=&reason=bank+outage");
-    const next = new URL(headers.location ?? "/", pause);
-    expect(next.pathname).toBe(path);
-    const page = await pageWith(next, "bank outage (by alice@example.com)", alice);
-
-    expect((await send(formIn(page, "resume", next), "POST", alice)).status).toBe(303);
-    expect((await host.admin.job("report"))?.pausedAt).toBeUndefined();
+    expect((await send(url, "GET", { cookie: "bob" })).status).toBe(403);
   }
 });
 
@@ -91,7 +82,7 @@ test("the main entry point doesn't load it, and its CommonJS build accepts an im
     const before = isLoaded();
     import("quorum-lock").then(({ createLocker }) => {
       const locker = createLocker({ backends: [require("quorum-lock/memory").memory()] });
-      require("quorum-lock/dashboard").createDashboard(locker, { authorize: () => undefined });
+      require("quorum-lock/dashboard").createDashboard(locker, { authorize: () => false });
       console.log(JSON.stringify([before, isLoaded()]));
     });`,
   );

@@ -20,11 +20,11 @@ function pod(namespace: string, name: string, values: Readonly<Record<string, st
   }));
 }
 
-const [FAILURE, SUCCESS, NEXT, PAUSED] = ["last_failure", "last_success", "next_run", "paused_since"].map(
+const [FAILURE, SUCCESS, NEXT] = ["last_failure", "last_success", "next_run"].map(
   (name) => `${name}_timestamp_seconds`,
-) as [string, string, string, string];
+) as [string, string, string];
 
-const SCENARIOS: readonly (readonly [string, readonly object[], readonly string[], string?])[] = [
+const SCENARIOS: readonly (readonly [string, readonly object[], readonly string[]])[] = [
   ["a healthy job", pod("prod", "a", { [SUCCESS]: "60x90", [FAILURE]: "1x90", [NEXT]: `${FAR}x90` }), []],
   [
     "a failing job next to a healthy staging",
@@ -38,10 +38,7 @@ const SCENARIOS: readonly (readonly [string, readonly object[], readonly string[
   ],
   [
     "a job without workers next to a healthy staging",
-    [
-      ...pod("prod", "a", { [NEXT]: `${FAR}x30 stale`, paused: "0x30 stale" }),
-      ...pod("staging", "b", { [NEXT]: `${FAR}x90` }),
-    ],
+    [...pod("prod", "a", { [NEXT]: `${FAR}x30 stale` }), ...pod("staging", "b", { [NEXT]: `${FAR}x90` })],
     ["ScheduledJobHasNoWorker"],
   ],
   [
@@ -49,28 +46,11 @@ const SCENARIOS: readonly (readonly [string, readonly object[], readonly string[
     [...pod("prod", "a", { [NEXT]: `${FAR}x30 stale` }), ...pod("prod", "b", { [NEXT]: `_x33 ${FAR}x60` })],
     [],
   ],
-  [
-    "a paused job",
-    pod("prod", "a", { [NEXT]: "600x5 0x85", paused: "0x5 1x85", [PAUSED]: "0x5 300x85" }),
-    [],
-  ],
-  [
-    "a job that was paused and then removed",
-    pod("prod", "a", { [NEXT]: "600x5 0x5 stale", paused: "0x5 1x5 stale" }),
-    [],
-  ],
-  [
-    "a pause that began over a day ago",
-    pod("prod", "a", { [PAUSED]: "1x1500" }),
-    ["ScheduledJobPausedForLong"],
-    "1500m",
-  ],
-  ["a long pause with an end", pod("prod", "a", { [PAUSED]: "0x1500", paused: "1x1500" }), [], "1500m"],
   ["a job that skips runs", pod("prod", "a", { skipped: "1x90" }), ["ScheduledJobSkipped"]],
 ];
 
 await describeWithServer("prometheus", "the alerts for", (name) => {
-  test.for(SCENARIOS)("%s are as expected", async ([, series, expected, after = "90m"]) => {
+  test.for(SCENARIOS)("%s are as expected", async ([, series, expected]) => {
     const found = await resolveServer(name);
     if ("missing" in found) throw new Error(found.missing);
     const folder = mkdtempSync(join(tmpdir(), "quorum-lock-alerts-"));
@@ -81,7 +61,7 @@ await describeWithServer("prometheus", "the alerts for", (name) => {
     }));
     const query = {
       expr: 'count by (alertname, namespace) (ALERTS{alertstate="firing"})',
-      eval_time: after,
+      eval_time: "90m",
       exp_samples: expectedSamples,
     };
     const tests = [{ interval: "1m", input_series: series, promql_expr_test: [query] }];

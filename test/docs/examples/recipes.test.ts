@@ -37,6 +37,7 @@ beforeAll(async () => {
     "next.mts": recipe("Next.js"),
     "day.mts": recipe("The day or month of a run", "docs/jobs/scheduled-jobs.md"),
     "export.mts": recipe("Incremental jobs", "docs/jobs/scheduled-jobs.md"),
+    "rerun.mts": recipe("Running a job again", "docs/jobs/failures.md"),
   };
   for (const [file, code] of Object.entries(files)) await project.write(file, code);
   await project.tsc(["--module", "nodenext", "--target", "es2023", "--noCheck", ...Object.keys(files)]);
@@ -220,6 +221,27 @@ test("an incremental job exports a row that is timestamped before a run, but com
     await locker.close();
   `);
   expect(printed).toBe("late\n");
+});
+
+test("an operator reruns a failed period until it has succeeded, and no further", async () => {
+  const printed = await runModule(`
+    import { openLocker } from "quorum-lock/config";
+    import { rerunIfFailed } from "./rerun.mjs";
+
+    const locker = await openLocker({ backends: ["memory:"] });
+    const scheduledAt = new Date(new Date().setMinutes(0, 0, 0) - 3_600_000);
+    let failuresLeft = 2;
+    const report = (run) => {
+      if (failuresLeft-- > 0) throw new Error("disk full");
+      console.log(+run.scheduledAt === +scheduledAt ? "same period" : "other period");
+    };
+    await locker.runOnce("report", { scheduledAt }, report).catch(() => undefined);
+
+    const job = await locker.schedule("report", { cron: "0 0 29 2 *" }, report);
+    for (let i = 0; i < 3; i++) console.log(await rerunIfFailed(locker, job).then(String, String));
+    await locker.close();
+  `);
+  expect(printed).toBe("Error: disk full\nsame period\ntrue\nfalse\n");
 });
 
 await describeWithServer("redis-7", "the advice on retrying", () => {

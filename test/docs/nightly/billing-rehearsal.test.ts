@@ -1,6 +1,6 @@
-/** The rehearsal in `docs/jobs/a-job-that-must-happen.md`, as it stands. A host takes up to 15 seconds to notice the request. */
+/** The rehearsal in `docs/jobs/a-job-that-must-happen.md`, as it stands. */
 import { once } from "node:events";
-import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -35,8 +35,6 @@ await describeWithAllServers(["postgres", "pgbouncer"], "a rehearsal of the bill
     const project = await install(["pg"]);
     onTestFinished(() => project.remove());
     await project.write("billing.mjs", block("js"));
-    mkdirSync(join(project.dir, "node_modules/.bin"), { recursive: true });
-    symlinkSync(join(root, "dist/bin/main.js"), join(project.dir, "node_modules/.bin/quorum-lock"));
 
     const script = block("sh")
       .replaceAll("postgres://localhost/rehearsal", pooler.url)
@@ -44,7 +42,7 @@ await describeWithAllServers(["postgres", "pgbouncer"], "a rehearsal of the bill
         "https://sandbox.payments.example",
         `http://127.0.0.1:${(sandbox.address() as AddressInfo).port}`,
       );
-    await project.run("sh", ["-ec", `trap 'kill $! 2>/dev/null || true' EXIT\n${script}`]);
+    await project.run("sh", ["-ec", script]);
 
     expect((await database.query("SELECT customer, charge FROM invoices ORDER BY customer")).rows).toEqual([
       { customer: "alice", charge: "charge" },

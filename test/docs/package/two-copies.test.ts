@@ -52,7 +52,6 @@ const MADE = [
   new theirErrors.GuardBlockedError("k", { todo: "wait" }, CAUSE),
   new theirErrors.RolledBackError("k", "a statement failed", CAUSE),
   new theirErrors.OutcomeUnknownError("k", "the reply was lost"),
-  new theirErrors.RunRequestError("job", "busy", "is running"),
 ];
 
 test("an error is an instance of its class in every copy, and of no other class", () => {

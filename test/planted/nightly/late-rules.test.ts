@@ -3,11 +3,7 @@ import { expect, test } from "vitest";
 import { LATE_BUGS } from "../late-bugs.js";
 import { failedWith } from "../run-planted.js";
 
-const FILES = [
-  "locker/vote/late-grants.test.ts",
-  "unit/jobs/run/run-once.test.ts",
-  "jobs/admin/slow/requests.test.ts",
-];
+const FILES = ["locker/vote/late-grants.test.ts", "unit/jobs/run/run-once.test.ts"];
 
 test.each(LATE_BUGS)("without the rule that $without, a history fails", async ({ edits, history }) => {
   expect(await failedWith(edits, [...FILES, "-t", history])).toContain(history);

@@ -113,10 +113,6 @@ export class RunningCall {
         return admin.quarantine(`b${step.server + 1}`);
       case "list":
         return drain(admin.list());
-      case "requestRun":
-        return admin.requestRun(SCHEDULED_JOB, { scheduledAt: "now" });
-      case "pauseJob":
-      case "resumeJob":
       case "forgetJob":
         return admin[step.call](SCHEDULED_JOB);
       case "jobs":

@@ -17,13 +17,15 @@ import { start, type After, type StoreOfKind } from "./store.js";
 
 const SETTINGS = { ...DEPLOYMENT, maxValidityMs: 30_000, quarantineMs: 33_000, tokenRetentionMs: HOUR_MS };
 const OWNER = "5ec2e7~3600000:web-1";
-const PAUSE = {
-  pausedMs: Date.parse("2025-01-20T03:00Z"),
-  resumedMs: undefined,
-  label: "alice",
+const SCHEDULE = {
+  cron: "0 3 * * *",
+  timeZone: "UTC",
+  sinceMs: Date.parse("2025-01-20T03:00Z"),
+  nextMs: Infinity,
+  label: "web-1",
   revision: 1,
 };
-const PAUSING = { record: { ...NO_JOB, pause: PAUSE }, claimAgeMs: 0, mustWrite: true };
+const SCHEDULING = { record: { ...NO_JOB, schedule: SCHEDULE }, claimAgeMs: 0, mustWrite: true };
 const MARK = { key: "held", token: 42 };
 
 export function itKeepsItsFormat(store: StoreOfKind): void {
@@ -39,26 +41,21 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
     await session.endQuarantine((await session.status()).identity.incarnation, { membership });
     await grant(session, "held", { owner: OWNER, ttlMs: HOUR_MS });
     await session.raiseCounter("counted", BigInt(counter));
-    await new Replica(session).merge("paused", PAUSING);
+    await new Replica(session).merge("report", SCHEDULING);
     await raw.guard?.setUp?.();
     await raw.guard?.pass(MARK);
 
     expect(mask(await raw.dump())).toEqual(sample);
   });
 
-  test("honors the lock, the counter, the pause and the mark in its sample", async ({ after, locker }) => {
+  test("honors the lock, the counter, the job and the mark in its sample", async ({ after, locker }) => {
     const { sample, raw, backend, session, counter, fill } = await setUp(store, after);
     await raw.load(fill(sample));
     const client = locker({ backends: [backend] });
-    // It warns that the pause is older than the server.
-    client.on("warning", () => undefined);
 
     expect(await session.peek()).toMatchObject({ kind: "in-service" });
     expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
-    expect(await client.runOnce("paused", { everyMs: HOUR_MS }, () => "ran")).toEqual({
-      ran: false,
-      reason: "paused",
-    });
+    expect(await client.admin.job("report")).toMatchObject({ cron: SCHEDULE.cron });
 
     expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
     const { lock } = await session.inspect("held");
@@ -79,7 +76,7 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
       () => session.forceRelease("held"),
       () => session.raiseCounter("new", BigInt(counter)),
       () => session.quarantine(),
-      () => new Replica(session).merge("new", PAUSING),
+      () => new Replica(session).merge("new", SCHEDULING),
     ]) {
       await expectFault(request(), "BACKEND_METADATA_MISMATCH", /newer version/);
     }

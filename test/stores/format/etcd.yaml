@@ -7,8 +7,8 @@ data:
   ql/f/held:
     value: <us+0h>
     leasedUntil: <ms+2h>
-  ql/j/paused:
-    value: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+  ql/j/report:
+    value: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
   ql/l/held:
     value: <us+0h> 5ec2e7~3600000:web-1
     leasedUntil: <ms+1h>

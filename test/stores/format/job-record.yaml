@@ -5,17 +5,8 @@ schedule:
   timeZone: UTC
   since: 2025-01-01T00:00:00.000Z
   next: 2025-01-21T03:00:00.000Z
-  pollMs: 30000
   label: web-1
   revision: 2
-pause:
-  pausedAt: 2025-01-10T08:00:00.000Z
-  resumedAt: 2025-01-10T10:00:00.000Z
-  confirmedAt: 2025-01-10T09:00:00.000Z
-  until: 2025-01-11T08:00:00.000Z
-  reason: maintenance
-  label: alice
-  revision: 3
 claim:
   scheduledAt: 2025-01-20T03:00:00.000Z
   maxAttempts: 3
@@ -26,7 +17,6 @@ runs:
   - &repeat
     for: 2025-01-20T03:00:00.000Z
     previous: 2025-01-19T03:00:00.000Z
-    request: { label: alice, revision: 5 }
     outcome: succeeded
     attempt: 1
     startedAt: 2025-01-20T09:00:01.000Z
@@ -52,15 +42,5 @@ runs:
     revision: 4
 lastSuccess: *repeat
 lastFailure: *failed
-request:
-  requestedAt: 2025-01-20T09:00:00.000Z
-  deadline: 2025-01-20T09:01:00.000Z
-  repeat: { scheduledAt: 2025-01-20T03:00:00.000Z, previous: 2025-01-19T03:00:00.000Z }
-  forced: false
-  taken: true
-  cancelled: false
-  label: alice
-  revision: 5
-inbox: [0, 5]
 tombstone: { revision: 1, voided: { after: 2025-01-01T00:00:00.000Z, revision: 1 } }
 server: { claimedMs: 1737342000000, rebuiltMs: 1735689600000 }

@@ -1,8 +1,8 @@
 # Before you edit this sample, read "Change the stored format" in CONTRIBUTING.md.
 address: localhost:<port> ["ql"]
 data:
-  ql:job:paused:
-    value: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+  ql:job:report:
+    value: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
   ql:k:counted:
     value: '{"ql":1,"key":"counted","counter":"<us+2h>","retainUntil":<uptime+3h>}'
     expiresAt: <s+3h>

@@ -10,9 +10,9 @@ data:
       retainUntil: { $date: { $numberLong: <ms+2h> } }
       text: '{"ql":1,"key":"held","owner":"5ec2e7~3600000:web-1","fence":"<us+0h>","expiresAt":<ms+1h>,"counter":"<us+0h>","retainUntil":<ms+2h>}'
       v: <random>
-    - _id: { job: paused }
+    - _id: { job: report }
       v: <random>
-      text: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+      text: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
       retainUntil: null
     - _id: { ql: meta }
       v: <random>

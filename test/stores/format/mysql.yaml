@@ -32,8 +32,8 @@ data:
         expires_at: <utc+1h>
         retain_until: <utc+2h>
         changes: "1"
-      - k: "\xFFpaused"
-        owner: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+      - k: "\xFFreport"
+        owner: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
         fence: "0"
         counter: "0"
         expires_at: 1970-01-01 00:00:00.000000

@@ -39,8 +39,8 @@ data:
         expires_at: <utc+1h>+00
         retain_until: <utc+2h>+00
         wait_queue: null
-      - key: \377paused
-        owner: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+      - key: \377report
+        owner: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
         fence: null
         counter: "0"
         expires_at: 1970-01-01 00:00:00+00

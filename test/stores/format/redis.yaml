@@ -14,10 +14,10 @@ data:
     expiresAt: <ms+1h>
   ql:{:}:jobs:
     value:
-      - paused
+      - report
       - inf
-  ql:{:}:paused:j:
-    value: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+  ql:{:}:report:j:
+    value: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
   "{held}:quorum-lock-mark:held":
     value: "42"
     expiresAt: <ms+1h>

@@ -40,8 +40,8 @@ data:
         expires_wall_ms: <ms+1h>
         written_wall_ms: <ms+0h>
         retain_until_wall_ms: <ms+2h>
-      - key: "\xFFpaused"
-        owner: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
+      - key: "\xFFreport"
+        owner: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
         fence: null
         counter: 0
         boot: null

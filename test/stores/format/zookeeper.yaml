@@ -4,8 +4,8 @@ data:
   /quorum-lock: ""
   /quorum-lock/clock: ""
   /quorum-lock/jobs: ""
-  /quorum-lock/jobs/paused.json: '{"format":1,"pause":{"pausedAt":"2025-01-20T03:00:00.000Z","label":"alice","revision":1},"runs":[],"server":{}}'
-  /quorum-lock/jobs/paused.json/<seal>: ""
+  /quorum-lock/jobs/report.json: '{"format":1,"schedule":{"cron":"0 3 * * *","timeZone":"UTC","since":"2025-01-20T03:00:00.000Z","label":"web-1","revision":1},"runs":[],"server":{}}'
+  /quorum-lock/jobs/report.json/<seal>: ""
   /quorum-lock/keys: ""
   /quorum-lock/keys/88: ""
   /quorum-lock/keys/88/98e2a8552492475c01aa61898fe4cacf5f9e50f9a35cb3bbeeffdf32b07bf6: '{"ql":1,"key":"counted","counter":"<us+2h>","retainUntil":<ms+3h>}'

@@ -74,9 +74,11 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
     await host.runOnce("payouts", { everyMs: 60_000, ifUnknown: "run" }, () => undefined);
     await reload(server, "synchronous_standby_names", "nobody");
 
-    for (const command of ["pauseJob", "resumeJob", "forgetJob", "forgetJob"] as const) {
+    for (const command of ["the first command", "its repeat"]) {
       await eventually("it is connected", () => host.admin.job("payouts"));
-      await expect(canceling(operator, host.admin[command]("payouts")), command).rejects.toThrow(/^backend /);
+      await expect(canceling(operator, host.admin.forgetJob("payouts")), command).rejects.toThrow(
+        /^backend /,
+      );
     }
   });
 });

@@ -39,10 +39,9 @@ export async function startHaproxy(targets: readonly Target[]): Promise<RunningH
   });
 }
 
-/** Terminates TLS, and balances in the least convenient way: a form never reaches the instance that rendered it. */
+/** Terminates TLS. */
 export async function startReverseProxy(options: {
-  readonly getPort: number;
-  readonly postPort: number;
+  readonly port: number;
   readonly rules: readonly string[];
 }): Promise<RunningServer> {
   const { running } = await start(
@@ -51,9 +50,7 @@ export async function startReverseProxy(options: {
       "mode http",
       `bind 127.0.0.1:${port} ssl crt ${bundleCertificate(dir)} alpn h2,http/1.1`,
       ...options.rules,
-      "use-server post if METH_POST",
-      `server get 127.0.0.1:${options.getPort}`,
-      `server post 127.0.0.1:${options.postPort} weight 0`,
+      `server app 127.0.0.1:${options.port}`,
     ],
   );
   return running;

@@ -60,16 +60,6 @@ test("after a failed read the old value is stale, until a read succeeds", async 
   });
 });
 
-test("a read that began before a change can't overwrite one that began after it", async () => {
-  const { feed, reads, get } = manualFeed();
-  await get();
-
-  feed.invalidate();
-  await get(() => reads[1]?.resolve("paused"));
-
-  expect((await get(() => reads[0]?.resolve("running"))).value).toBe("paused");
-});
-
 test("a few slow round trips don't count against a server, but lasting ones do", () => {
   const trips = new RoundTrips();
   const shown = [1, ...Array<number>(10).fill(300)].map(

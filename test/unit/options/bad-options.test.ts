@@ -186,8 +186,6 @@ test.each<[string, string, (locker: Locker) => Promise<unknown>]>([
   ["schedule", "job", (locker) => locker.schedule("key", { cron: "0 * * * *" }, undefined as never)],
   ["withLock", "withLock", (locker) => locker.withLock("key", (() => 1) as never, { ttlMs: 5_000 } as never)],
   ["bootstrap", "force", ({ admin }) => admin.bootstrap({ force: "no" as never })],
-  ["requestRun", "signal", ({ admin }) => admin.requestRun("key", { signal: {} as never })],
-  ["requestRun", "onStart", ({ admin }) => admin.requestRun("key", { onStart: 1 as never })],
 ])("%s rejects a wrong argument as %s, before any request", async (_, option, call) => {
   const stage = createStage();
   const { locker, links } = stage.client();

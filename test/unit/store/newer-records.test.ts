@@ -39,9 +39,7 @@ describe("a job record with an unknown outcome", () => {
     const listed: string[] = [];
     for (const call of [
       () => locker.runOnce("report", { ...RUN, ifUnknown: "run" }, () => expect.fail("it ran again")),
-      () => locker.admin.pauseJob("report"),
       () => locker.admin.forgetJob("report"),
-      () => locker.admin.requestRun("report"),
       async () => {
         for await (const { name } of locker.admin.iterateJobs()) listed.push(name);
       },
@@ -106,7 +104,7 @@ describe.each([
 
   test("only costs one vote if it is on one server", async () => {
     const { locker, until, stored, before } = await upgraded(1, rewrite);
-    expect(await until(locker.admin.pauseJob("report"))).toMatchObject({ pausedAt: expect.any(Date) });
+    expect(await until(locker.admin.forgetJob("report"))).toMatchObject({ name: "report" });
     expect(await until(locker.withLock("k", () => "held"))).toBe("held");
     expect(await stored()).toEqual(before);
   });

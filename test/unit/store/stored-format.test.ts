@@ -13,7 +13,6 @@ import { formatRecord, recordIn } from "../../../src/backends/shared/record-text
 import { fencingHeaders } from "../../../src/guard/http.js";
 import { redisMarkKey } from "../../../src/guard/redis.js";
 import { formatStoredJob, parseStoredJob } from "../../../src/jobs/records/job-record-text.js";
-import { INBOX, inboxSlotOf } from "../../../src/jobs/records/job-store.js";
 import { OUTCOMES } from "../../../src/jobs/rules/job-record.js";
 import { addressIdsOf } from "../../../src/locker/endpoint/address-ids.js";
 import { formatDetached } from "../../../src/locker/hold/detached-lock.js";
@@ -58,7 +57,6 @@ test("derives the same names and texts as ever", () => {
   expect(itemKeyOf("ql", "a b")).toBe("ql:h:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
   expect(jobItemKeyOf("ql", "a b")).toBe("ql:job-hash:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
   expect([jobFileName("a/ü"), jobFileOf("{}", 7)]).toEqual(["a%2F%C3%BC.json", "{}\n7"]);
-  expect([INBOX, inboxSlotOf("report")]).toEqual(["quorum-lock:run-requests", 30]);
   expect(longTtlMark(60_000, 30_000) + ownerSuffix("web 1")).toBe("~60000:web%201");
   expect(formatDetached({ key: "k", owner: "5ec2e7" })).toBe("ql1.NWVjMmU3IGs.b2f38f6a");
   expect(redisMarkKey("cart:{7}")).toBe("{7}:quorum-lock-mark:cart:{7}");

@@ -475,7 +475,6 @@ describe("changeServers()", () => {
     await stage.wait(
       old.locker.runOnce("report", { everyMs: 1_000 }, () => undefined).catch(() => undefined),
     );
-    await stage.wait(old.locker.admin.pauseJob("report"));
 
     const [, joining] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend];
     const { open } = joining;
@@ -497,7 +496,7 @@ describe("changeServers()", () => {
     });
     expect(states).not.toContain("uncopied");
     const { admin } = stage.client({ ...QUICK, of: [1] }).locker;
-    expect(await stage.wait(admin.job("report"))).toMatchObject({ pausedAt: expect.any(Date) });
+    expect(await stage.wait(admin.job("report"))).toMatchObject({ state: "succeeded" });
   });
 
   test("gives up if a member stays silent", async () => {

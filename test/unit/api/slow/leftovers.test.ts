@@ -206,21 +206,13 @@ const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promis
     await other.acquire(key);
     await locker.admin.forceRelease(key);
   },
-  ...Object.fromEntries(
-    (["requestRun", "pauseJob", "forgetJob"] as const).map((name) => [
-      name,
-      async ({ locker, other, time }: World, key: string) => {
-        const scheduled = await other.schedule(key, { cron: NEVER_DUE }, () => undefined);
-        // The schedule is stored in the background.
-        await time.sleep(10_000);
-        if (name === "forgetJob") await scheduled.stop();
-        await (name === "requestRun"
-          ? locker.admin.requestRun(key, { scheduledAt: "now" })
-          : locker.admin[name](key));
-        await scheduled.stop();
-      },
-    ]),
-  ),
+  async forgetJob({ locker, other, time }, key) {
+    const scheduled = await other.schedule(key, { cron: NEVER_DUE }, () => undefined);
+    // The schedule is stored in the background.
+    await time.sleep(10_000);
+    await scheduled.stop();
+    await locker.admin.forgetJob(key);
+  },
 };
 
 test.each(Object.entries(OTHER_CALLS))("%s leaves nothing behind", async (_, call) => {

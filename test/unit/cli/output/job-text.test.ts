@@ -58,41 +58,33 @@ function job(name: string, runs: readonly RunReport[], more: Partial<JobReport> 
 }
 
 const FAILED = run({ outcome: "failed", reason: "ENOSPC" });
-const PAUSED = { pausedAt: at(-50 * HOUR_MS), pausedBy: "ops:7", nextRunAt: undefined };
 
-test("the overview lists problems first, then paused jobs, and says why below the table", () => {
+test("the overview lists problems first, and says why below the table", () => {
   const jobs = [
     job("backup", [run(), FAILED]),
     job("new", []),
-    job("payouts", [run()], { ...PAUSED, pauseReason: "audit" }),
-    job("reminders", [run()], { ...PAUSED, pausedUntil: at(5 * HOUR_MS), pauseReason: "mail is down" }),
     job("sync", [run({ outcome: "running", endedAt: undefined }), FAILED], { problems: ["failed"] }),
     job("usage", [run()], { problems: ["overdue"], nextRunAt: at(-HOUR_MS) }),
   ];
 
   expect(jobListText(jobs.map(jobRow))).toBe(`\
-NAME       STATUS                   RECENT  LAST RUN  HOST        NEXT RUN
-sync       running after a failure  FR      7h ago    web-1:4121  in 17h
-usage      overdue                  .       7h ago    web-1:4121  1h late
-payouts    paused                   .       7h ago    web-1:4121  paused 2d2h ago
-reminders  paused                   .       7h ago    web-1:4121  resumes in 5h
-backup     ok                       F.      7h ago    web-1:4121  in 17h
-new        not run yet                      -         -           in 17h
+NAME    STATUS                   RECENT  LAST RUN  HOST        NEXT RUN
+sync    running after a failure  FR      7h ago    web-1:4121  in 17h
+usage   overdue                  .       7h ago    web-1:4121  1h late
+backup  ok                       F.      7h ago    web-1:4121  in 17h
+new     not run yet                      -         -           in 17h
 
 sync: failed: ENOSPC
 usage: overdue: no host has started the run of 09:00:00
-payouts: paused 2d2h ago: audit (by ops:7)
-reminders: paused until 15:00:00: mail is down (by ops:7)
 
 Recent runs, oldest first: . ok, F failed, R running.
 For details, run quorum-lock jobs NAME. All times are UTC.`);
 });
 
-test("the history shows who asked for a run, and which scheduled time it repeated", () => {
+test("the history shows which scheduled time a manual run repeated", () => {
   const repeat = run({
     scheduledAt: undefined,
     repeatOf: FAILED.scheduledAt,
-    requestedBy: "alice",
     startedAt: at(-3_000),
     endedAt: at(0),
   });
@@ -100,7 +92,7 @@ test("the history shows who asked for a run, and which scheduled time it repeate
   expect(jobDetailText(job("invoices", [repeat, FAILED]))).toContain(`\
 SCHEDULED  RESULT  STARTED   TOOK  HOST        ATTEMPT
 repeat     ok      09:59:57  3s    web-1:4121  1
-  repeats the run of 03:00:00; requested by alice
+  repeats the run of 03:00:00
 03:00:00   failed  03:00:00  12s   web-1:4121  1
   ENOSPC
 `);
@@ -155,13 +147,10 @@ test("in a pipe, names are complete and there are no colours", () => {
 
 test("no untrusted text can send control characters to the terminal, or add a line", () => {
   const evil = "a\x1b]0;title\x07\x9b2J\r\nFAKE\u202e\u2028\x00";
-  const failed = run({ outcome: "failed", reason: evil, label: evil, requestedBy: evil });
+  const failed = run({ outcome: "failed", reason: evil, label: evil });
   const skipped = run({ outcome: "skipped", reason: evil, label: evil });
   const report = job(evil, [failed, skipped], {
-    ...PAUSED,
     problems: ["failed", "hung", "skipped", "corrupt"],
-    pausedBy: evil,
-    pauseReason: evil,
     corruption: evil,
     cron: evil,
     timeZone: evil,

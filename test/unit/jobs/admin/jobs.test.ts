@@ -2,7 +2,6 @@ import { expect, test } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { BackendError, type Backend } from "../../../../src/index.js";
-import { INBOX } from "../../../../src/jobs/records/job-store.js";
 import type { Store } from "../../../../src/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
@@ -69,9 +68,9 @@ test("a listing that may miss jobs yields those that it has found, and then reje
   await expect(jobs.next()).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 
-test("a pause that only a minority has stored rejects", async () => {
+test("forgetting a job rejects if only a minority has stored that", async () => {
   await using locker = await refusing("swapJob");
-  await expect(locker.admin.pauseJob("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
+  await expect(locker.admin.forgetJob("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 
 test("a list with one of three members can't show that there are no more jobs", async () => {
@@ -92,25 +91,4 @@ test("a listing that is cut off by close() doesn't blame the backends", async ()
   });
   await locker.admin.bootstrap();
   await expect(locker.admin.jobs()).rejects.toMatchObject({ code: "CLOSED" });
-});
-
-test("a job can be resumed from a host that doesn't know its time zone", async () => {
-  const backend = memory();
-  const open: Backend["open"] = (deployment) => {
-    const store = backend.open(deployment);
-    return changed(store, {
-      swapJob: (name, text, ...rest) => store.swapJob(name, text.replace("UTC", "Mars/Tharsis"), ...rest),
-    });
-  };
-  await using worker = createLocker({ backends: [changed<Backend>(backend, { open })] });
-  await worker.runOnce("report", { cron: "* * * * *" }, () => undefined);
-
-  await using operator = createLocker({ backends: [backend] });
-  await operator.admin.pauseJob("report");
-  expect(await operator.admin.resumeJob("report")).toMatchObject({ pausedAt: undefined });
-});
-
-test("no job may have the name of the record that announces requests", async () => {
-  await using locker = createLocker({ backends: [memory()] });
-  await expect(locker.runOnce(INBOX, { everyMs: 60_000 }, () => undefined)).rejects.toThrow("not reserved");
 });

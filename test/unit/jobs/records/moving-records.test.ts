@@ -28,9 +28,9 @@ async function command<T>(
 }
 
 /** What a cron job's next run does, and its warnings about the job. */
-function cron(stage: Stage, of: readonly number[], everyMs = 1_000): Promise<readonly string[]> {
+function cron(stage: Stage, of: readonly number[]): Promise<readonly string[]> {
   return command(stage, { of }, async (client) => {
-    const outcome = await client.locker.runOnce("job", { everyMs }, () => undefined);
+    const outcome = await client.locker.runOnce("job", { everyMs: HOUR }, () => undefined);
     const warnings = client
       .events("warning")
       .flatMap(({ message }) => (message.startsWith("job ") ? [message] : []));
@@ -38,11 +38,9 @@ function cron(stage: Stage, of: readonly number[], everyMs = 1_000): Promise<rea
   });
 }
 
-async function withPausedJob(n: number, of: readonly number[]): Promise<Stage> {
+async function withFinishedRun(n: number, of: readonly number[]): Promise<Stage> {
   const stage = createStage({ n });
   await cron(stage, of);
-  await stage.time.advance(5_000);
-  await command(stage, { of }, ({ locker }) => locker.admin.pauseJob("job"));
   await stage.time.advance(5_000);
   return stage;
 }
@@ -62,37 +60,37 @@ describe("change-servers", () => {
   test.each([
     { from: [0], to: [1] },
     { from: [0, 1, 2], to: [3, 4, 5] },
-  ])("keeps a job paused, without a warning, from $from to $to", async ({ from, to }) => {
-    const stage = await withPausedJob(from.length + to.length, from);
+  ])("repeats no run, without a warning, from $from to $to", async ({ from, to }) => {
+    const stage = await withFinishedRun(from.length + to.length, from);
     const without = from.map((i) => `b${i + 1}`);
     await command(stage, {}, ({ locker }) => locker.admin.changeServers({ without }));
-    expect(await cron(stage, to)).toEqual(["paused"]);
+    expect(await cron(stage, to)).toEqual(["already-ran"]);
   });
 
-  test("keeps a pause that is written during the change", async () => {
+  test("keeps a run that is recorded during the change", async () => {
     for (const atMs of [1_000, 3_000, 4_000]) {
       const stage = createStage({ n: 2 });
-      await cron(stage, [0]);
+      await command(stage, { of: [0] }, ({ locker }) => locker.admin.bootstrap());
       const changed = stage.client(QUICK).locker.admin.changeServers({ without: ["b1"] });
       await stage.time.advance(atMs);
-      await command(stage, {}, ({ locker }) => locker.admin.pauseJob("job"));
+      await cron(stage, [0, 1]);
       await stage.wait(changed);
-      expect(await cron(stage, [1]), `at ${atMs} ms`).toEqual(["paused"]);
+      expect(await cron(stage, [1]), `at ${atMs} ms`).toEqual(["already-ran"]);
     }
   });
 
   test("neither repeats nor delays a job with a period", async () => {
     const stage = createStage({ n: 2 });
-    await cron(stage, [0], HOUR);
+    await cron(stage, [0]);
     await stage.time.advance(HOUR / 2);
     await command(stage, {}, ({ locker }) => locker.admin.changeServers({ without: ["b1"] }));
-    expect(await cron(stage, [1], HOUR)).toEqual(["already-ran"]);
+    expect(await cron(stage, [1])).toEqual(["already-ran"]);
     await stage.time.advance(HOUR / 2);
-    expect(await cron(stage, [1], HOUR)).toEqual(["ran"]);
+    expect(await cron(stage, [1])).toEqual(["ran"]);
   });
 
   test("warns if the members can't list their jobs", async () => {
-    const stage = await withPausedJob(2, [0]);
+    const stage = await withFinishedRun(2, [0]);
     const [old] = stage.memoryBackends as readonly [MemoryBackend];
     Object.assign(old, { capabilities: { ...old.capabilities, lists: false } });
     const reports: ChangeProgress[] = [];
@@ -111,21 +109,20 @@ describe("a rolling restart, with one short lock on another key after each resta
     await stage.time.advance(5_000);
   }
 
-  test("keeps a job paused, without a warning, if the servers restart empty", async () => {
-    const stage = await withPausedJob(3, ALL);
+  test("repeats no run, without a warning, if the servers restart empty", async () => {
+    const stage = await withFinishedRun(3, ALL);
     for (const server of stage.memoryBackends) {
       server.restart("lost");
       await afterRestart(stage);
     }
-    expect(await cron(stage, ALL)).toEqual(["paused"]);
+    expect(await cron(stage, ALL)).toEqual(["already-ran"]);
   });
 
-  test("keeps a job paused while another member is frozen", async () => {
+  test("repeats no run while another member is frozen", async () => {
     // With a long TTL, a request to the frozen member takes longer to time out than closing may take.
     const long = { maxValidityMs: 10_000, ttlMs: 10_000, waitMs: 60_000 };
     const stage = createStage({ n: 5 });
-    await command(stage, long, ({ locker }) => locker.runOnce("job", { everyMs: 1_000 }, () => undefined));
-    await command(stage, long, ({ locker }) => locker.admin.pauseJob("job"));
+    await command(stage, long, ({ locker }) => locker.runOnce("job", { everyMs: HOUR }, () => undefined));
     const withoutLast = <T>(call: (client: Client) => Promise<T>): Promise<T> =>
       command(stage, long, (client) => {
         client.links[4]?.hang();
@@ -137,20 +134,21 @@ describe("a rolling restart, with one short lock on another key after each resta
       await stage.time.advance(30_000);
     }
     const outcome = await withoutLast(({ locker }) =>
-      locker.runOnce("job", { everyMs: 1_000 }, () => undefined),
+      locker.runOnce("job", { everyMs: HOUR }, () => undefined),
     );
-    expect(outcome).toMatchObject({ ran: false, reason: "paused" });
+    expect(outcome).toMatchObject({ ran: false, reason: "already-ran" });
   });
 
-  test("keeps a resume if the servers restart from snapshots with the pause", async () => {
-    const stage = await withPausedJob(3, ALL);
+  test("keeps the last run if the servers restart from older snapshots", async () => {
+    const stage = await withFinishedRun(3, ALL);
     const restarts = await Promise.all(stage.memoryBackends.map(snapshotOf));
-    await command(stage, {}, ({ locker }) => locker.admin.resumeJob("job"));
+    await stage.time.advance(HOUR);
+    expect(await cron(stage, ALL)).toEqual(["ran"]);
     for (const restart of restarts) {
       await restart();
       await afterRestart(stage);
     }
-    expect(await cron(stage, ALL)).toEqual(["ran"]);
+    expect(await cron(stage, ALL)).toEqual(["already-ran"]);
   });
 
   test("continues a copy that an earlier process had no time to finish, and warned about", async () => {
@@ -177,7 +175,7 @@ describe("a rolling restart, with one short lock on another key after each resta
   });
 
   test("delays no lock, even if the job records never arrive, and delays closing by a second at most", async () => {
-    const stage = await withPausedJob(3, ALL);
+    const stage = await withFinishedRun(3, ALL);
     for (const server of stage.memoryBackends) {
       const { open } = server;
       const hanging: MemoryBackend["open"] = (deployment) => ({
@@ -191,32 +189,5 @@ describe("a rolling restart, with one short lock on another key after each resta
     const { locker } = stage.client(QUICK);
     expect(await stage.lasting(locker.withLock("other", () => undefined))).toBeLessThan(10);
     expect(await stage.lasting(locker.close())).toBeLessThan(1_100);
-  });
-});
-
-describe.each([[[0]], [[0, 1, 2]]])("a pause that comes back from the snapshots of servers %j", (all) => {
-  async function withLostResume(): Promise<Stage> {
-    const stage = await withPausedJob(all.length, all);
-    const restarts = await Promise.all(stage.memoryBackends.map(snapshotOf));
-    await command(stage, {}, ({ locker }) => locker.admin.resumeJob("job"));
-    for (const restart of restarts) await restart();
-    return stage;
-  }
-  const WARNING: unknown = expect.stringContaining("may have lost a resume");
-
-  test("is reported by every run, until an operator confirms it", async () => {
-    const stage = await withLostResume();
-    for (let i = 0; i < 2; i++) expect(await cron(stage, all)).toEqual(["paused", WARNING]);
-    await command(stage, {}, ({ locker }) => locker.admin.pauseJob("job"));
-    expect(await cron(stage, all)).toEqual(["paused"]);
-  });
-
-  test("is reported once by a host that schedules the job", async () => {
-    const stage = await withLostResume();
-    const host = stage.client(QUICK);
-    await host.locker.schedule("job", { cron: "* * * * *" }, () => undefined);
-    await stage.time.advance(130_000);
-    const warnings = host.events("warning").filter(({ message }) => message.startsWith("job "));
-    expect(warnings).toMatchObject([{ message: WARNING }]);
   });
 });

@@ -28,7 +28,7 @@ function setUp() {
   return { ...made, locker, process, schedule, done, run };
 }
 
-describe("the record of a job that is neither scheduled nor paused", () => {
+describe("the record of a job that is not scheduled", () => {
   test.for(["kept", "forgotten"])(
     "stops a repeat for the whole look-back, and then expires: %s",
     async (how) => {
@@ -74,18 +74,6 @@ describe("the record of a job that is neither scheduled nor paused", () => {
 });
 
 describe("the record of a job", () => {
-  test("stays while it is paused, and expires after the resume", async () => {
-    const { time, backends, locker, done, run } = setUp();
-    await done(run());
-    await done(locker.admin.pauseJob("report"));
-    await time.advance(100 * DAY);
-    expect(await done(run({ everyMs: HOUR }))).toEqual({ ran: false, reason: "paused" });
-
-    await done(locker.admin.resumeJob("report"));
-    await time.advance(42 * DAY);
-    expect(await copiesOn(backends)).toBe(0);
-  });
-
   test("stays while it is scheduled, so a yearly run can be retried months later", async () => {
     const { time, host, schedule, process } = setUp();
     const yearly = { cron: "5 3 20 1 *", retries: 1 };
@@ -99,28 +87,23 @@ describe("the record of a job", () => {
   });
 });
 
-describe("a server that was down while a job was", () => {
-  test.for(["resumed", "forgotten"] as const)(
-    "%s is repaired by repeating the command, and otherwise brings the pause back after the retention",
-    async (how) => {
-      for (const isRepeated of [true, false]) {
-        const { time, backends, host, locker, done, run } = setUp();
-        const change = (operator = locker): Promise<unknown> =>
-          done(how === "resumed" ? operator.admin.resumeJob("report") : operator.admin.forgetJob("report"));
-        await done(run());
-        await done(locker.admin.pauseJob("report"));
+describe("a server that was down while a job was forgotten", () => {
+  test("is repaired by repeating the command, and otherwise brings the schedule back after the retention", async () => {
+    for (const isRepeated of [true, false]) {
+      const { time, backends, host, locker, done, run } = setUp();
+      const change = (operator = locker): Promise<unknown> => done(operator.admin.forgetJob("report"));
+      await done(run({ cron: "0 3 * * *" }));
 
-        const reached = backends.map((backend) => faulty(backend));
-        reached[2]?.kill();
-        const operator = host(0, { backends: reached }).locker;
-        await change(operator);
-        await done(operator.close());
-        if (isRepeated) await change();
+      const reached = backends.map((backend) => faulty(backend));
+      reached[2]?.kill();
+      const operator = host(0, { backends: reached }).locker;
+      await change(operator);
+      await done(operator.close());
+      if (isRepeated) await change();
 
-        await time.advance(42 * DAY);
-        const pausedAt = (await done(locker.admin.job("report")))?.pausedAt;
-        expect(pausedAt === undefined).toBe(isRepeated);
-      }
-    },
-  );
+      await time.advance(42 * DAY);
+      const cron = (await done(locker.admin.job("report")))?.cron;
+      expect(cron === undefined).toBe(isRepeated);
+    }
+  });
 });

@@ -25,8 +25,6 @@ const optional = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
 const label = fc.constantFrom("web-1", "wéb-2");
 const plain = { noNullPrototype: true };
 
-const inputs = fc.record({ scheduledMs: small, previousMs: optional(small) }, plain);
-
 const run: fc.Arbitrary<RunEntry> = fc.record(
   {
     scheduledMs: small,
@@ -61,35 +59,6 @@ const record: fc.Arbitrary<JobRecord> = fc
           timeZone: fc.constant("UTC"),
           sinceMs: small,
           nextMs: fc.oneof(small, fc.constant(Infinity)),
-          pollMs: fc.constantFrom(undefined, 1_000, Infinity),
-          label,
-          revision: small,
-        },
-        plain,
-      ),
-    ),
-    pause: optional(
-      fc.record(
-        {
-          pausedMs: small,
-          resumedMs: optional(small),
-          untilMs: optional(small),
-          reason: optional(label),
-          label,
-          revision: small,
-        },
-        plain,
-      ),
-    ),
-    request: optional(
-      fc.record(
-        {
-          requestedMs: small,
-          deadlineMs: small,
-          repeat: optional(inputs),
-          isForced: fc.boolean(),
-          isTaken: fc.boolean(),
-          isCancelled: fc.boolean(),
           label,
           revision: small,
         },
@@ -97,7 +66,6 @@ const record: fc.Arbitrary<JobRecord> = fc
       ),
     ),
     fence: small,
-    inbox: fc.array(small, { maxLength: 3 }),
     runs: fc.array(run, { maxLength: 4 }),
     tombstone: optional(
       fc.record({ revision: fc.constantFrom(1, 2), voided: fc.constant(undefined) }, plain),
@@ -198,7 +166,6 @@ describe("the text of a job record", () => {
       scheduledMs: undefined,
       forMs: ms + i,
       previousMs: ms,
-      request: { label: longLabel, revision },
       attempt: 1_000_000,
       outcome: "interrupted",
       startedMs: ms,
@@ -217,31 +184,10 @@ describe("the text of a job record", () => {
         timeZone: "America/Argentina/ComodRivadavia",
         sinceMs: ms,
         nextMs: ms,
-        pollMs: 86_400_000,
-        label: longLabel,
-        revision,
-      },
-      pause: {
-        pausedMs: ms,
-        resumedMs: ms,
-        confirmedMs: ms,
-        untilMs: ms,
-        reason: entry(0).reason,
-        label: longLabel,
-        revision,
-      },
-      request: {
-        requestedMs: ms,
-        deadlineMs: ms,
-        repeat: { scheduledMs: ms, previousMs: ms },
-        isForced: false,
-        isTaken: false,
-        isCancelled: false,
         label: longLabel,
         revision,
       },
       fence: revision,
-      inbox: [],
       runs: Array.from({ length: 10 }, (_, i) => entry(i)),
       lastSuccess: { ...entry(0), reason: undefined },
       lastFailure: entry(0),
@@ -250,10 +196,9 @@ describe("the text of a job record", () => {
     const text = formatStoredJob({ record: longest, claimedMs: ms, rebuiltMs: ms });
     expect(text.length).toBeLessThanOrEqual(MAX_JOB_TEXT_LENGTH);
 
-    // Only a scheduled run has retries, and only a manual one has a request.
+    // Only a scheduled run has retries.
     const retried = ({ forMs, ...rest }: RunEntry): RunEntry => ({
       ...rest,
-      request: undefined,
       scheduledMs: forMs,
       attempt: 9_999,
       handovers: 9_999,
@@ -282,24 +227,14 @@ describe("the text of a job record", () => {
     // The tombstone would erase these optional fields.
     const kept = {
       schedule: longest.schedule,
-      pause: longest.pause,
-      request: longest.request,
       runs: [entry(0)],
     };
     expect(parseStoredJob(textOf({ ...NO_JOB, ...kept }))).toMatchObject({ job: { record: kept } });
   });
 
   test("is refused if a flag is anything but true or false", () => {
-    const flags = { isForced: false, isTaken: false, isCancelled: false };
-    const request = {
-      ...flags,
-      requestedMs: 1,
-      deadlineMs: 2,
-      repeat: undefined,
-      label: "alice",
-      revision: 1,
-    };
-    expect(parseStoredJob(textOf({ ...NO_JOB, request }).replace("false", '"false"'))).toMatchObject({
+    const text = textOf(withRun(NO_JOB, { ...RUNNING, isWithdrawn: true }));
+    expect(parseStoredJob(text.replace("true", '"true"'))).toMatchObject({
       kind: "newer-format",
       problem: expect.stringContaining("is not true or false"),
     });
@@ -333,8 +268,6 @@ describe("the text of a job record", () => {
     ['{"format":1.5}', "its field format is not an integer"],
     ['{"format":1,"server":{},"runs":{}}', "its field runs is not a list"],
     ['{"format":1,"server":{},"runs":[1]}', "its field runs[0] is not an object"],
-    ['{"format":1,"server":{},"runs":[],"inbox":[1,"x"]}', "its field inbox is not a short list of integers"],
-    ['{"format":1,"server":{},"runs":[{"attempt":"x"}]}', "its field runs[0].attempt is not an integer"],
   ])("%j is left to a newer version because %s", (text, problem) => {
     expect(parseStoredJob(text)).toEqual({ kind: "newer-format", problem });
   });

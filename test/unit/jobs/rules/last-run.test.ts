@@ -22,15 +22,6 @@ const HOUR = 3_600_000;
 const clocks = { wallMs: 100 * HOUR, timeOfDayMs: 100 * HOUR, clockSkewMs: 1_000 };
 const ONCE = 1;
 
-const REQUEST = {
-  requestedMs: 99 * HOUR,
-  deadlineMs: 101 * HOUR,
-  repeat: undefined,
-  isForced: false,
-  isCancelled: false,
-  label: "alice",
-};
-
 type Answers = readonly (LastRunAnswer | "fault" | undefined)[];
 
 function claimed(scheduledMs: number | undefined): JobRecord {
@@ -94,17 +85,6 @@ describe("one server's answer", () => {
     ["the host's clock if the server's was set back", 98 * HOUR, -HOUR, "due"],
   ])("for a period goes by %s", (_, claimedMs, ageMs, answer) => {
     expect(answerOf(period, copyOf(claimed(claimedMs), HOUR, ageMs))).toBe(answer);
-  });
-
-  test.each([
-    [4, false, "due"],
-    [5, false, "due"],
-    [5, true, "done"],
-    [6, false, "done"],
-  ])("for request 5 goes by the latest request, %i (taken: %s), and is %s", (revision, isTaken, answer) => {
-    const record = { ...NO_JOB, request: { ...REQUEST, revision, isTaken } };
-    const requested: RunIdentity = { kind: "requested", atMs: 99 * HOUR, revision: 5 };
-    expect(answerOf(requested, copyOf(record, 50 * HOUR))).toBe(answer);
   });
 
   test("for a period is unknown if the server lost data within the period", () => {
@@ -176,7 +156,7 @@ describe("a run that was claimed", () => {
 
   test("and is retried, but then withdrawn, counts an attempt that was still running as interrupted", () => {
     const [earlier] = after(withRetries, "running", 1).runs as [RunEntry];
-    expect(withdrawalOf({ ...earlier, attempt: 2 }, earlier, "paused")).toMatchObject({
+    expect(withdrawalOf({ ...earlier, attempt: 2 }, earlier, "forgotten")).toMatchObject({
       outcome: "interrupted",
       isWithdrawn: true,
     });

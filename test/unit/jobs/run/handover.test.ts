@@ -12,7 +12,7 @@ import {
   DUE,
   MINUTE,
   once,
-  OTHER_WAYS,
+  triggered,
   WAYS,
   type Job,
   type Way,
@@ -168,18 +168,15 @@ describe("a drain", () => {
     expect(attempts.map(({ run }) => run.attempt)).toEqual([2, 3]);
   });
 
-  test.each(Object.entries(OTHER_WAYS))(
-    "doesn't stop a run that was started by %s, which nobody would resume",
-    async (_, way) => {
-      const world = await createWorld();
-      const { attempts, job } = stepsOf(world, 19_000);
-      const host = world.host();
-      await way(world, host.locker, RETRIES, job);
-      while (attempts.length === 0) await world.time.advance(500);
-      await shutDown(world, host);
-      expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
-    },
-  );
+  test("doesn't stop a run that was started by trigger, which nobody would resume", async () => {
+    const world = await createWorld();
+    const { attempts, job } = stepsOf(world, 19_000);
+    const host = world.host();
+    await triggered(world, host.locker, RETRIES, job);
+    while (attempts.length === 0) await world.time.advance(500);
+    await shutDown(world, host);
+    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
+  });
 
   test("doesn't stop a run whose successor is due before the drain ends", async () => {
     const world = await createWorld();
@@ -226,17 +223,6 @@ describe("a run that was handed over", () => {
     });
     expect(metrics.text()).toContain("dlock_job_last_failure_timestamp_seconds{");
     expect(attempts).toHaveLength(1);
-  });
-
-  test("waits for the end of a pause without needing attention", async () => {
-    const { world, attempts, job, row } = await handedOver();
-    await world.wait(world.admin.pauseJob("job"));
-    await running(world, schedule, RETRIES, job);
-    await world.time.advance(5 * MINUTE);
-    await world.wait(world.admin.resumeJob("job"));
-    expect(await row()).toMatchObject({ problems: [] });
-    await world.time.advance(20_000);
-    expect(attempts).toHaveLength(2);
   });
 
   test("is resumed at once by a host with another schedule", async () => {
@@ -337,16 +323,6 @@ describe("work that no host would resume keeps the whole drain:", () => {
     await world.time.advance(MINUTE + 10_000);
     await shutDown(world, host);
     expect(await world.wait(world.admin.job("tenant"))).toMatchObject({ state: "succeeded" });
-  });
-
-  test.each(Object.entries(WAYS))("a long run of %s whose job has been paused", async (_, way) => {
-    const world = await createWorld();
-    const host = await running(world, way, RETRIES, stepsOf(world, 20 * MINUTE + 85_000).job);
-    await world.time.advance(20 * MINUTE);
-    await world.wait(world.admin.pauseJob("job"));
-    await world.time.advance(MINUTE);
-    await shutDown(world, host);
-    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
   });
 });
 
@@ -474,11 +450,10 @@ describe("a handover", () => {
     await old.locker.schedule("job", options, stepsOf(world).job);
     await world.time.advance(MINUTE + 10_000);
     await shutDown(world, old);
-    await world.wait(world.admin.pauseJob("job"));
 
     const { locker, warnings } = world.host();
-    await world.wait((await locker.schedule("job", options, () => undefined)).trigger(DUE));
-    await world.wait(world.admin.resumeJob("job"));
+    // Without retries, this host doesn't resume the run by itself.
+    await world.wait((await locker.schedule("job", { cron: options.cron }, () => undefined)).trigger(DUE));
     await world.time.advance(6 * MINUTE);
     expect(warnings).not.toContain("JOB_INTERRUPTED");
   });

@@ -41,7 +41,7 @@ export async function createWorld(members = 3) {
   const replicated = new Map<Backend, Read<unknown>["job"]>();
   let isReplicating = true;
 
-  function host(aheadMs = 0, options: Pick<LockerOptions, "jobPollIntervalMs" | "logger"> = {}) {
+  function host(aheadMs = 0, options: Pick<LockerOptions, "logger"> = {}) {
     const label = `web-${++hosts}`;
     const lagging = new Set<Backend>();
     const hasWritten = new Set<Backend>();
@@ -143,15 +143,8 @@ export const WAYS: Record<string, Way> = {
   "runOnce with cron": once({ cron: CRON }),
 };
 
-const requested: Way = async ({ admin, time, untilDue }, locker, options, job) => {
-  await locker.schedule("job", { cron: "0 0 1 1 *", ...options }, job);
-  if (time.trueMs() < MINUTE)
-    untilDue()
-      .then(() => admin.requestRun("job", { scheduledAt: "now", waitMs: 2 * MINUTE }))
-      .catch(() => undefined);
-};
-
-const triggered: Way = async (world, locker, options, job) => {
+/** Makes one attempt, whatever `retries` is. Only a host that is there before {@link DUE} is asked. */
+export const triggered: Way = async (world, locker, options, job) => {
   const scheduled = await locker.schedule("job", { cron: "0 0 1 1 *", ...options }, job);
   if (world.time.trueMs() < MINUTE)
     world
@@ -159,6 +152,3 @@ const triggered: Way = async (world, locker, options, job) => {
       .then(() => scheduled.trigger())
       .catch(() => undefined);
 };
-
-/** These make one attempt, whatever `retries` is. Only a host that is there before {@link DUE} is asked. */
-export const OTHER_WAYS = { "a request": requested, trigger: triggered } as const;

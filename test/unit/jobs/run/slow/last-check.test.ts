@@ -3,7 +3,7 @@
  * step. If there were an `await` in between, a close at that very moment would leave a job running on a free key.
  */
 import { expect, test } from "vitest";
-import { createWorld, MINUTE, OTHER_WAYS, WAYS, type Way } from "../ways.js";
+import { createWorld, MINUTE, triggered, WAYS, type Way } from "../ways.js";
 
 /** More microtasks than lie between the reply to a claim and the start of its job. */
 const LAST_STEPS = 25;
@@ -31,7 +31,7 @@ async function closeAfter(way: Way, steps: number) {
   return { startedAtStep, isUnlocked: startedAtStep !== undefined && owners[0] === undefined };
 }
 
-test.each(Object.entries({ ...WAYS, ...OTHER_WAYS }))(
+test.each(Object.entries({ ...WAYS, trigger: triggered }))(
   "%s never runs a job whose lock a close has released, whenever the close comes",
   async (_, way) => {
     const { startedAtStep = MAX_STEPS } = await closeAfter(way, MAX_STEPS);

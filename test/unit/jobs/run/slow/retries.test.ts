@@ -7,7 +7,7 @@ import { MAX_RUNS } from "../../../../../src/jobs/rules/job-record.js";
 import type { RunOptions } from "../../../../../src/jobs/run/run-options.js";
 import { jobRow, summarizeRun } from "../../../../../src/summary/job-summary.js";
 import { HOUR } from "../../world.js";
-import { createWorld, CRON, DAY, DUE, MINUTE, OTHER_WAYS, WAYS, type Job, type World } from "../ways.js";
+import { createWorld, CRON, DAY, DUE, MINUTE, triggered, WAYS, type Job, type World } from "../ways.js";
 
 const reportOf = async ({ admin, wait }: World): Promise<JobReport> =>
   (await wait(admin.job("job"))) as JobReport;
@@ -41,16 +41,19 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
     return { world, host, job, billed };
   }
 
-  test.each(Object.entries({ ...WAYS, ...OTHER_WAYS }))("needs attention with %s", async (_name, way) => {
-    const { world, host, billed } = await stopHalfway(way, {});
-    expect(billed()).toBeLessThan(60);
-    expect(await reportOf(world)).toMatchObject({
-      state: "interrupted",
-      problems: ["failed"],
-      succeededAt: undefined,
-    });
-    expect(host.messages.join()).not.toMatch(/finish/);
-  });
+  test.each(Object.entries({ ...WAYS, trigger: triggered }))(
+    "needs attention with %s",
+    async (_name, way) => {
+      const { world, host, billed } = await stopHalfway(way, {});
+      expect(billed()).toBeLessThan(60);
+      expect(await reportOf(world)).toMatchObject({
+        state: "interrupted",
+        problems: ["failed"],
+        succeededAt: undefined,
+      });
+      expect(host.messages.join()).not.toMatch(/finish/);
+    },
+  );
 
   test.each(Object.entries(WAYS))("is retried with %s", async (_name, way) => {
     const { world, job, billed } = await stopHalfway(way, { retries: 1 });
@@ -212,9 +215,9 @@ describe("a pending retry of schedule", () => {
   const OPTIONS = { cron: CRON, retries: 2, retryDelayMs: HOUR };
 
   /** The first attempt has failed, a minute ago. */
-  async function pending(options = OPTIONS, jobPollIntervalMs?: number) {
+  async function pending(options = OPTIONS) {
     const world = await createWorld();
-    const host = world.host(0, { jobPollIntervalMs });
+    const host = world.host();
     const minutes: number[] = [];
     let isDown = true;
     const job: Job = () => {
@@ -242,9 +245,9 @@ describe("a pending retry of schedule", () => {
     ["goes on after a rerun that fails", false, [1, 2, 61, 121]],
     ["ends after a rerun that succeeds", true, [1, 2]],
   ])("%s", async (_, isRepaired, expected) => {
-    const { time, wait, admin, minutes, recover } = await pending();
+    const { time, wait, scheduled, minutes, recover } = await pending();
     if (isRepaired) recover();
-    await wait(admin.requestRun("job"));
+    await wait(Promise.allSettled([scheduled.trigger(DUE)]));
     await time.advance(3 * HOUR);
     expect(minutes).toEqual(expected);
   });
@@ -256,13 +259,6 @@ describe("a pending retry of schedule", () => {
     expect(await wait(admin.job("job"))).toMatchObject({ state: "retrying", problems: ["failed"] });
     await time.advance(HOUR);
     expect(minutes.at(-1)).toBe(61);
-  });
-
-  test.each([10_000, 0])("starts when a timed pause ends, with a jobPollIntervalMs of %i", async (pollMs) => {
-    const { time, wait, admin, minutes } = await pending({ ...OPTIONS, retryDelayMs: 10 * MINUTE }, pollMs);
-    await wait(admin.pauseJob("job", { forMs: 40 * MINUTE }));
-    await time.advance(42 * MINUTE);
-    expect(minutes).toEqual([1, 42]);
   });
 
   test("is announced although the clock jumps ahead as the attempt fails", async () => {

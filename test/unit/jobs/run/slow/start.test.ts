@@ -13,7 +13,7 @@ import {
   DUE,
   MINUTE,
   once,
-  OTHER_WAYS,
+  triggered,
   WAYS,
   type Job,
   type Moment,
@@ -21,10 +21,8 @@ import {
   type World,
 } from "../ways.js";
 
-const { "a request": requested, trigger: triggered } = OTHER_WAYS;
-
 const STARTS = [
-  ...Object.entries({ ...WAYS, ...OTHER_WAYS }).map(([name, way]) => ({ name, way, attempt: 1 })),
+  ...Object.entries({ ...WAYS, trigger: triggered }).map(([name, way]) => ({ name, way, attempt: 1 })),
   ...Object.entries(WAYS).map(([name, way]) => ({ name: `a retry of ${name}`, way, attempt: 2 })),
 ];
 
@@ -65,15 +63,14 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect(starts).toEqual(["first"]);
     });
 
-    // A request stays taken, and its operator is told that it didn't start. A trigger only asks its own host, once.
-    const isUsedUp = way === requested && moment === "claim";
+    // A trigger only asks its own host, once.
     const isTrigger = way === triggered;
 
     test("starts once after an outage that costs it the lock", async () => {
       const { starts, settle } = await strike(moment, (host) => host.outage(15_000));
       await settle();
       // A trigger doesn't wait for a quorum to record it, so it starts while its lease is still valid.
-      expect(starts).toEqual(isUsedUp ? [] : ["first"]);
+      expect(starts).toEqual(["first"]);
     });
 
     test("starts on another host, and only there, if its own freezes with the request in flight", async () => {
@@ -90,7 +87,7 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
     test("never starts without its lock, if its host is suspended while the replies are on their way", async () => {
       const { starts, settle } = await strike(moment, ({ system }) => system.suspend(15_000));
       await settle();
-      expect(starts).toEqual(isUsedUp || isTrigger ? [] : ["first"]);
+      expect(starts).toEqual(isTrigger ? [] : ["first"]);
     });
 
     test("starts once although a server loses its data", async () => {
@@ -121,16 +118,12 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
       expect([starts, await owners("job")]).toEqual([[], [undefined, undefined, undefined]]);
     });
 
-    test.runIf(attempt > 1).each(["pauseJob", "forgetJob"] as const)(
-      "is stopped by %s, with a warning unless it is only postponed",
-      async (call) => {
-        const { starts, first, settle } = await strike(moment, (_, { admin }) => admin[call]("job"));
-        await settle();
-        expect(starts).toEqual([]);
-        const isPostponed = way === WAYS["schedule"] && call === "pauseJob";
-        expect(first.warnings.includes("JOB_SKIPPED")).toBe(!isPostponed);
-      },
-    );
+    test.runIf(attempt > 1)("is stopped by forgetJob, with a warning", async () => {
+      const { starts, first, settle } = await strike(moment, (_, { admin }) => admin.forgetJob("job"));
+      await settle();
+      expect(starts).toEqual([]);
+      expect(first.warnings).toContain("JOB_SKIPPED");
+    });
   });
 });
 
@@ -245,33 +238,29 @@ describe("while a run that has lost its lock is still going", () => {
   const ways = Object.entries({
     ...WAYS,
     "runOnce with everyMs": once({ everyMs: 1_000 }),
-    ...OTHER_WAYS,
+    trigger: triggered,
   });
 
   describe.each([
     ["before", 20_000],
     ["after", 58_000],
   ])("and lost it %s the next run was due", (_, outageAtMs) => {
-    // While the lock is still held, an operator is told that the job is busy.
-    test.each(ways.filter(([, way]) => way !== requested || outageAtMs < 40_000))(
-      "%s waits for it",
-      async (_name, way) => {
-        const world = await createWorld();
-        const { locker, outage } = world.host();
-        const { time } = world;
-        const events: string[] = [];
-        const stubborn: Job = async ({ signal }) => {
-          await time.sleep(78_000);
-          events.push(signal.aborted ? "ended without its lock" : "ended");
-        };
-        locker.runOnce("job", { everyMs: DAY }, stubborn).catch(() => undefined);
-        void time.sleep(outageAtMs).then(() => outage(11_000));
+    test.each(ways)("%s waits for it", async (_name, way) => {
+      const world = await createWorld();
+      const { locker, outage } = world.host();
+      const { time } = world;
+      const events: string[] = [];
+      const stubborn: Job = async ({ signal }) => {
+        await time.sleep(78_000);
+        events.push(signal.aborted ? "ended without its lock" : "ended");
+      };
+      locker.runOnce("job", { everyMs: DAY }, stubborn).catch(() => undefined);
+      void time.sleep(outageAtMs).then(() => outage(11_000));
 
-        await way(world, locker, {}, () => events.push("started"));
-        await time.advance(4 * MINUTE);
-        expect(events).toEqual(["ended without its lock", "started"]);
-      },
-    );
+      await way(world, locker, {}, () => events.push("started"));
+      await time.advance(4 * MINUTE);
+      expect(events).toEqual(["ended without its lock", "started"]);
+    });
   });
 
   test("a call that doesn't wait says why, and other hosts can have the lock", async () => {

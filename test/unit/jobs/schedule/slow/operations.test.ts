@@ -1,4 +1,4 @@
-/** Timeouts, history, pauses, events and `stop()`, in virtual time. */
+/** Timeouts, history, events and `stop()`, in virtual time. */
 import { once } from "node:events";
 import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../../src/api/create-locker.js";
@@ -23,8 +23,6 @@ function operatedWorld(now: string) {
   return {
     ...made,
     report: async () => (await time.until(host().locker.admin.job("report"), LIMIT)) as JobReport,
-    pause: () => time.until(host().locker.admin.pauseJob("report"), LIMIT),
-    resume: (aheadMs = 0) => time.until(host(aheadMs).locker.admin.resumeJob("report"), LIMIT),
   };
 }
 
@@ -214,88 +212,6 @@ describe("the history", () => {
   });
 });
 
-describe("a paused job", () => {
-  test("starts nothing, and its paused times are not overdue, missed or caught up", async () => {
-    const { time, host, runs, report, pause, resume } = operatedWorld("2027-01-20T02:59Z");
-    const first = host();
-    await first.schedule({ ...HOURLY, catchUpMs: MINUTE });
-    await time.advance(10 * MINUTE);
-
-    expect(await pause()).toMatchObject({ pausedAt: expect.any(Date), nextRunAt: undefined });
-    await time.advance(HOUR);
-    first.process.crash();
-    await time.advance(HOUR);
-    expect(await report()).toMatchObject({ problems: [], pausedBy: "web-2", nextRunAt: undefined });
-
-    // A second pause must not bring back the times of the first one.
-    for (const command of [resume, pause, resume]) await command();
-    expect((await report()).problems).toEqual([]);
-    const second = host();
-    await second.schedule(HOURLY);
-    await time.advance(HOUR);
-
-    expect(runs).toEqual(["01-20T03:00", "01-20T06:00"]);
-    expect([...first.warnings, ...second.warnings]).toEqual([]);
-  });
-
-  test("still shows a run that was overdue before the pause", async () => {
-    const { time, host, report, pause, resume } = operatedWorld("2027-01-20T02:58Z");
-    const only = host();
-    await only.schedule(DAILY);
-    await time.advance(MINUTE);
-    only.process.crash();
-    await time.advance(10 * MINUTE);
-
-    await resume();
-    expect((await report()).problems).toEqual(["overdue"]);
-    await pause();
-    await resume();
-    expect((await report()).problems).toEqual(["skipped"]);
-  });
-
-  test("is retried after the pause, not during it", async () => {
-    const { time, host, pause, resume } = operatedWorld("2027-01-20T02:59:30Z");
-    const attempts: number[] = [];
-    await host().schedule({ ...DAILY, retries: 1 }, async ({ attempt }) => {
-      attempts.push(attempt);
-      await time.sleep(20_000);
-      if (attempt === 1) throw new Error("not yet");
-    });
-    await time.advance(40_000);
-
-    await pause();
-    await time.advance(10 * MINUTE);
-    expect(attempts).toEqual([1]);
-
-    await resume();
-    await time.advance(MINUTE);
-    expect(attempts).toEqual([1, 2]);
-  });
-
-  test("does not start on a host that had read the record before the pause", async () => {
-    const stage = createStage();
-    const [host, operator] = [await startedClient(stage), await startedClient(stage)];
-    await stage.wait(host.locker.runOnce("report", { everyMs: 1 }, () => undefined));
-    await stage.time.advance(1_000);
-    for (const link of host.links) link.setDelay({ toMs: [20, 20], backMs: [0, 0] });
-    host.locker.on(
-      "acquired",
-      () => void stage.time.sleep(25).then(() => operator.locker.admin.pauseJob("report")),
-    );
-
-    const outcome = await stage.wait(
-      host.locker.runOnce("report", { everyMs: 1 }, () => expect.unreachable()),
-    );
-
-    expect(outcome).toEqual({ ran: false, reason: "paused" });
-  });
-
-  test("must exist", async () => {
-    const { pause, resume } = operatedWorld("2027-01-20T02:59Z");
-    expect([await pause(), await resume()]).toEqual([undefined, undefined]);
-  });
-});
-
 describe("a failed attempt", () => {
   test("emits jobFailed, and also warns", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
@@ -361,8 +277,8 @@ describe("stop()", () => {
 });
 
 describe("metrics", () => {
-  test("follow what other hosts and operators do within a minute", async () => {
-    const { time, host, pause } = operatedWorld("2027-01-20T02:59Z");
+  test("follow what other hosts do within a minute", async () => {
+    const { time, host } = operatedWorld("2027-01-20T02:59Z");
     const dying = host();
     await dying.schedule(DAILY, () => (dying.process.crash(), hang()));
     await time.advance(3 * HOUR);
@@ -373,10 +289,10 @@ describe("metrics", () => {
     expect(page.text()).toMatch(/^dlock_job_last_failure_timestamp_seconds\{dlock_job="report"\} 1/m);
     expect(page.text()).toContain('dlock_job_running_since_timestamp_seconds{dlock_job="report"} 0');
 
-    await pause();
+    await time.until((await host().schedule(DAILY)).trigger(), LIMIT);
     await time.advance(MINUTE);
 
-    expect(page.text()).toContain('dlock_job_paused{dlock_job="report"} 1');
+    expect(page.text()).toContain('dlock_job_last_success_timestamp_seconds{dlock_job="report"} 1');
   });
 });
 

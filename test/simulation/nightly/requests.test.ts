@@ -1,3 +1,0 @@
-import { itJudgesRequestWorlds } from "../requests.cases.js";
-
-itJudgesRequestWorlds(80);
