@@ -4,12 +4,12 @@ import { trustedTtlMs } from "../../protocol/validity.js";
 import { attemptsStarted, hasSucceeded, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
-import { describeError, LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
+import { LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
-import { createInterruption, NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
+import { NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { calendarOf } from "../../locker/time/system.js";
-import { callJob } from "./handover.js";
+import { callJob } from "./nested-runs.js";
 import { hasLostLock, JobInterruptedError, type RunTracker } from "./run-tracker.js";
 import type { Run } from "./start.js";
 import type { RunPolicy, ScheduledRun } from "./run-options.js";
@@ -43,9 +43,6 @@ interface Aftermath {
   readonly isResumable: () => boolean;
   /** How long to keep trying to record a handover. */
   readonly recordForMs: number;
-  /** True if the run has retries, whether or not any are left. */
-  readonly isRepeatable: boolean;
-  readonly stepOf: Run["stepOf"];
 }
 
 const NEXT_RUN_FIRST = "the next run is due before a retry would be";
@@ -56,8 +53,6 @@ const ONLY_ATTEMPT: Aftermath = {
   shutdown: NEVER,
   isResumable: () => false,
   recordForMs: 0,
-  isRepeatable: false,
-  stepOf: undefined,
 };
 
 /** Makes the attempt that `tracker` has claimed, and releases the lock. Never rejects. */
@@ -66,7 +61,7 @@ export function attemptRun<T>(
   tracker: RunTracker,
   { hasCaller, supersededMs }: AttemptOptions,
 ): Promise<AttemptResult<T>> {
-  const { core, stepOf } = run;
+  const { core } = run;
   const { handover } = run.locks;
   const { attempt, handovers, inputs, lease, record } = tracker;
   const maxAttempts = attemptLimit(record, inputs.scheduledMs, run.maxAttempts);
@@ -83,8 +78,6 @@ export function attemptRun<T>(
 
   // If no host would resume the run, stopping it early would only lose the rest of its work.
   const isResumable = (): boolean => {
-    // Only the outer job knows how to resume its steps. If it ignored this one's error, it would even count as a success.
-    if (stepOf?.isRunning === true) return false;
     const endMs = supersededMs?.() ?? retriesEndMs(record, inputs.scheduledMs);
     return maxAttempts > 1 && nowMs() + handover.drainLeftMs < endMs;
   };
@@ -103,8 +96,6 @@ export function attemptRun<T>(
     shutdown: handover.due,
     isResumable,
     recordForMs,
-    isRepeatable: maxAttempts > 1,
-    stepOf,
   };
 
   return run.locks.releaseAfter(lease, async () => {
@@ -127,22 +118,12 @@ export async function attemptManually<T>(attempts: Attempts<T>, tracker: RunTrac
 
 /**
  * Calls the job once, records a failure or a handover, and resolves when the job returns. The attempt only succeeds if the job returns
- * before its signal has aborted. A billing job that leaves its loop after 7 of 40 customers also returns normally. A step may
- * just as well have stopped for the signal of the job around it.
+ * before its signal has aborted. A billing job that leaves its loop after 7 of 40 customers also returns normally.
  */
 async function attemptOnce<T>(
   { job, timeoutMs }: Attempts<T>,
   tracker: RunTracker,
-  {
-    hasRetriesLeft: isRetried,
-    retryInMs,
-    warn,
-    shutdown,
-    isResumable,
-    recordForMs,
-    isRepeatable,
-    stepOf,
-  }: Aftermath,
+  { hasRetriesLeft: isRetried, retryInMs, warn, shutdown, isResumable, recordForMs }: Aftermath,
 ): Promise<AttemptResult<T>> {
   const { lease, attempt } = tracker;
   const { scheduledMs, previousMs } = tracker.inputs;
@@ -164,23 +145,19 @@ async function attemptOnce<T>(
 
   const scope = new JobScope(lease, { key: lease.key, timeoutMs, isRetried, onTimeout });
   let stop: ShutdownError | undefined;
-  const handingOver = createInterruption();
   const askToStop = (): void => {
     if (!isResumable()) return;
     stop = new ShutdownError(lease.key);
     scope.abort(stop);
-    if (mayHaveStopped()) handingOver.interrupt();
   };
   // A job that never looks at its signal can't have stopped for it. If it finishes within the drain, it needn't be repeated.
   const mayHaveStopped = (): boolean => stop !== undefined && scope.isSignalRead;
-  const stopReason = (): Error | undefined =>
-    scope.isSignalRead && scope.signal.aborted ? (scope.signal.reason as Error) : stepOf?.stopReason();
   if (shutdown.interrupted()) askToStop();
   const stopListening = shutdown.listen(askToStop);
 
   try {
     const value = await scope.run((own) =>
-      callJob({ handingOver, stopReason }, () =>
+      callJob(lease.key, () =>
         job({
           scheduledAt: new Date(scheduledMs),
           previousRunAt,
@@ -194,57 +171,27 @@ async function attemptOnce<T>(
     );
     resultIfHeld(lease, value, { isRetried });
     if (mayHaveStopped()) throw stop as ShutdownError;
-    const outerStop = stepOf?.stopReason();
-    if (outerStop !== undefined) throw outerStop;
     return { kind: "succeeded", value };
   } catch (error) {
-    const outerStop = stepOf?.stopReason();
-    const isHandedOverWithOuter = isRepeatable && outerStop instanceof ShutdownError;
     // Whatever a job throws after its signal has aborted, the abort may have been what stopped it.
     const isShutdown =
-      mayHaveStopped() ||
-      isHandedOverWithOuter ||
-      (error instanceof JobInterruptedError && error.isShutdown && isResumable());
+      mayHaveStopped() || (error instanceof JobInterruptedError && error.isShutdown && isResumable());
     if (isShutdown && !hasTimedOut && !hasLostLock(lease)) {
-      const reason = stop ?? outerStop;
       // Node's own APIs wrap the reason of a signal in an AbortError.
       const isOurs =
-        reason !== undefined && (error === reason || (error instanceof Error && error.cause === reason));
+        stop !== undefined && (error === stop || (error instanceof Error && error.cause === stop));
       const ownError = isOurs ? undefined : error;
       await tracker.handOver(ownError, recordForMs);
       return { kind: "handed-over", error: new ShutdownError(lease.key, ownError) };
     }
 
     const delayMs = retryInMs();
-    if (outerStop !== undefined && !hasTimedOut)
-      return await interruptStep(tracker, error, delayMs !== undefined);
     if (!hasTimedOut) report(error, delayMs);
     await tracker.recordFailure(delayMs);
     return { kind: "failed", error, willRetry: delayMs !== undefined };
   } finally {
     stopListening();
   }
-}
-
-/**
- * Records a step that ended after its job's signal had aborted. Its retry is due at once, because the job's next attempt would
- * skip a step whose retry is still pending.
- */
-async function interruptStep(
-  tracker: RunTracker,
-  error: unknown,
-  willRetry: boolean,
-): Promise<AttemptResult<never>> {
-  const { core, key } = tracker.lease;
-  const stopped = "may be incomplete, because its enclosing job was aborted";
-  const next = willRetry
-    ? "It is only resumed if that job is retried"
-    : "It has no retry left, so check its work";
-  warnAboutJob(core, key, { code: "JOB_INTERRUPTED", what: `${stopped}. ${next}` });
-
-  tracker.noteFailure(new JobInterruptedError(`it ${stopped}: ${describeError(error)}`), { willRetry });
-  await tracker.recordFailure(willRetry ? 0 : undefined);
-  return { kind: "failed", error, willRetry };
 }
 
 /** `which` names the run, as in "its run scheduled for 03:00". */

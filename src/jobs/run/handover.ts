@@ -5,40 +5,9 @@
  * lock to expire. One that heard of it at the start would be stopped although it might have finished. So the first half of the
  * drain is for finishing the run, and the second half is for finishing the current step.
  */
-import { AsyncLocalStorage } from "node:async_hooks";
 import type { LockerCore } from "../../locker/core.js";
 import { createInterruption, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
-
-/** One call of a job's function. */
-export interface JobCall {
-  isRunning: boolean;
-  /** Interrupts once it is certain that the run will be handed over. */
-  readonly handingOver: Interruption;
-  /** The reason of an aborted signal that the job, or a job that it is a step of, may have seen. Undefined if there is none. */
-  readonly stopReason: () => Error | undefined;
-}
-
-const currentCall = new AsyncLocalStorage<JobCall>();
-let runningCalls = 0;
-
-/** The job on whose behalf the current code is running, if any. */
-export function enclosingJob(): Readonly<JobCall> | undefined {
-  return currentCall.getStore();
-}
-
-/** Calls a job, so that a `runOnce` inside it can find it. */
-export async function callJob<T>(state: Omit<JobCall, "isRunning">, job: () => T): Promise<Awaited<T>> {
-  const call = { isRunning: true, ...state };
-  runningCalls++;
-  try {
-    return await currentCall.run(call, job);
-  } finally {
-    call.isRunning = false;
-    // Before Node 24, an enabled AsyncLocalStorage slows down every promise in the process.
-    if (--runningCalls === 0) currentCall.disable();
-  }
-}
 
 export class Handover {
   readonly #core: LockerCore;

@@ -38,6 +38,7 @@ const MADE = [
   new theirErrors.AbortedError("k", CAUSE),
   new theirErrors.ClosedError(),
   new theirErrors.ShutdownError("k"),
+  new theirErrors.NestedRunError("charge", "billing"),
   new theirErrors.LeaseLostError(LEASE, "expired"),
   new theirErrors.TimeoutError({ key: "k", timeoutMs: 1 }),
   new theirErrors.StaleTokenError("k", { token: 1, highest: 2 }),
