@@ -21,7 +21,7 @@ export interface RunReport {
    * - "succeeded": the job returned before its signal had aborted.
    * - "failed": the job threw.
    * - "timed-out": it exceeded `timeoutMs`.
-   * - "interrupted": it may have stopped halfway. Its host stopped or lost the lock, or its command exited after it had been
+   * - "interrupted": it may have stopped halfway. Its host stopped or lost the lock, its caller's signal aborted, or its command exited after it had been
    *   sent a signal.
    * - "handed-over": its host was shutting down, so it stopped early and left the rest to another host.
    * - "skipped": it was not started.

@@ -7,15 +7,15 @@ import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry
 import { LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
 import { JobScope } from "../../locker/hold/job-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
-import { NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
+import { either, NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { calendarOf } from "../../locker/time/system.js";
 import { callJob } from "./nested-runs.js";
 import { hasLostLock, JobInterruptedError, type RunTracker } from "./run-tracker.js";
 import type { Run } from "./start.js";
-import type { RunPolicy, ScheduledRun } from "./run-options.js";
+import type { ScheduledRun } from "./run-options.js";
 import { formatTime, warnAboutJob } from "./warn.js";
 
-export interface Attempts<T> extends Pick<RunPolicy, "timeoutMs"> {
+export interface Attempts<T> extends Pick<Run, "timeoutMs" | "callerSignal"> {
   readonly job: (run: ScheduledRun) => T | Promise<T>;
 }
 
@@ -121,7 +121,7 @@ export async function attemptManually<T>(attempts: Attempts<T>, tracker: RunTrac
  * before its signal has aborted. A billing job that leaves its loop after 7 of 40 customers also returns normally.
  */
 async function attemptOnce<T>(
-  { job, timeoutMs }: Attempts<T>,
+  { job, timeoutMs, callerSignal }: Attempts<T>,
   tracker: RunTracker,
   { hasRetriesLeft: isRetried, retryInMs, warn, shutdown, isResumable, recordForMs }: Aftermath,
 ): Promise<AttemptResult<T>> {
@@ -130,10 +130,11 @@ async function attemptOnce<T>(
   const previousRunAt = previousMs === undefined ? undefined : new Date(previousMs);
   tracker.reportStart();
 
+  const isAborted = (): boolean => callerSignal?.aborted === true;
   const report = (error: unknown, delayMs: number | undefined): void => {
     const willRetry = delayMs !== undefined;
     warn(error, willRetry);
-    tracker.noteFailure(error, { willRetry });
+    tracker.noteFailure(error, { willRetry, isAborted: isAborted() });
   };
   // The timeout is recorded at once. A job that hangs and ignores its signal would otherwise show as running forever.
   let hasTimedOut = false;
@@ -154,6 +155,9 @@ async function attemptOnce<T>(
   const mayHaveStopped = (): boolean => stop !== undefined && scope.isSignalRead;
   if (shutdown.interrupted()) askToStop();
   const stopListening = shutdown.listen(askToStop);
+  const followCaller = (): void => scope.abort(callerSignal?.reason);
+  if (isAborted()) followCaller();
+  const stopFollowing = either(NEVER, callerSignal).listen(followCaller);
 
   try {
     const value = await scope.run((own) =>
@@ -171,6 +175,7 @@ async function attemptOnce<T>(
     );
     resultIfHeld(lease, value, { isRetried });
     if (mayHaveStopped()) throw stop as ShutdownError;
+    callerSignal?.throwIfAborted();
     return { kind: "succeeded", value };
   } catch (error) {
     // Whatever a job throws after its signal has aborted, the abort may have been what stopped it.
@@ -185,12 +190,14 @@ async function attemptOnce<T>(
       return { kind: "handed-over", error: new ShutdownError(lease.key, ownError) };
     }
 
-    const delayMs = retryInMs();
+    // Suppose a leader steps down during a run. The next leader's call would skip a run whose retry isn't due yet.
+    const delayMs = isAborted() && isRetried && !hasTimedOut ? 0 : retryInMs();
     if (!hasTimedOut) report(error, delayMs);
     await tracker.recordFailure(delayMs);
     return { kind: "failed", error, willRetry: delayMs !== undefined };
   } finally {
     stopListening();
+    stopFollowing();
   }
 }
 

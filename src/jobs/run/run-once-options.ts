@@ -36,6 +36,11 @@ export interface RunOnceOptions extends RunOptions, Omit<AcquireOptions, "keepAl
    * Prefer `cron` if your trigger can be late: after a late run, the next punctual one would be skipped.
    */
   readonly everyMs?: number | undefined;
+  /**
+   * Cancels the wait with `ABORTED`. Once the job has started, it aborts the job's own signal too. The attempt is then recorded
+   * as interrupted, and if the job returns, the call rejects with this signal's reason. To limit only the wait, use `waitMs`.
+   */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** @internal */

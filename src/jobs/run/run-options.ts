@@ -57,8 +57,8 @@ export interface ScheduledRun {
   readonly attempt: number;
   readonly lease: Lease;
   /**
-   * Same as `lease.signal`. Aborts when the lock is lost, when this attempt throws, or with a `TimeoutError` after `timeoutMs`.
-   * For a run with retries, it also aborts with a `ShutdownError` halfway through a drain: finish the current step, and return.
+   * Same as `lease.signal`. Aborts when the lock is lost, when this attempt throws, with the `signal` of `runOnce`, or with a `TimeoutError` after `timeoutMs`.
+   * For a run with retries, it also aborts with a `ShutdownError` halfway through a drain: finish the current step, and call `throwIfAborted()`.
    * An attempt that returns after that has not succeeded, because it may have stopped halfway.
    */
   readonly signal: AbortSignal;
