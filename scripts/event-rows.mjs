@@ -1,12 +1,14 @@
-/** The table of events in the reference, read from the type `LockerEvents`. */
+/** A table of events in the reference, read from a type such as `LockerEvents`. */
 import { readFileSync } from "node:fs";
 import ts from "typescript-6";
 
-export function eventRows() {
-  const declarations = ["events", "warning"].flatMap((name) => {
-    const text = readFileSync(new URL(`../src/locker/report/${name}.ts`, import.meta.url), "utf8");
-    return [...ts.createSourceFile(`${name}.ts`, text, ts.ScriptTarget.Latest, true).statements];
-  });
+export function eventRows(typeName) {
+  const declarations = ["locker/report/events", "locker/report/warning", "jobs/records/job-events"].flatMap(
+    (name) => {
+      const text = readFileSync(new URL(`../src/${name}.ts`, import.meta.url), "utf8");
+      return [...ts.createSourceFile(`${name}.ts`, text, ts.ScriptTarget.Latest, true).statements];
+    },
+  );
   const named = (name) => declarations.find((each) => each.name?.text === name);
   const fieldsOf = (type) => {
     if (ts.isIntersectionTypeNode(type)) return type.types.flatMap(fieldsOf);
@@ -14,7 +16,7 @@ export function eventRows() {
     return type.members.map(({ name }) => `\`${name.text}\``);
   };
 
-  return named("LockerEvents").members.map((event) => [
+  return named(typeName).members.map((event) => [
     `\`${event.name.text}\``,
     ts.getTextOfJSDocComment(ts.getJSDocCommentsAndTags(event)[0].comment).replaceAll(/\s+/g, " "),
     fieldsOf(event.type).join(", "),

@@ -16,7 +16,6 @@ const FIRST_SECTION = "Essentials";
 /** The other sections of the main page, each with the source files whose exports it lists. The first match counts. */
 const SECTIONS = {
   Options: /^src\/options\//,
-  "Scheduled jobs": /^src\/jobs\//,
   "Semaphores, leader election and other locks": /^src\/recipes\//,
   "Fencing guards": /^src\/guard\//,
   Errors: /^src\/errors/,

@@ -7,9 +7,7 @@ export type {
   LossReason,
   VoteReport,
 } from "./errors/errors.js";
-export type { RunOptions } from "./jobs/run/run-options.js";
-export type { ScheduledFunction } from "./jobs/schedule/schedule-options.js";
-export type { LeaseEvent, LockerEventName, SkipReason } from "./locker/report/events.js";
+export type { LeaseEvent, LockerEventName } from "./locker/report/events.js";
 export type { LeaseJson, ReleaseOutcome } from "./locker/lease.js";
 export type { BackendState, BackendStatus, ServersStatus } from "./locker/report/status.js";
 export type { FanOut } from "./options/locker.js";

@@ -1,10 +1,9 @@
-/** The methods for inspecting and repairing locks and jobs. See `docs/operating/runbook.md`. */
+/** The methods for inspecting and repairing locks. See `docs/operating/runbook.md`. */
 import type { ListOptions } from "../options/calls.js";
 import type { ServerList, ChangeServersOptions, ServerChangePlan } from "./server-change-plan.js";
 import type { BootstrapOptions, BootstrapReport } from "./bootstrap.js";
 import type { BackendHealth, HealthOptions } from "./check-health.js";
 import type { LockReport } from "./inspect-lock.js";
-import type { JobReport } from "../jobs/records/job-report.js";
 import type { KeyListing } from "./list.js";
 import type { ForceReleaseReport, RaiseTokenReport, QuarantineReport } from "./repair.js";
 
@@ -34,38 +33,6 @@ export interface Admin {
    * ```
    */
   list(options?: ListOptions): KeyListing;
-  /**
-   * Lists the jobs created by `schedule`, `runOnce` and the CLI, sorted by name, with their recent runs. Rejects with a
-   * `BackendError` if too few backends respond or support listing. memcached doesn't support listing.
-   *
-   * @example
-   * ```ts
-   * import { createLocker } from "quorum-lock";
-   * import { memory } from "quorum-lock/memory";
-   *
-   * const locker = createLocker({ backends: [memory(), memory(), memory()] });
-   * for (const { name, problems } of await locker.admin.jobs()) {
-   *   if (problems.length > 0) console.log(name, problems);
-   * }
-   * ```
-   */
-  jobs(): Promise<readonly JobReport[]>;
-  /**
-   * Like {@link Admin.jobs}, but reads the jobs a few hundred at a time, so that only their names must all fit in memory.
-   * If the list may be incomplete, it yields the jobs that it has found before it rejects. Can be iterated once.
-   */
-  iterateJobs(): AsyncIterable<JobReport>;
-  /**
-   * Resolves to the job with this name, or to undefined if there is none. Works on every backend. Rejects with a
-   * `BackendError` if too few backends respond, or with `INVALID_KEY`.
-   */
-  job(name: string): Promise<JobReport | undefined>;
-  /**
-   * Deletes the schedule and history of a job that was renamed or removed. It also unblocks a job whose
-   * last run is recorded in the future. Past runs are not started again. If a host still schedules the job, that host
-   * recreates it. Resolves to the job as it was, or to undefined if there is none. Rejects like {@link Admin.job}.
-   */
-  forgetJob(name: string): Promise<JobReport | undefined>;
   /**
    * Deletes a key's lock on all backends, regardless of its owner. Fencing tokens continue to increase afterwards. For a
    * semaphore or a read/write lock, pass the {@link HolderReport.keys} that {@link Admin.inspect} reports.

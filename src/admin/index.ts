@@ -1,5 +1,5 @@
 /**
- * The types of `locker.admin`, the methods for inspecting and repairing locks and jobs.
+ * The types of `locker.admin`, the methods for inspecting and repairing locks.
  *
  * **Unstable:** before 1.0, any release may change these methods and their reports.
  *
@@ -25,7 +25,5 @@ export type {
   ServerChangeSteps,
   ServerList,
 } from "./server-change-plan.js";
-export type { JobProblem, JobReport, RunReport } from "../jobs/records/job-report.js";
 export type { ListOptions } from "../options/calls.js";
-export type { Outcome as RunState } from "../jobs/rules/job-record.js";
 export type { KeyState, LockRole } from "../protocol/key-status.js";

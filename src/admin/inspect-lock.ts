@@ -2,11 +2,7 @@
  * Reports on every kind of lock that has a given name. Nothing stores which kinds are in use, and not every backend can list
  * its keys, so this reads every key that a semaphore or a read/write lock of that name could have.
  */
-import { BackendError } from "../errors/errors.js";
-import { reportOf } from "../jobs/admin/jobs.js";
-import type { JobCore } from "../jobs/records/job-core.js";
-import type { JobReport } from "../jobs/records/job-report.js";
-import { isJobName } from "../jobs/records/job-store.js";
+import type { LockerCore } from "../locker/core.js";
 import { LIMITS } from "../options/limits.js";
 import type { KeyState } from "../protocol/key-status.js";
 import { permitKey } from "../recipes/permits.js";
@@ -50,17 +46,16 @@ interface Part {
 }
 
 /** @internal */
-export async function inspectLock(core: JobCore, name: string): Promise<LockReport> {
+export async function inspectLock(core: LockerCore, name: string): Promise<LockReport> {
   const permitKeys = keysOf(name, "permit", LIMITS.maxPermits);
   const keys = [name, ...permitKeys, ...keysOf(name, "slot", SLOTS)];
-  const [reports, job] = await Promise.all([inspectKeys(core, keys), jobOf(core, name)]);
+  const reports = await inspectKeys(core, keys);
 
   const [plain, ...others] = reports as readonly [KeyReport, ...KeyReport[]];
   const permits = others.slice(0, permitKeys.length).flatMap((report) => partOf(report) ?? []);
   const slots = others.slice(permitKeys.length).flatMap((report) => partOf(report) ?? []);
   return {
     ...plain,
-    job,
     state: combinedState(plain, others),
     plainState: plain.state,
     permits: permits.map(({ holder }) => holder),
@@ -71,16 +66,6 @@ export async function inspectLock(core: JobCore, name: string): Promise<LockRepo
 
 function keysOf(name: string, unit: "permit" | "slot", count: number): readonly string[] {
   return hasRoomForSuffix(name) ? Array.from({ length: count }, (_, i) => permitKey(name, unit, i + 1)) : [];
-}
-
-async function jobOf(core: JobCore, name: string): Promise<JobReport | undefined> {
-  try {
-    return isJobName(name) ? await reportOf(core, name) : undefined;
-  } catch (error) {
-    // The report on the lock already shows which backends have failed.
-    if (error instanceof BackendError) return undefined;
-    throw error;
-  }
 }
 
 function combinedState(plain: KeyReport, others: readonly KeyReport[]): KeyState {

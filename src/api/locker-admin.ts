@@ -13,8 +13,6 @@ import {
 import { rejectLongLocks } from "../admin/long-locks.js";
 import { checkAllBackends, type BackendHealth, type HealthOptions } from "../admin/check-health.js";
 import { inspectLock, type LockReport } from "../admin/inspect-lock.js";
-import { forgetJob, getJob, listJobs } from "../jobs/admin/jobs.js";
-import type { JobReport } from "../jobs/records/job-report.js";
 import { listKeys, type KeyListing } from "../admin/list.js";
 import {
   forceReleaseEverywhere,
@@ -24,13 +22,12 @@ import {
   type RaiseTokenReport,
   type QuarantineReport,
 } from "../admin/repair.js";
-import { checkJobName } from "../jobs/records/job-store.js";
 import { checkKey } from "../keys.js";
 import { awaitConnections } from "../locker/query/await-connections.js";
 import type { Lease } from "../locker/lease.js";
 import { resolveList, type AcquireOptions, type ListOptions } from "../options/calls.js";
 import { checkToken } from "../options/checks.js";
-import type { JobCore } from "../jobs/records/job-core.js";
+import type { LockerCore } from "../locker/core.js";
 
 /** Long enough for the lock of a killed `change-servers` command to expire. */
 const CHANGE_WAIT_MS = 60_000;
@@ -38,16 +35,14 @@ const CHANGE_WAIT_MS = 60_000;
 /** What the operator's methods need from the rest of their locker. */
 interface OwnLocker {
   readonly acquire: (key: string, options: AcquireOptions) => Promise<Lease>;
-  /** Makes the locker read a job's record again, if it schedules that job. */
-  readonly refreshJob: (name: string) => void;
 }
 
 export class LockerAdmin implements Admin {
-  readonly #core: JobCore;
+  readonly #core: LockerCore;
   readonly #locker: OwnLocker;
   #serverChanges = 0;
 
-  constructor(core: JobCore, locker: OwnLocker) {
+  constructor(core: LockerCore, locker: OwnLocker) {
     this.#core = core;
     this.#locker = locker;
   }
@@ -72,26 +67,6 @@ export class LockerAdmin implements Admin {
 
   list(options: ListOptions = {}): KeyListing {
     return listKeys(this.#core, resolveList(options));
-  }
-
-  async jobs(): Promise<readonly JobReport[]> {
-    const reports: JobReport[] = [];
-    for await (const report of this.iterateJobs()) reports.push(report);
-    return reports;
-  }
-
-  iterateJobs(): AsyncIterable<JobReport> {
-    return listJobs(this.#core);
-  }
-
-  async job(name: string): Promise<JobReport | undefined> {
-    return getJob(this.#core, checkJobName(name));
-  }
-
-  async forgetJob(name: string): Promise<JobReport | undefined> {
-    const job = await forgetJob(this.#core, checkJobName(name));
-    this.#locker.refreshJob(name);
-    return job;
   }
 
   async forceRelease(key: string): Promise<ForceReleaseReport> {

@@ -1,4 +1,3 @@
-import type { JobReport } from "../jobs/records/job-report.js";
 import type { BackendStatus, ServersStatus } from "../locker/report/status.js";
 
 /** The state of one locker. */
@@ -9,12 +8,6 @@ export interface LockerStatus {
   readonly waiters: number;
   /** The number of leases held. */
   readonly leases: number;
-  /**
-   * The jobs that this locker schedules, including their runs on other hosts. A job's status is
-   * refreshed at each of its scheduled times, and between them by the poll (`jobPollIntervalMs`): at least hourly, and
-   * at every poll while metrics are exported.
-   */
-  readonly jobs: readonly JobReport[];
   /** In the order of the locker's backends. */
   readonly backends: readonly BackendStatus[];
 }

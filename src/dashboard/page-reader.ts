@@ -1,6 +1,7 @@
 /** Reads what the pages show. All users share the data, but each request gets its own HTML. */
 import type { Locker } from "../api/locker.js";
 import { QuorumLocker } from "../api/quorum-locker.js";
+import { createJobs } from "../jobs/create-jobs.js";
 import { diagnose, type CheckReport } from "../summary/diagnose.js";
 import { findAllJobs, missingJobsText } from "../summary/find-jobs.js";
 import { findLocks } from "../summary/lock-summary.js";
@@ -50,7 +51,7 @@ export function createPageReader(locker: Locker): PageReader {
 
   function jobFeed(name: string): Feed<JobDetails> {
     if (!jobFeeds.has(name) && jobFeeds.size >= MAX_JOB_FEEDS) jobFeeds.clear();
-    const feed = jobFeeds.get(name) ?? feedOf(async () => ({ report: await locker.admin.job(name) }));
+    const feed = jobFeeds.get(name) ?? feedOf(async () => ({ report: await createJobs(locker).get(name) }));
     jobFeeds.set(name, feed);
     return feed;
   }

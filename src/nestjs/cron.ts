@@ -65,7 +65,7 @@ const OPTIONS = optionNames<CronOptions>({
  * @example
  * ```ts
  * import { Injectable } from "@nestjs/common";
- * import type { ScheduledRun } from "quorum-lock";
+ * import type { ScheduledRun } from "quorum-lock/jobs";
  * import { Cron } from "quorum-lock/nestjs";
  *
  * @Injectable()

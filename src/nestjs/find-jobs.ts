@@ -4,7 +4,7 @@ import { InvalidOptionError } from "../errors/errors.js";
 import type { ScheduledFunction, ScheduleOptions } from "../jobs/schedule/schedule-options.js";
 import { declarationsOf, type CronDeclaration } from "./cron.js";
 
-/** The arguments for `locker.schedule`. */
+/** The arguments for `Jobs.schedule`. */
 export interface FoundJob {
   readonly name: string;
   readonly options: ScheduleOptions;

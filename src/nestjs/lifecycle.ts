@@ -7,8 +7,8 @@ import type {
 } from "@nestjs/common";
 import type { ModulesContainer } from "@nestjs/core";
 import type { Locker } from "../api/locker.js";
-import { QuorumLocker } from "../api/quorum-locker.js";
 import { formatValue } from "../errors/errors.js";
+import { createJobs, jobContextOf } from "../jobs/create-jobs.js";
 import { findJobs, type FoundJob } from "./find-jobs.js";
 import type { ResolvedModuleOptions } from "./module-options.js";
 import type { RunningJobs } from "./running-jobs.js";
@@ -50,7 +50,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
   async onModuleDestroy(): Promise<void> {
     const { locker, jobs, options, logger } = this.#context;
     const startedMs = performance.now();
-    void QuorumLocker.jobContextOf(locker).locks.handover.startDrain(this.#drainLeftMs);
+    void jobContextOf(locker).locks.handover.startDrain(this.#drainLeftMs);
     const unfinished = await jobs.drain(this.#drainLeftMs);
     this.#drainLeftMs = Math.max(0, Math.floor(this.#drainLeftMs - (performance.now() - startedMs)));
 
@@ -73,7 +73,7 @@ export class Lifecycle implements OnApplicationBootstrap, OnModuleDestroy, OnApp
     const { locker, logger } = this.#context;
     const timeZone = options.timeZone ?? this.#context.options.timeZone ?? "UTC";
     try {
-      await locker.schedule(name, { ...options, timeZone }, run);
+      await createJobs(locker).schedule(name, { ...options, timeZone }, run);
     } catch (error) {
       // The error names the option, but not the method.
       logger.error(`cannot schedule ${location}`);

@@ -6,6 +6,7 @@ import { openLocker } from "../config/index.js";
 import { InvalidOptionError } from "../errors/errors.js";
 import { rejectOldPackage } from "../errors/package-version.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import { createJobs } from "../jobs/create-jobs.js";
 import { LOCKER } from "./inject-locker.js";
 import { Lifecycle } from "./lifecycle.js";
 import { lockerLogger } from "./locker-logger.js";
@@ -94,7 +95,7 @@ async function provideLocker(
 
   const { logger = lockerLogger(new Logger(LOG_CONTEXT)) } = options.locker;
   const locker = await openLocker({ ...options.locker, logger });
-  jobs.watch(locker);
+  jobs.watch(createJobs(locker, { pollIntervalMs: options.pollIntervalMs }));
   return locker;
 }
 

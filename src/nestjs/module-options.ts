@@ -3,10 +3,12 @@ import type { FactoryProvider, ModuleMetadata } from "@nestjs/common";
 import type { OpenLockerOptions } from "../config/index.js";
 import { InvalidOptionError } from "../errors/errors.js";
 import { checkInteger } from "../errors/validate.js";
+import type { JobsOptions } from "../jobs/create-jobs.js";
+import { resolvePollInterval } from "../jobs/schedule/job-poll.js";
 import { LIMITS } from "../options/limits.js";
 
 /** Options for `LockModule.forRoot`. Those that are not listed here are passed to `openLocker`. */
-export interface LockModuleOptions extends Omit<OpenLockerOptions, "allowLocalFallback"> {
+export interface LockModuleOptions extends Omit<OpenLockerOptions, "allowLocalFallback">, JobsOptions {
   /** The IANA time zone for `@Cron` jobs that don't specify one. Default: "UTC", regardless of the host's time zone. */
   readonly timeZone?: string | undefined;
   /** If false, this instance schedules no `@Cron` jobs, which is useful for tests and scripts. Default: true. */
@@ -28,7 +30,7 @@ export interface LockModuleAsyncOptions {
 }
 
 /** @internal */
-export interface ResolvedModuleOptions {
+export interface ResolvedModuleOptions extends JobsOptions {
   readonly timeZone: string | undefined;
   readonly cronJobs: boolean;
   readonly drainMs: number;
@@ -38,20 +40,22 @@ export interface ResolvedModuleOptions {
 /** Kubernetes kills a pod 30 seconds after SIGTERM by default, and the other modules need some time too. */
 const DRAIN_MS_DEFAULT = 20_000;
 
-/** Throws `INVALID_OPTION`. `openLocker` checks its own options, and `locker.schedule` the time zone. @internal */
+/** Throws `INVALID_OPTION`. `openLocker` checks its own options, and `Jobs.schedule` the time zone. @internal */
 export function resolveModuleOptions(options: LockModuleOptions): ResolvedModuleOptions {
   if (typeof options !== "object" || options === null) {
     throw new InvalidOptionError("options", "an object", options);
   }
-  const { timeZone, cronJobs = true, drainMs = DRAIN_MS_DEFAULT, ...locker } = options;
+  const { timeZone, cronJobs = true, drainMs = DRAIN_MS_DEFAULT, pollIntervalMs, ...locker } = options;
 
   if (typeof cronJobs !== "boolean") throw new InvalidOptionError("cronJobs", "true or false", cronJobs);
   checkInteger("drainMs", drainMs, { min: 0, max: LIMITS.maxWaitMs });
+  // Checked before the locker opens, whose connections would otherwise stay open.
+  if (pollIntervalMs !== undefined) resolvePollInterval(pollIntervalMs);
   if ("allowLocalFallback" in locker) {
     const rule =
       'omitted, because with host-local locks every host runs every job (for tests, use backends: ["memory:"])';
     throw new InvalidOptionError("allowLocalFallback", rule, locker.allowLocalFallback);
   }
 
-  return { timeZone, cronJobs, drainMs, locker };
+  return { timeZone, cronJobs, drainMs, pollIntervalMs, locker };
 }

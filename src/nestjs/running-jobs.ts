@@ -1,5 +1,5 @@
 /** The jobs of one locker, so that a shutdown can wait for them while the locker still serves requests. */
-import type { Locker } from "../api/locker.js";
+import type { Jobs } from "../jobs/jobs.js";
 import type { ScheduledJob } from "../jobs/schedule/schedule-options.js";
 
 export class RunningJobs {
@@ -7,13 +7,13 @@ export class RunningJobs {
   /** The calls of `runOnce` that are in progress, with the name of each job. */
   readonly #runs = new Map<Promise<unknown>, string>();
 
-  /** Tracks every call of `schedule` and `runOnce`, because providers may also call them on the injected locker. */
-  watch(locker: Locker): void {
-    const schedule = locker.schedule.bind(locker);
-    locker.schedule = async (...args) => this.#add(await schedule(...args));
+  /** Tracks every call of `schedule` and `runOnce`, because providers may also get these jobs with `createJobs`. */
+  watch(jobs: Jobs): void {
+    const schedule = jobs.schedule.bind(jobs);
+    jobs.schedule = async (...args) => this.#add(await schedule(...args));
 
-    const runOnce = locker.runOnce.bind(locker);
-    locker.runOnce = async (name, options, job) => {
+    const runOnce = jobs.runOnce.bind(jobs);
+    jobs.runOnce = async (name, options, job) => {
       const run = runOnce(name, options, job);
       this.#runs.set(run, name);
       return run.finally(() => this.#runs.delete(run));

@@ -1,6 +1,7 @@
 /** Lists jobs for an operator, who needs those that can be found even if others may be missing. */
 import type { Locker } from "../api/locker.js";
 import { BackendError } from "../errors/errors.js";
+import { createJobs } from "../jobs/create-jobs.js";
 import type { JobReport } from "../jobs/records/job-report.js";
 
 /** Can be iterated once. */
@@ -14,7 +15,7 @@ export function findJobs(locker: Locker): JobSearch {
     fault: undefined as BackendError | undefined,
     async *[Symbol.asyncIterator](): AsyncGenerator<JobReport> {
       try {
-        yield* locker.admin.iterateJobs();
+        yield* createJobs(locker).iterate();
       } catch (error) {
         if (!(error instanceof BackendError)) throw error;
         search.fault = error;

@@ -4,6 +4,7 @@ import { createLocker } from "../../api/create-locker.js";
 import type { Locker } from "../../api/locker.js";
 import { memory } from "../../backends/memory.js";
 import { MissingPackageError } from "../../errors/errors.js";
+import { createJobs } from "../../jobs/create-jobs.js";
 import { processSystem } from "../../locker/time/system.js";
 import { instant, type System } from "../../protocol/time.js";
 import { printError } from "../output/terminal.js";
@@ -108,9 +109,11 @@ async function writeHistory(clock: CatchingUpClock, hostOn: (label: string) => L
       clock.advanceTo(atMs + RUN_MS + 700 * (i % 7));
       if (hasFailed) throw new SampleFailure(job.error);
     };
-    await host.runOnce(job.name, { scheduledAt: new Date(atMs) }, work).catch((error: unknown) => {
-      if (!(error instanceof SampleFailure)) throw error;
-    });
+    await createJobs(host)
+      .runOnce(job.name, { scheduledAt: new Date(atMs) }, work)
+      .catch((error: unknown) => {
+        if (!(error instanceof SampleFailure)) throw error;
+      });
     await host.close();
   }
   clock.advanceTo(Infinity);
@@ -123,7 +126,7 @@ async function scheduleJobs(hosts: readonly Locker[]): Promise<void> {
         await sleep(RUN_MS);
         if (keepsFailing) throw new SampleFailure(error);
       };
-      await Promise.all(hosts.map((host) => host.schedule(name, { cron }, work)));
+      await Promise.all(hosts.map((host) => createJobs(host).schedule(name, { cron }, work)));
     }
   } catch (error) {
     if (!(error instanceof MissingPackageError)) throw error;

@@ -1,15 +1,9 @@
 /** The operator's view of jobs: list and forget them. */
 import { BackendError, LASTING_FAULTS } from "../../errors/errors.js";
-import {
-  isFormatError,
-  jobNamesOn,
-  observeJob,
-  readJob,
-  writeBack,
-  type JobSnapshot,
-} from "../records/job-store.js";
+import { isFormatError, observeJob, readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
 import { awaitConnections } from "../../locker/query/await-connections.js";
 import { peekAt } from "../../locker/query/query.js";
+import { jobNamesOn } from "../../locker/query/job-names.js";
 import { jobReport, type JobReport } from "../records/job-report.js";
 import { isJob, mergeJobs, withTombstone, type JobRecord } from "../rules/job-record.js";
 import { availabilityAtFailure, noQuorumText } from "../../locker/query/condition.js";

@@ -2,10 +2,12 @@
 import type { LockerCore } from "../../locker/core.js";
 import type { BackendSession } from "../../store/backend.js";
 import { JobQueue } from "./job-queue.js";
+import { JobReporter } from "./job-reporter.js";
 import { Replica } from "./replica.js";
 
 export interface JobCore extends LockerCore {
   readonly jobQueue: JobQueue;
+  readonly events: JobReporter;
   /** Always the same replica for a session, because it remembers the records that it has just seen. */
   replicaOf(session: BackendSession): Replica;
 }
@@ -15,6 +17,7 @@ export function createJobCore(core: LockerCore): JobCore {
   return {
     ...core,
     jobQueue: new JobQueue(core),
+    events: new JobReporter(core.resolved.logger),
     replicaOf(session) {
       const replica = replicas.get(session) ?? new Replica(session);
       replicas.set(session, replica);

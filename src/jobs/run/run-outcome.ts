@@ -1,5 +1,5 @@
 import type { LeaseLostError, LockHeldError, NoQuorumError, QuarantinedError } from "../../errors/errors.js";
-import type { SkipReason } from "../../locker/report/events.js";
+import type { SkipReason } from "../records/job-events.js";
 
 /** The outcome of `runOnce`. */
 export type RunOutcome<T> =

@@ -3,7 +3,7 @@ import { describeError, formatValue } from "../../errors/errors.js";
 import { formatList } from "../../errors/format.js";
 import { LEAVE_CACHE } from "../../errors/remedies.js";
 import type { LockerCore } from "../../locker/core.js";
-import type { SkipReason } from "../../locker/report/events.js";
+import type { SkipReason } from "../records/job-events.js";
 import type { WarningCode } from "../../locker/report/warning.js";
 import { isAfterEviction } from "../../protocol/metadata.js";
 import { causeKinds, noQuorumText } from "../../locker/query/condition.js";

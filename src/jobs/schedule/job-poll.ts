@@ -1,13 +1,23 @@
 /**
  * The one timer with which a locker contacts its backends between scheduled runs. It ticks at least every 30 seconds.
- * By default every tick is a poll. With a `jobPollIntervalMs` above that, the ticks in between let the backends sleep.
+ * By default every tick is a poll. With a `pollIntervalMs` above that, the ticks in between let the backends sleep.
  */
+import { checkInteger } from "../../errors/validate.js";
 import type { LockerCore } from "../../locker/core.js";
 import type { Timer } from "../../protocol/time.js";
 
 export const FREQUENT_POLL_MS = 30_000;
+export const DEFAULT_POLL_MS = 10_000;
+const POLL_BOUNDS_MS = { min: 1_000, max: 86_400_000 };
+
+/** Infinity if polling is off. Throws `INVALID_OPTION`. */
+export function resolvePollInterval(pollIntervalMs: number): number {
+  if (pollIntervalMs === 0) return Infinity;
+  return checkInteger("pollIntervalMs", pollIntervalMs, POLL_BOUNDS_MS, ", or 0 to turn polling off");
+}
 
 export interface PollWork {
+  readonly intervalMs: number;
   readonly poll: () => void;
   /** Looks after the jobs that can't wait for the next poll. Returns whether there are any. */
   readonly betweenPolls: () => boolean;
@@ -21,7 +31,7 @@ export class JobPoll {
   constructor(core: LockerCore, work: PollWork) {
     this.#core = core;
     this.#work = work;
-    this.#timer = this.#tickBefore(core.resolved.jobPollIntervalMs);
+    this.#timer = this.#tickBefore(work.intervalMs);
   }
 
   stop(): void {
@@ -34,9 +44,9 @@ export class JobPoll {
   }
 
   #tick(pollInMs: number): void {
-    const { resolved, endpoints } = this.#core;
+    const { endpoints } = this.#core;
     const isDue = pollInMs === 0;
-    this.#timer = this.#tickBefore(isDue ? resolved.jobPollIntervalMs : pollInMs);
+    this.#timer = this.#tickBefore(isDue ? this.#work.intervalMs : pollInMs);
     if (isDue) return this.#work.poll();
 
     // Aurora Serverless, for one, doesn't pause while a connection is open.

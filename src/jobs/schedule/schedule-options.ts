@@ -7,7 +7,7 @@ import { MAX_LOOKBACK_MS } from "../rules/job-retention.js";
 import { parseCron, type CronSchedule } from "../run/cron.js";
 import { resolveRunOptions, type RunOptions, type RunPolicy, type ScheduledRun } from "../run/run-options.js";
 
-/** Options for `Locker.schedule`. */
+/** Options for `Jobs.schedule`. */
 export interface ScheduleOptions extends RunOptions, Pick<AcquireOptions, "ttlMs" | "label"> {
   /**
    * A cron expression such as "0 3 * * *". With six fields, the first specifies the seconds. EventBridge and Quartz

@@ -2,7 +2,7 @@
 import { outsideCaller } from "../../async-context.js";
 import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
 import type { JobReport } from "../records/job-report.js";
-import { FREQUENT_POLL_MS, JobPoll } from "./job-poll.js";
+import { DEFAULT_POLL_MS, FREQUENT_POLL_MS, JobPoll } from "./job-poll.js";
 import { checkJobName } from "../records/job-store.js";
 import type { JobContext } from "../run/start.js";
 import {
@@ -28,12 +28,27 @@ export class Scheduler {
   /** Both exist only while there are schedules. */
   #probe: ServerProbe | undefined;
   #poll: JobPoll | undefined;
+  #pollIntervalMs = DEFAULT_POLL_MS;
 
   constructor(context: JobContext) {
     this.#context = context;
   }
 
-  /** See `Locker.schedule`. */
+  /** Throws `INVALID_OPTION` if that would change the interval of a job that is already scheduled. */
+  setPollInterval(intervalMs: number): void {
+    if (this.#schedules.size > 0 && intervalMs !== this.#pollIntervalMs) {
+      const rule = "set before this locker schedules a job";
+      throw new InvalidOptionError(
+        "pollIntervalMs",
+        rule,
+        intervalMs,
+        `option pollIntervalMs must be ${rule}`,
+      );
+    }
+    this.#pollIntervalMs = intervalMs;
+  }
+
+  /** See `Jobs.schedule`. */
   async add(name: string, options: ScheduleOptions, job: ScheduledFunction): Promise<ScheduledJob> {
     const { membership, system } = this.#context.core;
     const schedule = await this.#start(name, options, job);
@@ -103,8 +118,9 @@ export class Scheduler {
     const probe = new ServerProbe(core, () => this.#refreshAll(0));
 
     this.#poll = new JobPoll(core, {
+      intervalMs: this.#pollIntervalMs,
       poll: () => {
-        probe.probeIfOlderThan(MAX_PROBE_INTERVAL_MS - core.resolved.jobPollIntervalMs);
+        probe.probeIfOlderThan(MAX_PROBE_INTERVAL_MS - this.#pollIntervalMs);
         this.#refreshAll(core.reporter.isObserved ? this.#schedules.size * METRICS_AGE_MS_PER_JOB : Infinity);
       },
       betweenPolls: () => {

@@ -7,15 +7,10 @@
  * Copying never makes a run due. Only a server that has lost no data since the scheduled time can declare that
  * (`jobs/rules/last-run.ts`), and a copy doesn't change when a server last lost data. A claim keeps its age.
  */
-import { isDeepStrictEqual } from "node:util";
-import { BackendError, type BackendErrorCode } from "../../errors/errors.js";
-import { optionalRequest, type Endpoint } from "../../locker/endpoint/endpoint.js";
-import { query } from "../../locker/query/query.js";
-import { isJob, NO_JOB } from "../rules/job-record.js";
-import { hasLapsed } from "../rules/job-retention.js";
-import { agreedClaimAgeMs, mergeCopies } from "../rules/last-run.js";
-import { jobNamesOn } from "./job-store.js";
-import type { JobCore } from "./job-core.js";
+import { BackendError, type BackendErrorCode } from "../errors/errors.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { jobNamesOn } from "../locker/query/job-names.js";
+import type { LockerCore } from "../locker/core.js";
 
 /** Limited, so that lock requests don't queue behind them. */
 const JOBS_AT_ONCE = 8;
@@ -46,7 +41,7 @@ export interface CopyResult {
  * Copies from the members to each other, and to the servers that are `joining`. Skips backends that only store locks.
  * Rejects only with `CLOSED`.
  */
-export async function copyJobs(core: JobCore, request: CopyRequest): Promise<CopyResult> {
+export async function copyJobs(core: LockerCore, request: CopyRequest): Promise<CopyResult> {
   const members = request.members.filter(({ storesJobs }) => storesJobs);
   const joining = request.joining?.filter(({ storesJobs }) => storesJobs) ?? [];
   const faults: BackendError[] = [];
@@ -66,9 +61,12 @@ export async function copyJobs(core: JobCore, request: CopyRequest): Promise<Cop
     !faults.some((fault) => fault.backend === backend.name && ABSENT.has(fault.code));
   let hasLiveJobs = false;
   for (let i = 0; i < names.length; i += JOBS_AT_ONCE) {
+    // The code that understands a record is only loaded once there is one.
+    const copyRecord =
+      core.hooks.copyRecord ?? (await import("../jobs/records/copy-record.js")).recordCopier(core);
     const servers = { members: members.filter(isUp), joining: joining.filter(isUp) };
     const copied = await Promise.all(
-      names.slice(i, i + JOBS_AT_ONCE).map((name) => copyJob(core, name, servers)),
+      names.slice(i, i + JOBS_AT_ONCE).map((name) => copyRecord(name, servers)),
     );
     faults.push(...copied.flatMap((each) => each.faults));
     hasLiveJobs ||= copied.some(({ isLive }) => isLive);
@@ -89,43 +87,4 @@ function missingFirst(listings: readonly (readonly string[])[]): readonly string
   const copies = new Map<string, number>();
   for (const name of listings.flat()) copies.set(name, (copies.get(name) ?? 0) + 1);
   return [...copies].sort(([, a], [, b]) => a - b).map(([name]) => name);
-}
-
-async function copyJob(
-  core: JobCore,
-  name: string,
-  { members, joining }: { readonly members: readonly Endpoint[]; readonly joining: readonly Endpoint[] },
-): Promise<{ readonly faults: readonly BackendError[]; readonly isLive: boolean }> {
-  const { system, clockWatch } = core;
-  const nowMs = clockWatch.timeOfDayMs();
-  const answers = await Promise.all(
-    members.map((endpoint) =>
-      query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).read(name))),
-    ),
-  );
-
-  const replies = answers.map((answer) => (answer.kind === "reply" ? answer.reply : "fault"));
-  const record = mergeCopies(replies, NO_JOB);
-  const claimAgeMs = agreedClaimAgeMs(replies, record, system.wallMs());
-
-  // A corrupt copy is left to the job's hosts, which report it when they replace it.
-  const behind = members.filter((_, i) => {
-    const reply = replies[i];
-    return (
-      typeof reply === "object" && reply.corruption === undefined && !isDeepStrictEqual(reply.record, record)
-    );
-  });
-  const targets =
-    isDeepStrictEqual(record, NO_JOB) || hasLapsed(record, nowMs) ? [] : [...behind, ...joining];
-  // A server that is joining may soon have the only copy.
-  const update = { record, claimAgeMs, mustWrite: joining.length > 0 };
-  const written = await Promise.all(
-    targets.map((endpoint) =>
-      query(core, endpoint, (session) => optionalRequest(core.replicaOf(session).merge(name, update))),
-    ),
-  );
-  const faults = [...answers, ...written].flatMap((answer) =>
-    answer.kind === "fault" ? [answer.error] : [],
-  );
-  return { faults, isLive: isJob(record) && !hasLapsed(record, nowMs) };
 }

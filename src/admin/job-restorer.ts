@@ -1,8 +1,8 @@
 /** Restores the job records on a member that has lost data. It works in the background, so no lock waits for it. */
-import type { Endpoint } from "../../locker/endpoint/endpoint.js";
-import { orTimeout } from "../../locker/time/interruption.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { orTimeout } from "../locker/time/interruption.js";
 import { copyJobs } from "./copy-jobs.js";
-import type { JobCore } from "./job-core.js";
+import type { LockerCore } from "../locker/core.js";
 
 /** How long closing waits for the copy. A process that only runs one short command may be the only client there is. */
 const MAX_CLOSE_DELAY_MS = 1_000;
@@ -12,12 +12,12 @@ const UNFINISHED =
   "jobs may lose their history, and repeat their last run";
 
 export class JobRestorer {
-  readonly #core: JobCore;
+  readonly #core: LockerCore;
   #running: Promise<void> | undefined;
   #isDue = false;
   #jobCount = 0;
 
-  constructor(core: JobCore) {
+  constructor(core: LockerCore) {
     this.#core = core;
     core.membership.onRejoin = () => this.#start();
   }

@@ -1,0 +1,25 @@
+/**
+ * How our other entry points reach into a locker. The symbol is registered, because an application may import its locker as
+ * an ES module, and require the others.
+ */
+import { InvalidOptionError } from "../../errors/errors.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
+import type { LockerCore } from "../core.js";
+import type { Wait } from "../time/wait.js";
+import type { HeldLease } from "./held-lease.js";
+
+export type Acquire = (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
+
+export interface LockerInternals {
+  readonly core: LockerCore;
+  readonly acquire: Acquire;
+}
+
+export const INTERNALS: unique symbol = Symbol.for("quorum-lock.internals");
+
+/** Throws `INVALID_OPTION` for anything but a locker. */
+export function internalsOf(locker: object): LockerInternals {
+  const internals = (locker as { [INTERNALS]?: () => LockerInternals } | undefined)?.[INTERNALS];
+  if (internals === undefined) throw new InvalidOptionError("locker", "a locker", locker);
+  return internals();
+}
