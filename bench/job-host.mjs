@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { postgres } from "../dist/lib/backends/postgres.js";
 import { createLocker } from "../dist/lib/index.js";
+import { createJobs } from "../dist/lib/jobs/index.js";
 
 const MAX_BURST_MS = 90_000;
 
@@ -21,7 +22,7 @@ async function burst() {
   const cron = `${due.getUTCSeconds()} ${due.getUTCMinutes()} ${due.getUTCHours()} * * *`;
   let [started, lastStartMs] = [0, 0];
   for (let i = 0; i < count; i++) {
-    await locker.schedule(`burst-${i}`, { cron }, () => {
+    await createJobs(locker).schedule(`burst-${i}`, { cron }, () => {
       started++;
       lastStartMs = Date.now() - due.getTime();
     });
@@ -37,7 +38,7 @@ async function burst() {
 async function idle() {
   for (let i = 0; i < count; i++) {
     const cron = `${i % 60} ${Math.floor(i / 60)} 29 2 *`;
-    await locker.schedule(`idle-${i}`, { cron, timeZone: "Europe/Berlin" }, () => undefined);
+    await createJobs(locker).schedule(`idle-${i}`, { cron, timeZone: "Europe/Berlin" }, () => undefined);
   }
   await sleep(idleMs);
   return { rssBytes: process.memoryUsage.rss() };

@@ -8,6 +8,7 @@
 import pg from "pg";
 import { openLocker } from "quorum-lock/config";
 import { guardPostgresTransaction } from "quorum-lock/guard/postgres";
+import { createJobs } from "quorum-lock/jobs";
 
 const pool = new pg.Pool({
   connectionString: process.env.DATABASE_URL,
@@ -24,7 +25,7 @@ const schedule = {
   retryDelayMs: 600_000, // outlast an outage of 12 hours
 };
 const locker = await openLocker();
-const billing = await locker.schedule("billing", schedule, billEveryone);
+const billing = await createJobs(locker).schedule("billing", schedule, billEveryone);
 
 for (const signal of ["SIGINT", "SIGTERM"]) {
   process.once(signal, () => locker.close({ drainMs: 20_000 }).finally(() => process.exit()));
@@ -37,7 +38,7 @@ if (process.argv[2] !== undefined) {
   process.exit();
 }
 
-/** @param {import("quorum-lock").ScheduledRun} run */
+/** @param {import("quorum-lock/jobs").ScheduledRun} run */
 async function billEveryone({ scheduledAt, attempt, lease, signal }) {
   // Unlike the current time, scheduledAt is the same in every attempt and on every host.
   const period = periodOf(scheduledAt);

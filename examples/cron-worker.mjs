@@ -7,12 +7,15 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLocker } from "quorum-lock/config";
+import { createJobs } from "quorum-lock/jobs";
 
 const locker = await openLocker();
 
 // The same schedule as in the crontab. The latest scheduled time identifies the run, even on a host that starts late.
 const schedule = { cron: "0 3 * * *", timeZone: "UTC" };
-const outcome = await locker.runOnce("nightly-report", schedule, ({ lease }) => writeReport(lease.signal));
+const outcome = await createJobs(locker).runOnce("nightly-report", schedule, ({ lease }) =>
+  writeReport(lease.signal),
+);
 if (outcome.ran) {
   console.log("this host wrote the report");
 } else if (outcome.reason !== "already-ran") {

@@ -2,6 +2,7 @@
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";
 import { redis } from "../../dist/lib/backends/redis.js";
+import { createJobs } from "../../dist/lib/jobs/index.js";
 import { compare, measure } from "../measure.mjs";
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -19,9 +20,10 @@ export async function jobs({ quick, startRedises, after }) {
     "`withLock`": () => locker.withLock("nightly", job),
     "`runOnce`, run is due"() {
       due++;
-      return locker.runOnce("nightly", { scheduledAt: scheduledAt() }, job);
+      return createJobs(locker).runOnce("nightly", { scheduledAt: scheduledAt() }, job);
     },
-    "`runOnce`, already ran": () => locker.runOnce("nightly", { scheduledAt: scheduledAt() }, job),
+    "`runOnce`, already ran": () =>
+      createJobs(locker).runOnce("nightly", { scheduledAt: scheduledAt() }, job),
   };
   const turns = Object.fromEntries(
     Object.entries(cycles).map(([name, cycle]) => [name, () => measure(cycle, { ms: quick ? 50 : 500 })]),

@@ -1,4 +1,5 @@
 /** A burst on each store, with default settings: 1,000 acquires at once, and then 1,000 jobs. */
+import { createJobs } from "../../dist/lib/jobs/index.js";
 import { openLocker, STORES } from "./stores.mjs";
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -19,7 +20,9 @@ export async function overload(tools) {
     await Promise.all(leases.map((lease) => lease.release()));
 
     const options = { scheduledAt: new Date(Math.floor(Date.now() / 1_000) * 1_000) };
-    const jobs = await burst(async (i) => (await locker.runOnce(`job-${i}`, options, () => undefined)).ran);
+    const jobs = await burst(
+      async (i) => (await createJobs(locker).runOnce(`job-${i}`, options, () => undefined)).ran,
+    );
     return [...locks, ...jobs];
   }
 

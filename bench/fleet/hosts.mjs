@@ -4,6 +4,7 @@
  */
 import { once } from "node:events";
 import { openLocker } from "../../dist/lib/config/index.js";
+import { createJobs } from "../../dist/lib/jobs/index.js";
 import { initIfNew } from "../init-if-new.mjs";
 
 export const OURS = "quorum-lock";
@@ -25,7 +26,7 @@ export const HOSTS = {
       lock: (key, job) => locker.withLock(key, job),
       permit: (key, job) => (semaphore ??= locker.semaphore(key, { permits: PERMITS })).withPermit(job),
       lead: (key) => locker.runAsLeader(key, {}, ({ signal }) => once(signal, "abort")),
-      schedule: (name, cron, job) => locker.schedule(name, { cron, timeZone: "UTC" }, job),
+      schedule: (name, cron, job) => createJobs(locker).schedule(name, { cron, timeZone: "UTC" }, job),
     };
   },
 

@@ -199,7 +199,7 @@ export const tryBoth = tryWithOldAndNew;
 export const tryNew = (key, job) => locker.tryWithLock(key, job);
 export const waitForNew = (key, job) => locker.withLock(key, job);
 export const onceWithOld = (key, job) => runOnceWithOld(key, schedule, job);
-export const once = (key, job) => locker.runOnce(key, schedule, job);
+export const once = (key, job) => createJobs(locker).runOnce(key, schedule, job);
 `;
 }
 

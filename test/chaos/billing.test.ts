@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
 import { openLocker } from "../../src/config/index.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { startServer } from "../tools/servers/start-server.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
@@ -169,7 +170,10 @@ await describeWithServer("postgres", "the billing example", () => {
     onTestFinished(async () => void (await observer.close()));
     observer.on("warning", () => undefined);
     const waiting = { what: "the run's success", timeoutMs: 480_000, intervalMs: 500, detail: () => output };
-    await waitUntil(waiting, async () => (await observer.admin.job("billing"))?.succeededAt !== undefined);
+    await waitUntil(
+      waiting,
+      async () => (await createJobs(observer).get("billing"))?.succeededAt !== undefined,
+    );
     await Promise.all(pending);
 
     const charges = [...provider.charges.values()].map(({ id, customer }) => ({ customer, charge: id }));
@@ -179,7 +183,7 @@ await describeWithServer("postgres", "the billing example", () => {
     expect(await query("SELECT customer, charge FROM invoices ORDER BY customer")).toEqual(
       [...charges, { customer: DECLINED, charge: null }].toSorted(byCustomer),
     );
-    expect(await observer.admin.job("billing")).toMatchObject({
+    expect(await createJobs(observer).get("billing")).toMatchObject({
       problems: [],
       lastRun: { interrupted: { label: expect.stringMatching(/^web-/) } },
     });
@@ -228,7 +232,7 @@ await describeWithServer("postgres", "the billing example", () => {
       const alerts = new Set<unknown>();
       const watchUntil = (what: string, isMet: (hasSucceeded: boolean) => boolean): Promise<unknown> =>
         waitUntil({ what, timeoutMs: 90_000, intervalMs: 100, detail: () => output }, async () => {
-          const job = await observer.admin.job("billing");
+          const job = await createJobs(observer).get("billing");
           // `jobs` and `check` go by the problems, and the alerts for Prometheus by the last failure.
           for (const problem of job?.problems ?? []) alerts.add(problem);
           if (job?.lastFailure !== undefined) alerts.add(job.lastFailure.outcome);
@@ -248,7 +252,7 @@ await describeWithServer("postgres", "the billing example", () => {
 
       expect({ cutOff, alerts: [...alerts] }).toEqual({ cutOff: [], alerts: [] });
       expect(output).not.toMatch(/JOB_|job "billing"/);
-      expect(await observer.admin.job("billing")).toMatchObject({
+      expect(await createJobs(observer).get("billing")).toMatchObject({
         lastRun: { attempt: 4, interrupted: undefined },
       });
       expect(provider.charges.size).toBe(CUSTOMERS - 2);
@@ -273,7 +277,7 @@ await describeWithServer("postgres", "the billing example", () => {
     const operator = await openLocker({ env });
     onTestFinished(async () => void (await operator.close()));
 
-    expect((await operator.admin.job("billing"))?.lastRun?.reason).toMatch(
+    expect((await createJobs(operator).get("billing"))?.lastRun?.reason).toMatch(
       /^2 of 200 failed: customer c007: its idempotency key may have expired.*; customer c002: /,
     );
     expect(await query("SELECT customer FROM invoices")).toHaveLength(CUSTOMERS - 2);

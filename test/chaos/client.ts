@@ -12,6 +12,7 @@ import type * as RedisGuard from "../../src/guard/redis.js";
 import type * as QuorumLock from "../../src/index.js";
 import type { Lease, Locker, LockerOptions } from "../../src/index.js";
 import { seededRandom } from "../../src/testing/random.js";
+import { createJobs } from "../../src/jobs/index.js";
 import type { ClientOrders, ClientTask } from "./client-task.js";
 import type { Line } from "./history.js";
 import { kindOf } from "./kinds.js";
@@ -191,7 +192,7 @@ async function useRecipes(): Promise<void> {
 /** Tries far more often than the period, as many hosts with one crontab do. */
 async function runPeriodically(everyMs: number): Promise<void> {
   while (!stopping) {
-    const run = locker.runOnce("periodic", { everyMs, waitMs: 0 }, () =>
+    const run = createJobs(locker).runOnce("periodic", { everyMs, waitMs: 0 }, () =>
       record({ kind: "run", atMs: nowMs() }),
     );
     await awaited(

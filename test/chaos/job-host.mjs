@@ -8,6 +8,7 @@ const { log, label, aheadMs, urls, jobs } = JSON.parse(process.argv[2]);
 const { now } = Date;
 Date.now = () => now() + aheadMs;
 const { createLocker } = await import("quorum-lock");
+const { createJobs } = await import("quorum-lock/jobs");
 const { redis } = await import("quorum-lock/redis");
 const { Redis } = await import("ioredis");
 
@@ -23,7 +24,7 @@ const backends = urls.map((url) => {
 const locker = createLocker({ backends, label, ttlMs: 3_000, maxValidityMs: 6_000 });
 locker.on("warning", ({ message: text }) => record({ warning: text }));
 for (const [name, { jobMs, fails, ...options }] of Object.entries(jobs)) {
-  await locker.schedule(name, options, async ({ scheduledAt, lease }) => {
+  await createJobs(locker).schedule(name, options, async ({ scheduledAt, lease }) => {
     const run = { job: name, scheduledMs: scheduledAt.getTime(), token: String(lease.token) };
     record({ ...run, does: "start" });
     await sleep(jobMs);

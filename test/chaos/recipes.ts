@@ -1,5 +1,6 @@
 /** What a client does beside single locks: several keys, a semaphore, readers and writers, a leader, scheduled runs. */
 import type { Locker } from "../../src/index.js";
+import { createJobs } from "../../src/jobs/index.js";
 import type { Line } from "./history.js";
 
 /** What the client process gives a recipe to work with. */
@@ -94,9 +95,9 @@ export function recipesOf(tools: Tools): Readonly<Record<Recipe, () => Promise<u
     "scheduled run": () => {
       const scheduled = Date.now() - (Date.now() % SCHEDULED_EVERY_MS);
       const options = { scheduledAt: new Date(scheduled), ifUnknown: "skip", waitMs: 0 } as const;
-      return tools
-        .locker()
-        .runOnce(named("scheduled"), options, () => record({ kind: "run", atMs: nowMs(), scheduled }));
+      return createJobs(tools.locker()).runOnce(named("scheduled"), options, () =>
+        record({ kind: "run", atMs: nowMs(), scheduled }),
+      );
     },
   };
 }

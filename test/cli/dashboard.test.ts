@@ -1,5 +1,6 @@
 // `quorum-lock dashboard` over HTTP. nightly/dashboard.test.ts drives it in a browser.
 import { join } from "node:path";
+import { createJobs } from "../../src/jobs/index.js";
 import { expect } from "vitest";
 import { pageWith, send, urlWith } from "../tools/dashboard-client.js";
 import { test } from "./running-cli.js";
@@ -11,7 +12,7 @@ test("only a request with the token, from the dashboard's own origin, gets the p
 }) => {
   const backend = `sqlite:${join(folder, "locks.db")}`;
   const host = await startHost([backend], "web-1");
-  await host.schedule("report", NEVER, () => undefined);
+  await createJobs(host).schedule("report", NEVER, () => undefined);
   const { url } = await startDashboard(cli, ["--backend", backend]);
   await pageWith(url, "report");
 

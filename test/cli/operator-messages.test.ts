@@ -6,6 +6,7 @@ import { explain } from "../../src/cli/explain.js";
 import { withOperatorLocker } from "../../src/cli/open-locker.js";
 import { canAsk, canRedraw, print, printError, writeStderr } from "../../src/cli/output/terminal.js";
 import type { JobReport } from "../../src/jobs/records/job-report.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { startedStage } from "../unit/locker/stage.js";
 
 vi.mock("../../src/cli/open-locker.js", { spy: true });
@@ -122,12 +123,14 @@ describe("jobs", () => {
 
   test("exits with 1 for a job that has failed, and prints nothing but JSON with --json", async () => {
     const { stage, locker, cli } = await deploy();
-    await stage.error(locker.runOnce("report", { everyMs: 3_600_000 }, () => expect.fail("disk full")));
+    await stage.error(
+      createJobs(locker).runOnce("report", { everyMs: 3_600_000 }, () => expect.fail("disk full")),
+    );
     expect(await cli("jobs report")).toMatch(/^1 .*disk full/);
 
-    const job = (await stage.wait(locker.admin.job("report"))) as JobReport;
+    const job = (await stage.wait(createJobs(locker).get("report"))) as JobReport;
     const runs = job.runs.map((run) => ({ ...run, interrupted: { label: "web-1", token: 7 } }));
-    vi.spyOn(locker.admin, "job").mockResolvedValue({ ...job, runs });
+    vi.spyOn(createJobs(locker), "get").mockResolvedValue({ ...job, runs });
     expect(JSON.parse((await cli("jobs --forget report --json")).slice(2))).toMatchObject({
       jobs: [{ runs: [{ interrupted: { label: "web-1", token: "7" } }] }],
     });

@@ -2,6 +2,7 @@
 import { onTestFinished } from "vitest";
 import { openLocker } from "../../src/config/index.js";
 import type { Locker } from "../../src/index.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import type { RunningCli } from "./running-cli.js";
 
@@ -37,18 +38,18 @@ export async function scheduleAndFail(
   name: string,
   work: (run: { scheduledAt: Date }) => unknown,
 ): Promise<void> {
-  const job = await host.schedule(name, { cron: "* * * * * *" }, (run) => {
+  const job = await createJobs(host).schedule(name, { cron: "* * * * * *" }, (run) => {
     void job.stop();
     return work(run);
   });
   await waitUntil(
     { what: "a failure", timeoutMs: 30_000 },
-    async () => (await host.admin.job(name))?.state === "failed",
+    async () => (await createJobs(host).get(name))?.state === "failed",
   );
   await job.stop();
-  await host.schedule(name, NEVER, work);
+  await createJobs(host).schedule(name, NEVER, work);
   await waitUntil(
     { what: "the schedule", timeoutMs: 30_000 },
-    async () => (await host.admin.job(name))?.cron === NEVER.cron,
+    async () => (await createJobs(host).get(name))?.cron === NEVER.cron,
   );
 }

@@ -12,6 +12,7 @@ import { loadConfig } from "../../src/config/index.js";
 import { createLocker, type LockerOptions } from "../../src/index.js";
 import type { Backend } from "../../src/store/backend.js";
 import { createVirtualTime, faulty, type FaultyBackend } from "../../src/testing/index.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { switchable } from "../simulation/server.js";
 import { ANY_DEPLOYMENT, drain } from "../unit/locker/stage.js";
 
@@ -144,7 +145,7 @@ describe.each(Object.entries(SETUPS))("%s", (heading, { urls, servers, events })
     test(`${isInDoubt ? "skips" : "starts"} a scheduled run that is due during the outage`, async () => {
       const world = await start();
       let runs = 0;
-      await (await world.client()).locker.schedule("report", { cron: CRON }, () => void runs++);
+      await createJobs((await world.client()).locker).schedule("report", { cron: CRON }, () => void runs++);
       await world.advanceTo(DUE_MS - 5_000);
       await world.outage(how, count, 15_000);
       await world.time.advance(120_000);
@@ -157,7 +158,7 @@ describe.each(Object.entries(SETUPS))("%s", (heading, { urls, servers, events })
       const runOnce = async (): Promise<void> => {
         const { locker } = await world.client();
         const options = { scheduledAt: DUE_AT, ...(ifUnknown === "skip" && { ifUnknown }) };
-        await world.until(locker.runOnce("report", options, () => void runs++));
+        await world.until(createJobs(locker).runOnce("report", options, () => void runs++));
         await world.until(locker.close());
       };
 
@@ -203,12 +204,12 @@ describe("a durable server that crashes while a run is being claimed", () => {
 
   async function callRunOnce(world: World, { locker }: Client, job: () => void) {
     await world.advanceTo(DUE_MS);
-    return { result: locker.runOnce("report", { scheduledAt: DUE_AT }, job) };
+    return { result: createJobs(locker).runOnce("report", { scheduledAt: DUE_AT }, job) };
   }
 
   test("doesn't cost a schedule its run", async () => {
     const histories = await crashAtEachStep(60_000, async (world, { locker }, job) => {
-      await locker.schedule("report", { cron: CRON }, job);
+      await createJobs(locker).schedule("report", { cron: CRON }, job);
       await world.advanceTo(DUE_MS - 1);
       await world.until(new Promise((acquired) => locker.on("acquired", acquired)));
       return { result: undefined };
@@ -225,7 +226,9 @@ describe("a durable server that crashes while a run is being claimed", () => {
     let leftBehind = 0;
     for (const { world, runs, warnings } of await crashAtEachStep(60_000, callRunOnce)) {
       const { locker } = await world.client();
-      const { ran } = await world.until(locker.runOnce("report", { scheduledAt: DUE_AT }, () => undefined));
+      const { ran } = await world.until(
+        createJobs(locker).runOnce("report", { scheduledAt: DUE_AT }, () => undefined),
+      );
       if (ran || runs > 0) continue;
       leftBehind++;
       expect(warnings).toContain("JOB_SKIPPED");

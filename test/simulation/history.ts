@@ -1,5 +1,5 @@
 /** What happened in one simulated world, by true time. The checkers read nothing else. */
-import type { SkipReason } from "../../src/locker/report/events.js";
+import type { SkipReason } from "../../src/jobs/index.js";
 import type { Instant } from "../../src/protocol/time.js";
 import type { Job } from "./schedule.js";
 import type { Sharing } from "./sharing.js";

@@ -7,6 +7,7 @@ import { createLocker } from "../../src/api/create-locker.js";
 import type { Locker } from "../../src/api/locker.js";
 import type { Lease } from "../../src/index.js";
 import { createVirtualTime, faulty, type VirtualTime } from "../../src/testing/index.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { ReplicatedServer } from "./replicated-server.js";
 
 const CRON = "*/30 * * * * *";
@@ -33,18 +34,18 @@ const INCIDENTS: Readonly<Record<string, (world: World) => Promise<void>>> = {
     }),
 
   async "a failover after the standby has stalled"(world) {
-    const [holder, { admin }] = [world.newHost(), world.newHost()];
+    const [holder, jobs] = [world.newHost(), createJobs(world.newHost())];
     // A request is only sent again if its connection has worked before.
     await world.tryToLock("earlier", holder);
-    await world.until(holder.runOnce("old", { everyMs: PERIOD_MS }, () => undefined));
+    await world.until(createJobs(holder).runOnce("old", { everyMs: PERIOD_MS }, () => undefined));
     world.server.isStandbyStalled = true;
     await world.tryToLock("stalled", holder);
-    const isForgotten = await world.succeeds(() => admin.forgetJob("old"));
+    const isForgotten = await world.succeeds(() => jobs.forget("old"));
     await world.time.advance(world.upTo(5_000));
     world.server.promoteStandby();
 
     await world.tryToLock("stalled");
-    if (isForgotten && (await world.until(admin.job("old"))) !== undefined)
+    if (isForgotten && (await world.until(jobs.get("old"))) !== undefined)
       world.wrong.add("a forgotten job came back");
   },
 
@@ -96,7 +97,7 @@ class World {
   async start(): Promise<void> {
     for (const host of [this.#connect(), this.#connect()]) {
       void this.#compete(host);
-      await host.schedule("job", { cron: CRON }, ({ scheduledAt }) => this.#noteRun(scheduledAt));
+      await createJobs(host).schedule("job", { cron: CRON }, ({ scheduledAt }) => this.#noteRun(scheduledAt));
     }
     await this.time.advance(RECOVERY_MS);
   }

@@ -1,6 +1,7 @@
 /** A host that runs one job on a schedule, as all other hosts do: `runOnce` decides which of them starts it. */
 import { QuorumLockError, type Locker } from "../../src/index.js";
 import type { HeldLease } from "../../src/locker/hold/held-lease.js";
+import { createJobs } from "../../src/jobs/index.js";
 import type { Surroundings } from "./client.js";
 import type { RunRecord } from "./history.js";
 import type { Dice } from "./kernel.js";
@@ -87,7 +88,7 @@ export function createScheduler(surroundings: Surroundings, place: Place): () =>
       }),
     ];
     try {
-      const outcome = await locker.runOnce(key, options, ({ lease }) =>
+      const outcome = await createJobs(locker).runOnce(key, options, ({ lease }) =>
         work(run, lease as HeldLease, lockedAtMs),
       );
       run.outcome = mayRunAgain ? "error" : outcome.ran ? "ran" : outcome.reason;

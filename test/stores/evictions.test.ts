@@ -5,6 +5,7 @@ import { openLocker } from "../../src/config/index.js";
 import type { Locker } from "../../src/index.js";
 import { redis } from "../../src/backends/redis.js";
 import { createMetricsExporter } from "../../src/prometheus.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { test } from "../cli/with-servers.js";
 import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.js";
 import { describeWithServer } from "../tools/servers/needs.js";
@@ -93,7 +94,7 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
       expect(await resultOf(locker)).not.toMatch(/in a restart|resumes in/);
       expect(metrics.text()).toMatch(/^dlock_backend_evicting.* 1$/m);
 
-      await locker.schedule("tick", { cron: "* * * * * *" }, () => undefined);
+      await createJobs(locker).schedule("tick", { cron: "* * * * * *" }, () => undefined);
       await eventually("a job warns", async () =>
         warnings.some((text) => text.includes("skipped") && NAMED.test(text)),
       );
@@ -130,13 +131,13 @@ await describeWithServer("redis-7", "a Redis that evicts keys with an expiry", (
   withKit.concurrent("keeps job records, so it repeats no run", async ({ server, client, locker }) => {
     const running = await server({ args });
     const host = locker({ backends: [redis(client(running))], restartGuard: "off" });
-    const run = () => host.runOnce("report", { everyMs: 86_400_000 }, () => undefined);
+    const run = () => createJobs(host).runOnce("report", { everyMs: 86_400_000 }, () => undefined);
     expect(await run()).toMatchObject({ ran: true });
 
     // These expire later than any job record, so they are evicted last.
     for (let i = 0; i < 60; i++) await running.cli("SET", `page:${i}`, PAGE, "EX", 100 * 86_400);
     expect(await run()).toMatchObject({ ran: false, reason: "already-ran" });
-    expect((await host.admin.jobs()).map(({ name }) => name)).toEqual(["report"]);
+    expect((await createJobs(host).list()).map(({ name }) => name)).toEqual(["report"]);
   });
 
   withKit.concurrent(

@@ -5,6 +5,7 @@ import { memory } from "../../src/backends/memory.js";
 import { createLocker, type Lease, type Locker, type Logger } from "../../src/index.js";
 import { observeLocker } from "../../src/locker/report/events.js";
 import { faulty } from "../../src/testing/index.js";
+import { createJobs } from "../../src/jobs/index.js";
 import { eventually } from "../tools/kit.js";
 import { trackRequests } from "../tools/track-requests.js";
 
@@ -30,13 +31,17 @@ const CALLS: Readonly<Record<string, (locker: Locker, key: string, job: Job) => 
       job(lease).finally(() => stopping.abort()),
     );
   },
-  runOnce: (locker, key, job) => locker.runOnce(key, { everyMs: 60_000 }, job),
+  runOnce: (locker, key, job) => createJobs(locker).runOnce(key, { everyMs: 60_000 }, job),
   async schedule(locker, key, job) {
     let hasRun = false;
-    const scheduled = await locker.schedule(key, { cron: "* * * * * *", ifUnknown: "run" }, async (run) => {
-      await scheduled.stop();
-      await job(run).finally(() => (hasRun = true));
-    });
+    const scheduled = await createJobs(locker).schedule(
+      key,
+      { cron: "* * * * * *", ifUnknown: "run" },
+      async (run) => {
+        await scheduled.stop();
+        await job(run).finally(() => (hasRun = true));
+      },
+    );
     await eventually("the run", async () => hasRun);
   },
 };

@@ -1,5 +1,6 @@
 /** Locks under Vitest's fake timers. `test/docs/nightly/projects.test.ts` does the same with Jest's. */
 import { mkdtempSync, rmSync } from "node:fs";
+import { createJobs } from "../../src/jobs/index.js";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "libsql";
@@ -42,7 +43,7 @@ test("a schedule follows fake timers, and misses no run", async () => {
   const locker = createLocker({ backends: [await BACKENDS.memory()] });
   vi.useFakeTimers({ now: new Date("2031-01-01T00:00:30Z") });
   const job = vi.fn();
-  await locker.schedule("report", { cron: "* * * * *" }, job);
+  await createJobs(locker).schedule("report", { cron: "* * * * *" }, job);
 
   await vi.advanceTimersByTimeAsync(20 * 60_000);
   expect(job).toHaveBeenCalledTimes(20);

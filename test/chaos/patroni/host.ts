@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLocker } from "../../../src/config/index.js";
 import { QuorumLockError, type AcquireOptions, type Lease } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import type { ClientFile, Line } from "../history.js";
 
 export interface Host {
@@ -72,7 +73,7 @@ export async function startHost(name: string, url: string, folder: string): Prom
   }
 
   for (let second = 0; second < 60; second += RUN_EVERY_MS / 1_000) {
-    await locker.schedule(`job-${second}`, { cron: `${second} * * * * *` }, ({ scheduledAt }) =>
+    await createJobs(locker).schedule(`job-${second}`, { cron: `${second} * * * * *` }, ({ scheduledAt }) =>
       record({ kind: "run", atMs: performance.now(), scheduled: scheduledAt.getTime() }),
     );
   }

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { initServers } from "../../tools/init-servers.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startRedises, type RunningRedis } from "../../tools/servers/redis-server.js";
@@ -49,10 +50,12 @@ const command = (...args: string[]): Place => ({
 const PLACES: Readonly<Record<string, Place>> = {
   acquire: failure((locker) => locker.acquire("a", { waitMs: 1_500 })),
   withLock: failure((locker) => locker.withLock("b", { waitMs: 1_500 }, () => undefined)),
-  runOnce: warning((locker) => locker.runOnce("once", { everyMs: 60_000, waitMs: 1_500 }, () => undefined)),
-  schedule: warning((locker) => locker.schedule("new", NEVER, () => undefined)),
+  runOnce: warning((locker) =>
+    createJobs(locker).runOnce("once", { everyMs: 60_000, waitMs: 1_500 }, () => undefined),
+  ),
+  schedule: warning((locker) => createJobs(locker).schedule("new", NEVER, () => undefined)),
   runAsLeader: warning((locker) => locker.runAsLeader("leader", {}, () => undefined)),
-  forgetJob: failure((locker) => locker.admin.forgetJob("report")),
+  forgetJob: failure((locker) => createJobs(locker).forget("report")),
   run: command("run", "--key", "c", "--wait", "1500ms", "--", "true"),
   "run --once-per": command("run", "--key", "d", "--once-per", "1h", "--wait", "1500ms", "--", "true"),
   list: { ...command("list"), onlyReads: true },
@@ -188,7 +191,7 @@ async function expectEverywhere<Server>(
   try {
     const { locker } = await scene.open();
     await locker.withLock("bootstrap", () => undefined);
-    await (await locker.schedule("report", NEVER, () => undefined)).trigger();
+    await (await createJobs(locker).schedule("report", NEVER, () => undefined)).trigger();
     const lease = await locker.acquire("held", { ttlMs: 4_000 });
     const lost = once(lease.signal, "abort");
     await Promise.all(victims.map(cause.make));

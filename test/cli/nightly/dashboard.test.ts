@@ -1,5 +1,6 @@
 // The dashboard in a real browser, on three real servers.
 import { once } from "node:events";
+import { createJobs } from "../../../src/jobs/index.js";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
@@ -60,7 +61,7 @@ await describeWithServer("chromium", "the dashboard", () => {
 
     await page.getByRole("link", { name: "invoices" }).click();
     await shows(page, "none recorded");
-    await host.runOnce("invoices", { everyMs: 1 }, () => undefined);
+    await createJobs(host).runOnce("invoices", { everyMs: 1 }, () => undefined);
     await page.getByRole("link", { name: "Overview" }).click();
     await shows(page, "1 job, none failing");
 
@@ -69,7 +70,7 @@ await describeWithServer("chromium", "the dashboard", () => {
 
   test("works by keyboard, and a refresh keeps the focus and the input", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
-    const payouts = await host.schedule("payouts", NEVER, () => undefined);
+    const payouts = await createJobs(host).schedule("payouts", NEVER, () => undefined);
     const { page, errors } = await open(dashboard.url);
     const tabTo = async (id: string): Promise<void> => {
       for (
@@ -85,7 +86,7 @@ await describeWithServer("chromium", "the dashboard", () => {
 
     // A new row moves the focused one.
     await tabTo("name-");
-    await host.schedule("archive", NEVER, () => undefined);
+    await createJobs(host).schedule("archive", NEVER, () => undefined);
     await shows(page, "archive");
     await page.keyboard.press("Enter");
     await shows(page, "It has not run yet");
@@ -125,10 +126,10 @@ await describeWithServer("chromium", "the dashboard", () => {
 
   test("gives a hostile page nothing, even if that page knows the token", async ({ cli, redises }) => {
     const { host, dashboard } = await deploy(cli, await redises(3));
-    await host.schedule("payouts", NEVER, () => undefined);
+    await createJobs(host).schedule("payouts", NEVER, () => undefined);
     await waitUntil(
       { what: "the job", timeoutMs: WITHIN_MS },
-      async () => (await host.admin.job("payouts")) !== undefined,
+      async () => (await createJobs(host).get("payouts")) !== undefined,
     );
     const { href, search, port } = dashboard.url;
     const hostile = createServer((_request, response) => {
@@ -152,7 +153,7 @@ await describeWithServer("chromium", "the dashboard", () => {
   test("shows a dead server, a lost quorum, and that its data is stale", async ({ cli, redises }) => {
     const servers = await redises(3);
     const { host, dashboard } = await deploy(cli, servers);
-    await host.schedule("payouts", NEVER, () => undefined);
+    await createJobs(host).schedule("payouts", NEVER, () => undefined);
     const { page } = await open(dashboard.url);
     await shows(page, "payouts");
 
@@ -196,7 +197,7 @@ await describeWithServer("chromium", "the dashboard", () => {
     const { host, dashboard } = await deploy(cli, await redises(3));
     const each = (count: number, make: (i: number) => Promise<unknown>) =>
       Promise.all(Array.from({ length: count }, (_, i) => make(i)));
-    await each(999, (i) => host.schedule(`job-${i}`, NEVER, () => undefined));
+    await each(999, (i) => createJobs(host).schedule(`job-${i}`, NEVER, () => undefined));
     await scheduleAndFail(host, "zzz", () => Promise.reject(new Error("boom")));
     for (let i = 0; i < 20; i++)
       await each(500, (j) => host.acquire(`order:${500 * i + j}`, { ttlMs: 600_000 }));

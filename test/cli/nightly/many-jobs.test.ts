@@ -1,6 +1,7 @@
 /** An application that names its jobs after its customers has a great many job records. */
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { askPostgres, test } from "../with-servers.js";
 
@@ -23,7 +24,7 @@ await describeWithServer("postgres", "with 100,000 job records", (server) => {
     { command: "jobs", heapMb: 128, count: (text: string) => text.match(/^customer-/gm)?.length },
   ])("$command fits in a heap of $heapMb MB", async ({ command, heapMb, count }, { started, cli }) => {
     const { url } = await started(server);
-    await createJobs(url);
+    await storeJobs(url);
 
     const env = { QUORUM_LOCK_BACKENDS: url, NODE_OPTIONS: `--max-old-space-size=${heapMb}` };
     const run = cli(command.split(" "), { env });
@@ -34,9 +35,11 @@ await describeWithServer("postgres", "with 100,000 job records", (server) => {
 });
 
 /** Runs one job, and copies its record. */
-async function createJobs(url: string): Promise<void> {
+async function storeJobs(url: string): Promise<void> {
   const locker = await openLocker({ file: false, env: {}, backends: [url] });
-  await locker.runOnce("customer-", { everyMs: 86_400_000 }, () => undefined).finally(() => locker.close());
+  await createJobs(locker)
+    .runOnce("customer-", { everyMs: 86_400_000 }, () => undefined)
+    .finally(() => locker.close());
   await askPostgres(
     url,
     `INSERT INTO ${TABLE} (key, owner, counter, expires_at, retain_until)

@@ -3,7 +3,8 @@ import { once } from "node:events";
 import { Global, Logger, Module, Scope, type LoggerService, type ModuleMetadata } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import type { Locker, ScheduledRun } from "../../../src/index.js";
+import type { Locker } from "../../../src/index.js";
+import { createJobs, type ScheduledRun } from "../../../src/jobs/index.js";
 import {
   Cron,
   InjectLocker,
@@ -63,10 +64,9 @@ function tasks(
 /** The names of the jobs that an application schedules. */
 async function jobsOf(metadata: ModuleMetadata): Promise<readonly string[]> {
   const app = await start({ imports: [lockModule()], ...metadata });
-  const names = app
-    .get<Locker>(LOCKER)
+  const names = createJobs(app.get<Locker>(LOCKER))
     .status()
-    .jobs.map(({ name }) => name);
+    .map(({ name }) => name);
   await app.close();
   return names;
 }
@@ -213,7 +213,7 @@ describe.concurrent("a running job", () => {
     const app = await start({ imports: [lockModule()], providers: [Tasks] });
     const locker: Locker = app.get(LOCKER);
 
-    await vi.waitUntil(() => locker.status().jobs[0]?.state === "succeeded", 70_000);
+    await vi.waitUntil(() => createJobs(locker).status()[0]?.state === "succeeded", 70_000);
     await app.close();
     expect(tokens).toHaveLength(2);
     expect(tokens[1]).toBeGreaterThan(tokens[0] ?? Infinity);
@@ -242,9 +242,10 @@ describe.concurrent("a running job", () => {
         providers: startedBy === "@Cron" ? [tasks(EVERY_SECOND, { name }, job)] : [],
       });
       const locker = app.get<Locker>(LOCKER);
-      if (startedBy === "schedule") await locker.schedule(name, { cron: EVERY_SECOND }, job);
+      if (startedBy === "schedule") await createJobs(locker).schedule(name, { cron: EVERY_SECOND }, job);
       const scheduledAt = new Date(Math.ceil(Date.now() / 1_000) * 1_000);
-      const ranOnce = startedBy === "runOnce" ? locker.runOnce(name, { scheduledAt }, job) : undefined;
+      const ranOnce =
+        startedBy === "runOnce" ? createJobs(locker).runOnce(name, { scheduledAt }, job) : undefined;
       await started.opened;
 
       const closed = app.close();
@@ -267,7 +268,7 @@ describe.concurrent("a running job", () => {
         events.push(signal.reason.code, lease.remainingMs > 0);
       };
       const pool = {
-        onModuleDestroy: async () => void events.push((await locker.admin.job(name))?.state),
+        onModuleDestroy: async () => void events.push((await createJobs(locker).get(name))?.state),
       };
       const soon = new Date(Date.now() + 3_000);
       const daily = `${soon.getUTCSeconds()} ${soon.getUTCMinutes()} ${soon.getUTCHours()} * * *`;
@@ -280,7 +281,9 @@ describe.concurrent("a running job", () => {
       });
       const locker: Locker = app.get(LOCKER);
       const call =
-        startedBy === "runOnce" ? locker.runOnce(name, { everyMs: 3_600_000, retries: 1 }, job) : undefined;
+        startedBy === "runOnce"
+          ? createJobs(locker).runOnce(name, { everyMs: 3_600_000, retries: 1 }, job)
+          : undefined;
       const settled = Promise.allSettled([call]);
       await started.opened;
 

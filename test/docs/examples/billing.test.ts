@@ -23,10 +23,10 @@ const CUSTOMERS = 30;
 /** Follows the program. Each function prints how its run ended. */
 const DRIVER = `
 const report = (run) => run.then(() => console.log("ok"), (error) => console.log(error.message));
-const trigger = (time = "2027-01-01T03:00Z") => report(job.trigger(new Date(time)));
+const trigger = (time = "2027-01-01T03:00Z") => report(billing.trigger(new Date(time)));
 const now = new Date(new Date().setMilliseconds(0));
 const retry = (retries) =>
-  report(locker.runOnce("retried", { scheduledAt: now, retries, retryDelayMs: 1 }, billEveryone));
+  report(createJobs(locker).runOnce("retried", { scheduledAt: now, retries, retryDelayMs: 1 }, billEveryone));
 const runWith = (signal) =>
   report(locker.withLock("billing", (lease) => billEveryone({ scheduledAt: now, attempt: 1, lease, signal })));
 `;
@@ -194,7 +194,7 @@ async function setUp(tables = TABLES) {
 
   /** Runs the program and then `steps`, and resolves to the lines that they printed. */
   async function run(steps: string, changes: Changes = []): Promise<readonly string[]> {
-    let program = PROGRAM.replace("await locker.schedule(", "const job = await locker.schedule(");
+    let program = PROGRAM;
     for (const [original, changed] of changes) {
       expect(program).toContain(original);
       program = program.replace(original, changed);

@@ -7,6 +7,7 @@ import { compileFunction } from "node:vm";
 import ts from "typescript-6";
 import { expect, test } from "vitest";
 import type { Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { createWorld, CRON, MINUTE } from "../../unit/jobs/run/ways.js";
 import { createStage, startedClient } from "../../unit/locker/stage.js";
 import { root } from "../package/installed.js";
@@ -105,8 +106,9 @@ test(AT_SHUTDOWN, async () => {
     const { host, time, wait } = await createWorld(1);
     let billed = 0;
     const startHost = async (isStopping: () => boolean): Promise<Locker> => {
+      const { locker } = host();
       const names = {
-        locker: host().locker,
+        jobs: createJobs(locker),
         cron: CRON,
         isStopping,
         unbilled: () => Array.from({ length: CUSTOMERS - billed }),
@@ -116,7 +118,7 @@ test(AT_SHUTDOWN, async () => {
         `return (async () => { ${code} })();`,
         Object.keys(names),
       )(...Object.values(names));
-      return names.locker;
+      return locker;
     };
 
     let isDeploying = false;

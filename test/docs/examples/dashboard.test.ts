@@ -1,5 +1,6 @@
 /** The examples of docs/operating/dashboard.md, compiled and run against the published files. Only their port is changed. */
 import { spawn } from "node:child_process";
+import { createJobs } from "../../../src/jobs/index.js";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { NEVER, startHost } from "../../cli/running-dashboard.js";
@@ -55,7 +56,7 @@ afterAll(() => project.remove());
 test.each(Object.keys(PROGRAMS))("%s serves it with and without a trailing slash", async (name) => {
   const backend = `sqlite:${project.dir}/${name}.db`;
   const host = await startHost([backend], "web-1");
-  await host.schedule("report", NEVER, () => undefined);
+  await createJobs(host).schedule("report", NEVER, () => undefined);
   const port = await freePort();
   const env = { ...process.env, PORT: String(port), QUORUM_LOCK_BACKENDS: backend };
   const child = spawn(process.execPath, [`${name}.js`], {

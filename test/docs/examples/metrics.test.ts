@@ -14,6 +14,7 @@ import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
 import { createMetricsExporter, type MetricsExporter } from "../../../src/prometheus.js";
 import { faulty } from "../../../src/testing/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startPrometheus, type RunningPrometheus } from "../../tools/servers/start-prometheus.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
@@ -63,14 +64,14 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
   /** A job that has failed once and then succeeded, so that it has every metric and raises no alert. */
   async function startJob(): Promise<void> {
     let runs = 0;
-    const job = await locker.schedule("yearly", { cron: "0 0 29 2 *" }, () => {
+    const job = await createJobs(locker).schedule("yearly", { cron: "0 0 29 2 *" }, () => {
       if (++runs === 1) throw new Error("no disk");
     });
     await expect(job.trigger()).rejects.toThrow("no disk");
     await job.trigger();
     await waitUntil(
       { what: "the schedule", timeoutMs: 10_000 },
-      async () => locker.status().jobs[0]?.cron !== undefined,
+      async () => createJobs(locker).status()[0]?.cron !== undefined,
     );
   }
 
@@ -150,7 +151,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     expect(await alerts()).toEqual([]);
     await locker.acquire("invoice:2");
     let runs = 0;
-    await locker.schedule("report", { cron: "* * * * * *" }, () => {
+    await createJobs(locker).schedule("report", { cron: "* * * * * *" }, () => {
       runs++;
       throw new Error("no disk");
     });

@@ -5,6 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { openLocker } from "quorum-lock/config";
+import { createJobs } from "quorum-lock/jobs";
 
 const locker = await openLocker();
 const replies = new EventEmitter().setMaxListeners(0);
@@ -32,7 +33,8 @@ const commands = {
     const run = async () => {
       await globalThis.charge(key);
       void locker.close({ drainMs: 30_000 });
-      await locker[inner]("ledger", inner === "runOnce" ? { everyMs: 1 } : {}, () => undefined);
+      if (inner === "runOnce") await createJobs(locker).runOnce("ledger", { everyMs: 1 }, () => undefined);
+      else await locker.withLock("ledger", () => undefined);
     };
     return outcomeOf(work(locker, { key, run, requeue: () => globalThis.requeue(key) }));
   },

@@ -205,6 +205,7 @@ test("a daily job names each day once, also when daylight saving time begins", a
 test("an incremental job exports a row that is timestamped before a run, but committed after it", async () => {
   const printed = await runModule(`
     import { openLocker } from "quorum-lock/config";
+    import { createJobs } from "quorum-lock/jobs";
     import { scheduleExport } from "./export.mjs";
 
     const committed = [];
@@ -215,9 +216,9 @@ test("an incremental job exports a row that is timestamped before a run, but com
       for (const { id, at } of committed) if (at > after && at <= until) console.log(id);
     });
     const hour = new Date().setMinutes(0, 0, 0) - 3_600_000;
-    await locker.runOnce("export", { scheduledAt: new Date(hour) }, run);
+    await createJobs(locker).runOnce("export", { scheduledAt: new Date(hour) }, run);
     committed.push({ id: "late", at: hour - 1_000 });
-    await locker.runOnce("export", { scheduledAt: new Date(hour + 3_600_000) }, run);
+    await createJobs(locker).runOnce("export", { scheduledAt: new Date(hour + 3_600_000) }, run);
     await locker.close();
   `);
   expect(printed).toBe("late\n");
@@ -226,6 +227,7 @@ test("an incremental job exports a row that is timestamped before a run, but com
 test("an operator reruns a failed period until it has succeeded, and no further", async () => {
   const printed = await runModule(`
     import { openLocker } from "quorum-lock/config";
+    import { createJobs } from "quorum-lock/jobs";
     import { rerunIfFailed } from "./rerun.mjs";
 
     const locker = await openLocker({ backends: ["memory:"] });
@@ -235,10 +237,10 @@ test("an operator reruns a failed period until it has succeeded, and no further"
       if (failuresLeft-- > 0) throw new Error("disk full");
       console.log(+run.scheduledAt === +scheduledAt ? "same period" : "other period");
     };
-    await locker.runOnce("report", { scheduledAt }, report).catch(() => undefined);
+    await createJobs(locker).runOnce("report", { scheduledAt }, report).catch(() => undefined);
 
-    const job = await locker.schedule("report", { cron: "0 0 29 2 *" }, report);
-    for (let i = 0; i < 3; i++) console.log(await rerunIfFailed(locker, job).then(String, String));
+    const job = await createJobs(locker).schedule("report", { cron: "0 0 29 2 *" }, report);
+    for (let i = 0; i < 3; i++) console.log(await rerunIfFailed(createJobs(locker), job).then(String, String));
     await locker.close();
   `);
   expect(printed).toBe("Error: disk full\nsame period\ntrue\nfalse\n");

@@ -5,6 +5,7 @@ import pg from "pg";
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { createLocker, type Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { test } from "../../stores/postgres/replication.js";
 import { eventually, type Kit } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -126,7 +127,7 @@ await describeWithServer("postgres", "a lease table of your own", () => {
 
     for (const { locks, locker } of hosts) {
       await locks["lease table"]("job", () => runs.table++);
-      await locker.runOnce("job", { scheduledAt }, () => runs.ours++);
+      await createJobs(locker).runOnce("job", { scheduledAt }, () => runs.ours++);
     }
     expect(runs).toEqual({ table: 2, ours: 1 });
   });

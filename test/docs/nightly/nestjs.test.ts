@@ -28,7 +28,6 @@ const MAIN_WITH_TYPEORM = `
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Global, Injectable, Module } from "@nestjs/common";
-import { ConfigModule, ConfigService } from "@nestjs/config";
 import { NestFactory } from "@nestjs/core";
 import { CronExpression } from "@nestjs/schedule";
 import { InjectRepository, TypeOrmModule } from "@nestjs/typeorm";
@@ -91,10 +90,11 @@ void NestFactory.create(AppModule, { logger: ["error"] }).then(async (app) => {
 const MAIN_OF_EXPRESSIONS = `
 import { CronExpression } from "@nestjs/schedule";
 import { openLocker } from "quorum-lock/config";
+import { createJobs } from "quorum-lock/jobs";
 
 void openLocker({ backends: ["memory:"] }).then(async (locker) => {
   const expressions = Object.entries(CronExpression);
-  for (const [name, cron] of expressions) await locker.schedule(name, { cron }, () => undefined);
+  for (const [name, cron] of expressions) await createJobs(locker).schedule(name, { cron }, () => undefined);
   await locker.close();
   console.log(String(expressions.length));
 });

@@ -11,10 +11,11 @@ test.for(["9.1.0", "10.0.1"])(
     await project.write(
       "main.mjs",
       `import { openLocker } from "quorum-lock/config";
+      import { createJobs } from "quorum-lock/jobs";
       const locker = await openLocker({ file: "locks.yaml" });
       const say = (error) => console.log(error.message);
       console.log(await locker.withLock("report", () => "granted"));
-      console.log(await new Promise((ran) => locker.schedule("report", { cron: "* * * * * *" }, () => ran("ran"))));
+      console.log(await new Promise((ran) => createJobs(locker).schedule("report", { cron: "* * * * * *" }, () => ran("ran"))));
       await openLocker({ backends: ["redis://a"] }).catch(say);
       await locker.close();`,
     );

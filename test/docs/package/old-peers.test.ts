@@ -79,6 +79,6 @@ test.for(["8.3.0", "8.23.1", "10.0.0"])("pg %s is new enough", async (version) =
 
 test("an old croner is rejected if an override or a bundler puts it in place of ours", async () => {
   await installStandIn("croner", {}, "export class Cron { options = {}; }");
-  const code = `await (${open("memory:")}).schedule("report", { cron: "0 3 * * *" }, () => {})`;
+  const code = `await (await import("quorum-lock/jobs")).createJobs(${open("memory:")}).schedule("report", { cron: "0 3 * * *" }, () => {})`;
   expect(await errorOf(code)).toContain("croner 11.0.1 or later, but found an older version");
 });

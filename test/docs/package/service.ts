@@ -19,12 +19,13 @@ export const SERVICE: string = `
 ${names.map((name, i) => `import * as entry${i} from "${name}";`).join("\n")}
 import { createLocker } from "quorum-lock";
 import { loadConfig } from "quorum-lock/config";
+import { createJobs } from "quorum-lock/jobs";
 import { memory } from "quorum-lock/memory";
 
 export async function main() {
   const locker = createLocker({ backends: [memory(), memory(), memory()] });
   const key = await locker.withLock("nightly", (lease) => lease.key);
-  const schedule = await locker.schedule("report", { cron: "0 3 * * *" }, () => {});
+  const schedule = await createJobs(locker).schedule("report", { cron: "0 3 * * *" }, () => {});
   await schedule.stop();
   await locker.close();
   const fromFile = await loadConfig({ file: "locks.yaml", env: {} });

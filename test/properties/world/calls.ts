@@ -5,9 +5,8 @@ import {
   type Lease,
   type MultiLease,
   type ReadLease,
-  type ScheduledJob,
-  type ScheduledRun,
 } from "../../../src/index.js";
+import { createJobs, type ScheduledJob, type ScheduledRun } from "../../../src/jobs/index.js";
 import { START_MS } from "../../simulation/process.js";
 import { holdText, type Attempt, type CallRecord, type Hold } from "../history.js";
 import { PERIOD_MS, PERMITS, type Step } from "../scenario.js";
@@ -114,8 +113,9 @@ export class RunningCall {
       case "list":
         return drain(admin.list());
       case "forgetJob":
-        return admin[step.call](SCHEDULED_JOB);
+        return createJobs(locker).forget(SCHEDULED_JOB);
       case "jobs":
+        return createJobs(locker).list();
       case "bootstrap":
       case "changeServers":
         return admin[step.call]();
@@ -223,7 +223,7 @@ export class RunningCall {
       waitMs: step.waitMs,
       scheduledAt: new Date(START_MS + ONCE_AT_MS),
     };
-    const outcome = await this.#host.locker.runOnce(ONCE_JOB, options, (run) =>
+    const outcome = await createJobs(this.#host.locker).runOnce(ONCE_JOB, options, (run) =>
       this.#attempt(ONCE_JOB, run, step),
     );
     if (outcome.ran) return;
@@ -241,7 +241,7 @@ export class RunningCall {
     if (earlier !== this.record) return;
 
     const options = { ...this.#runOptions(), cron: `*/${PERIOD_MS / 1000} * * * * *` };
-    const job = await host.locker.schedule(SCHEDULED_JOB, options, (run) =>
+    const job = await createJobs(host.locker).schedule(SCHEDULED_JOB, options, (run) =>
       this.#attempt(SCHEDULED_JOB, run, step),
     );
     schedules.push({ job, host, fromMs: this.#world.nowMs });

@@ -2,6 +2,7 @@
 import { createLocker, type Locker } from "../../../src/index.js";
 import { resolveOptions } from "../../../src/options/locker.js";
 import type { Deployment } from "../../../src/store/backend.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { createKernel, type Dice, type Kernel } from "../../simulation/kernel.js";
 import { createPath, type Loss, type Path } from "../../simulation/network.js";
 import { createSimProcess, LABEL, type SimProcess } from "../../simulation/process.js";
@@ -107,10 +108,12 @@ export class World {
     );
     const backends = paths.map((path) => path.connect(name));
     const locker = createLocker({ backends, system: process.system, label: LABEL });
+    // Otherwise it would import the code that copies job records, which takes real time.
+    createJobs(locker);
     const host: Host = { name, process, paths, locker, endsAtMs: Infinity };
 
     const { skipReports, surprises } = this.history;
-    locker.on("jobSkipped", ({ job, reason }) => {
+    createJobs(locker).on("jobSkipped", ({ job, reason }) => {
       if (reason !== "already-ran") skipReports.push({ job, atMs: this.nowMs });
     });
     locker.on("warning", ({ code, message, job }) => {

@@ -14,6 +14,7 @@ import type { VoteReport } from "../../../src/errors/errors.js";
 import { labelOf } from "../../../src/protocol/owner.js";
 import { parseMembership } from "../../../src/protocol/membership.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { ANY_DEPLOYMENT, drain } from "../../unit/locker/stage.js";
 import { tryWithDetails } from "../../tools/try-with-details.js";
 
@@ -117,7 +118,7 @@ function createWorld(fanOut: "all" | undefined): (commands: readonly string[]) =
         scheduledAt: new Date(`2027-01-15T${timeOfDay}Z`),
         ifUnknown: ifUnknown === "skip-if-unknown" ? ("skip" as const) : undefined,
       };
-      const outcome = await locker.runOnce(job, options, () =>
+      const outcome = await createJobs(locker).runOnce(job, options, () =>
         say(`${name} runs the ${job} of ${timeOfDay}`),
       );
       if (!outcome.ran) say(`${name} skips the ${job} of ${timeOfDay}: ${outcome.reason}`);

@@ -11,6 +11,7 @@ import { NO_JOB } from "../../../src/jobs/rules/job-record.js";
 import { addressIdsOf } from "../../../src/locker/endpoint/address-ids.js";
 import { formatMembership, initialMembership } from "../../../src/protocol/membership.js";
 import { openSession } from "../../../src/store/session.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { acquire, DEPLOYMENT, eventually, expectFault, grant, test } from "../../tools/kit.js";
 import { HOUR_MS, mapTexts, placeholdersOf, type Data, type OpenRaw } from "./sample.js";
 import { start, type After, type StoreOfKind } from "./store.js";
@@ -55,7 +56,7 @@ export function itKeepsItsFormat(store: StoreOfKind): void {
 
     expect(await session.peek()).toMatchObject({ kind: "in-service" });
     expect(await client.withLock("counted", ({ token }) => token)).toBe(counter + 1);
-    expect(await client.admin.job("report")).toMatchObject({ cron: SCHEDULE.cron });
+    expect(await createJobs(client).get("report")).toMatchObject({ cron: SCHEDULE.cron });
 
     expect(await acquire(session, "held")).toMatchObject({ kind: "held" });
     const { lock } = await session.inspect("held");

@@ -4,6 +4,7 @@ import { promisify } from "node:util";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { MAIN } from "../../cli/running-cli.js";
 import { eventually, test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -40,12 +41,12 @@ export async function describeProfile({ service, server, start, changesServers }
       const runs: number[] = [];
       for (const locker of [one, other]) {
         locker.on("warning", () => undefined);
-        await locker.schedule("tick", { cron: "* * * * * *" }, ({ scheduledAt }) =>
+        await createJobs(locker).schedule("tick", { cron: "* * * * * *" }, ({ scheduledAt }) =>
           runs.push(scheduledAt.getTime()),
         );
       }
       await eventually("two runs", async () => runs.length >= 2);
-      expect((await one.admin.jobs()).map(({ name }) => name)).toEqual(["tick"]);
+      expect((await createJobs(one).list()).map(({ name }) => name)).toEqual(["tick"]);
       await Promise.all([one.close({ drainMs: 5_000 }), other.close({ drainMs: 5_000 })]);
       expect(new Set(runs).size).toBe(runs.length);
 

@@ -7,6 +7,7 @@ import { acquire, ALICE, eventually, expectFault, grant, proposal } from "../../
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
 import { Replica } from "../../../src/jobs/records/replica.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { test } from "./replication.js";
 
 const LONG = ALICE.replace(/^\w+/, "$&~120000");
@@ -71,12 +72,12 @@ await describeWithServer("pgbouncer", "a primary without its synchronous standby
     const operator = await admin(server);
     const host = locker({ backends: [postgres(pool(server))], clockSkewMs: 0 });
     await host.admin.bootstrap();
-    await host.runOnce("payouts", { everyMs: 60_000, ifUnknown: "run" }, () => undefined);
+    await createJobs(host).runOnce("payouts", { everyMs: 60_000, ifUnknown: "run" }, () => undefined);
     await reload(server, "synchronous_standby_names", "nobody");
 
     for (const command of ["the first command", "its repeat"]) {
-      await eventually("it is connected", () => host.admin.job("payouts"));
-      await expect(canceling(operator, host.admin.forgetJob("payouts")), command).rejects.toThrow(
+      await eventually("it is connected", () => createJobs(host).get("payouts"));
+      await expect(canceling(operator, createJobs(host).forget("payouts")), command).rejects.toThrow(
         /^backend /,
       );
     }

@@ -4,6 +4,7 @@ import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { keyStart, lockKey } from "../../../src/backends/redis/keys.js";
 import { openLocker } from "../../../src/config/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ALICE, BOB, grant, putInService, test } from "../../tools/kit.js";
 
@@ -62,7 +63,7 @@ await describeWithServer("redis-7", "a client's keyPrefix", (server) => {
     const service = locker({ backends: [redis(client(redisServer, { keyPrefix: "shop_" }))] });
     service.on("warning", () => undefined);
     await service.admin.bootstrap();
-    await service.runOnce(
+    await createJobs(service).runOnce(
       "report",
       { scheduledAt: new Date(Math.floor(Date.now() / 60_000) * 60_000), ifUnknown: "run" },
       () => undefined,

@@ -2,6 +2,7 @@
 // job starts, and another when it finishes.
 import { createLocker } from "../../../dist/index.js";
 import { loadConfig } from "../../../dist/config/index.js";
+import { createJobs } from "../../../dist/jobs/index.js";
 
 const { urls, client, call = "withLock", blockMs, ttlMs, maxBlockMs } = JSON.parse(process.argv[2]);
 const say = (what) => console.log(JSON.stringify({ ...what, atMs: Date.now() }));
@@ -86,7 +87,7 @@ function job(lease) {
 
 const calls = {
   withLock: () => locker.withLock("job", { waitMs: 10_000 }, job),
-  runOnce: () => locker.runOnce("job", { everyMs: 3_600_000 }, ({ lease }) => job(lease)),
+  runOnce: () => createJobs(locker).runOnce("job", { everyMs: 3_600_000 }, ({ lease }) => job(lease)),
   runAsLeader: () => locker.runAsLeader("job", {}, job),
 };
 const outcome = await calls[call]().then(

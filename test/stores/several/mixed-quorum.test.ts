@@ -1,5 +1,6 @@
 /** What an operator sees of the jobs on a mixed quorum while a server is down. */
 import { expect } from "vitest";
+import { createJobs } from "../../../src/jobs/index.js";
 import { test } from "../../cli/running-cli.js";
 import { NEVER, startDashboard, startHost } from "../../cli/running-dashboard.js";
 import { pageWith } from "../../tools/dashboard-client.js";
@@ -32,7 +33,9 @@ await describeWithAllServers(QUORUM, "a quorum of Redis, etcd and memcached", ()
 
     const host = await startHost(urls, "web-1");
     host.on("warning", () => undefined);
-    const job = await host.schedule("settlement", NEVER, () => Promise.reject(new Error("the bank is down")));
+    const job = await createJobs(host).schedule("settlement", NEVER, () =>
+      Promise.reject(new Error("the bank is down")),
+    );
     await expect(job.trigger()).rejects.toThrow("the bank is down");
     await servers[0]?.kill();
 

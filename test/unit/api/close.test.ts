@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import type { Backend, CloseOptions, Locker } from "../../../src/index.js";
 import { BackendError, createLocker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { createStage, startedClient, startedStage } from "../locker/stage.js";
 import { tryWithDetails } from "../../tools/try-with-details.js";
 
@@ -218,7 +219,9 @@ describe("close({ drainMs })", () => {
   test("lets a scheduled run that has its lock start and finish", async () => {
     const { stage, locker, links } = await startedStage();
     for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
-    const run = locker.runOnce("daily", { everyMs: 60_000 }, () => stage.time.sleep(500).then(() => "done"));
+    const run = createJobs(locker).runOnce("daily", { everyMs: 60_000 }, () =>
+      stage.time.sleep(500).then(() => "done"),
+    );
     await stage.time.advance(45);
     const closing = locker.close({ drainMs: 10_000 });
     expect(await stage.wait(run)).toEqual({ ran: true, result: "done" });

@@ -4,14 +4,8 @@ import { Module } from "@nestjs/common";
 import { ModulesContainer, NestFactory } from "@nestjs/core";
 import { of } from "rxjs";
 import { describe, expect, test } from "vitest";
-import {
-  TimeoutError,
-  type AcquireOptions,
-  type Lease,
-  type Locker,
-  type ScheduledJob,
-  type ScheduledRun,
-} from "../../../src/index.js";
+import { TimeoutError, type AcquireOptions, type Lease, type Locker } from "../../../src/index.js";
+import { createJobs, type ScheduledJob, type ScheduledRun } from "../../../src/jobs/index.js";
 import { findJobs, type FoundJob } from "../../../src/nestjs/find-jobs.js";
 import { Cron } from "../../../src/nestjs/index.js";
 import { startedClient, startedStage } from "../locker/stage.js";
@@ -43,10 +37,12 @@ const LOCKS: Record<string, Kind> = {
 
 const RUNS: Record<string, Kind> = {
   runOnce: (locker, limit, job) => () =>
-    locker.runOnce("k", { ...limit, everyMs: MINUTE_MS }, ({ lease }) => job(lease)),
+    createJobs(locker).runOnce("k", { ...limit, everyMs: MINUTE_MS }, ({ lease }) => job(lease)),
   schedule: async (locker, limit, job) =>
     triggerOf(
-      await locker.schedule("k", { ...limit, cron: YEARLY, catchUpMs: 10_000 }, ({ lease }) => job(lease)),
+      await createJobs(locker).schedule("k", { ...limit, cron: YEARLY, catchUpMs: 10_000 }, ({ lease }) =>
+        job(lease),
+      ),
     ),
   async "@Cron"(locker, limit, job) {
     class Tasks {
@@ -59,7 +55,7 @@ const RUNS: Record<string, Kind> = {
     const app = await NestFactory.createApplicationContext(Tasks, { logger: false });
     const { name, options, run } = findJobs(app.get(ModulesContainer))[0] as FoundJob;
     await app.close();
-    return triggerOf(await locker.schedule(name, options, run));
+    return triggerOf(await createJobs(locker).schedule(name, options, run));
   },
 };
 
@@ -231,7 +227,9 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS, ...LEADER }))("a function unde
 
 describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_, kind) => {
   test("that succeeds is never aborted or reported, even after its timeout has passed", async () => {
-    const { locker, wait, time, warnings, events } = await setUp();
+    const { locker, wait, time, warnings } = await setUp();
+    const failures: unknown[] = [];
+    createJobs(locker).on("jobFailed", (event) => failures.push(event));
     let signal: AbortSignal | undefined;
     const strict = new Proxy({}, { get: () => expect.fail("unknown property") });
     const call = await kind(locker, { timeoutMs: 5_000 }, (lease) => {
@@ -240,7 +238,7 @@ describe.each(Object.entries({ ...LOCKS, ...RUNS }))("a finite job under %s", (_
     });
     await wait(call());
     await time.advance(MINUTE_MS);
-    expect([signal?.aborted, warnings(), events("jobFailed")]).toEqual([false, [], []]);
+    expect([signal?.aborted, warnings(), failures]).toEqual([false, [], []]);
   });
 
   test("that stops at its timeout rejects with TIMEOUT", async () => {
@@ -381,7 +379,7 @@ describe("a failure under a shared lease", () => {
     const job = (run: ScheduledRun): void => {
       if (runs.push(run) === 1) throw new Error("failed");
     };
-    await wait(locker.runOnce("k", { everyMs: MINUTE_MS, retries: 1 }, job));
+    await wait(createJobs(locker).runOnce("k", { everyMs: MINUTE_MS, retries: 1 }, job));
     expect(runs.map(({ signal, lease }) => [signal.aborted, signal === lease.signal])).toEqual([
       [true, true],
       [false, true],

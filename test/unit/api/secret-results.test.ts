@@ -5,6 +5,7 @@ import { pino } from "pino";
 import { expect, onTestFinished, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 
 const SECRET = "s3cret";
 const returnLate = ({ signal }: { readonly signal: AbortSignal }) => once(signal, "abort").then(() => SECRET);
@@ -23,7 +24,7 @@ test.for<[string, (locker: Locker) => Promise<unknown>, object]>([
   ],
   [
     "a run that timed out",
-    (locker) => locker.runOnce("k", { everyMs: 60_000, timeoutMs: 1 }, returnLate),
+    (locker) => createJobs(locker).runOnce("k", { everyMs: 60_000, timeoutMs: 1 }, returnLate),
     { code: "TIMEOUT", result: SECRET },
   ],
   [
@@ -36,8 +37,9 @@ test.for<[string, (locker: Locker) => Promise<unknown>, object]>([
   const logger = pino({ level: "trace" }, { write: (line) => void lines.push(line) });
   const locker = createLocker({ backends: [memory()], logger });
   onTestFinished(async () => void (await locker.close()));
-  for (const name of ["lost", "jobFailed", "warning"] as const)
+  for (const name of ["lost", "warning"] as const)
     locker.on(name, (event) => void lines.push(format("%o", event)));
+  createJobs(locker).on("jobFailed", (event) => void lines.push(format("%o", event)));
 
   const err = await call(locker).catch((error: unknown) => error);
   logger.error({ err });

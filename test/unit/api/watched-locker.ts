@@ -6,6 +6,7 @@ import { createLocker, type Backend } from "../../../src/index.js";
 import type { Interruption } from "../../../src/locker/time/interruption.js";
 import type { System, Timer } from "../../../src/protocol/time.js";
 import { faulty, type VirtualTime } from "../../../src/testing/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { changed } from "../../tools/vitest/changed.js";
 import type { Stage } from "../locker/stage.js";
 import { withJobs } from "../../tools/with-jobs.js";
@@ -31,6 +32,8 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
     fanOut: "all",
   });
   locker.on("warning", () => undefined);
+  // Its listeners last as long as the locker, so no call has left them behind.
+  createJobs(locker);
 
   const { closing, draining, drain } = QuorumLocker.coreOf(locker);
   const listeners = watchListeners([closing, draining, drain.closingFor({})]);

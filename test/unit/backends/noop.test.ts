@@ -9,6 +9,7 @@ import { createLocker } from "../../../src/api/create-locker.js";
 import type { Locker } from "../../../src/api/locker.js";
 import type { Logger } from "../../../src/options/locker.js";
 import { conformanceCases } from "../../../src/testing/conformance.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { sessionsOf, virtualSetup } from "../../conformance/virtual-context.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -45,7 +46,10 @@ describe("noop()", () => {
         { scheduledAt },
         { scheduledAt, ifUnknown: "skip" },
       ] as const) {
-        expect(await locker.runOnce("k", options, () => "job")).toEqual({ ran: true, result: "job" });
+        expect(await createJobs(locker).runOnce("k", options, () => "job")).toEqual({
+          ran: true,
+          result: "job",
+        });
       }
     });
   });

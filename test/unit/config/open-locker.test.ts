@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openLocker, type OpenLockerOptions } from "../../../src/config/index.js";
 import type { Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { tryWithDetails } from "../../tools/try-with-details.js";
 
 async function open(env: Record<string, string>, options: OpenLockerOptions = {}): Promise<Locker> {
@@ -59,7 +60,10 @@ test("memory: drops all data once its last locker is closed", async () => {
   const scheduledAt = new Date(Math.floor(Date.now() / 1_000) * 1_000);
   for (let i = 0; i < 2; i++) {
     const locker = await open({ QUORUM_LOCK_BACKENDS: "memory:" });
-    expect(await locker.runOnce("report", { scheduledAt }, () => i)).toEqual({ ran: true, result: i });
+    expect(await createJobs(locker).runOnce("report", { scheduledAt }, () => i)).toEqual({
+      ran: true,
+      result: i,
+    });
     await locker.close();
   }
 });
@@ -73,8 +77,8 @@ test("memory: does not satisfy requireShared", async () => {
 async function warningsOfTwoJobs(locker: Locker): Promise<readonly string[]> {
   const warnings: string[] = [];
   locker.on("warning", ({ message }) => warnings.push(message));
-  await locker.schedule("report", { cron: "0 3 * * *" }, () => undefined);
-  await locker.schedule("invoices", { cron: "0 4 * * *" }, () => undefined);
+  await createJobs(locker).schedule("report", { cron: "0 3 * * *" }, () => undefined);
+  await createJobs(locker).schedule("invoices", { cron: "0 4 * * *" }, () => undefined);
   return warnings;
 }
 

@@ -7,6 +7,7 @@ import { memory } from "../../../src/backends/memory.js";
 import { createDashboard, type DashboardOptions } from "../../../src/dashboard/index.js";
 import { createLocker } from "../../../src/index.js";
 import { faulty } from "../../../src/testing/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { send } from "../../tools/dashboard-client.js";
 import { useVirtualProcess } from "../locker/virtual-process.js";
 
@@ -22,7 +23,7 @@ async function deploy() {
   const time = useVirtualProcess();
   const shared = memory({ clock: time.backendClock() });
   const host = createLocker({ backends: [shared], system: time.process() });
-  await host.schedule("report", { cron: "0 0 29 2 *" }, () => undefined);
+  await createJobs(host).schedule("report", { cron: "0 0 29 2 *" }, () => undefined);
   await time.advance(60_000);
 
   async function instance(authorize: (request: IncomingMessage) => unknown = () => true) {

@@ -4,6 +4,7 @@ import { promisify } from "node:util";
 import { DrizzleQueryError } from "drizzle-orm/errors";
 import { describe, expect, test } from "vitest";
 import { describeError, describeStack } from "../../../src/errors/errors.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { startedStage } from "../locker/stage.js";
 
 const SECRET = "CORRECT-HORSE";
@@ -89,10 +90,14 @@ test.each(FAILURES)("%s", async (_, fail, reason) => {
   expect(String(error)).toContain(SECRET);
 
   const { stage, locker, events } = await startedStage();
-  const running = locker.runOnce("job", { everyMs: 60_000, retries: 1 }, throwing(error as Error));
+  const running = createJobs(locker).runOnce(
+    "job",
+    { everyMs: 60_000, retries: 1 },
+    throwing(error as Error),
+  );
   expect(await stage.error(running)).toBe(error);
 
-  const job = await stage.wait(locker.admin.job("job"));
+  const job = await stage.wait(createJobs(locker).get("job"));
   expect(job?.lastRun?.reason).toContain(reason);
   expect(JSON.stringify([job, events("warning")[0]?.message, describeStack(error)])).not.toContain(SECRET);
 });

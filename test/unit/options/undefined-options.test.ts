@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type AcquireOptions, type WithLockOptions } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 
 test("every call and recipe takes undefined for an option that is not given", async () => {
   const nothing: undefined = undefined;
@@ -30,7 +31,7 @@ test("every call and recipe takes undefined for an option that is not given", as
     timeoutMs: nothing,
     ifUnknown: nothing,
   };
-  expect(await locker.runOnce("once", run, done)).toEqual({ ran: true, result: "done" });
+  expect(await createJobs(locker).runOnce("once", run, done)).toEqual({ ran: true, result: "done" });
   expect(await locker.semaphore("s", { permits: 2 }).withPermit(wait, done)).toBe("done");
   expect(await locker.readWriteLock("r").withRead(wait, done)).toBe("done");
   expect(await locker.readWriteLock("r").withWrite(wait, done)).toBe("done");

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Backend } from "../../../src/store/backend.js";
 import { READ_ONLY } from "../../../src/store/session-metadata.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { HOUR, LIMIT, world } from "../jobs/world.js";
 import { withJobs } from "../../tools/with-jobs.js";
@@ -15,7 +16,7 @@ async function upgraded(count: number, rewrite: (backend: Backend) => Promise<un
   const { time, host, backends, runs } = world(NOW);
   const until = <T>(promise: Promise<T>): Promise<T> => time.until(promise, LIMIT);
   const { locker } = host();
-  for (const name of ["report", "sync"]) await until(locker.runOnce(name, RUN, () => undefined));
+  for (const name of ["report", "sync"]) await until(createJobs(locker).runOnce(name, RUN, () => undefined));
   await until(locker.close());
 
   const newer = backends.slice(0, count);
@@ -38,10 +39,11 @@ describe("a job record with an unknown outcome", () => {
     const { locker, until, stored, before } = await upgraded(count, rewrite);
     const listed: string[] = [];
     for (const call of [
-      () => locker.runOnce("report", { ...RUN, ifUnknown: "run" }, () => expect.fail("it ran again")),
-      () => locker.admin.forgetJob("report"),
+      () =>
+        createJobs(locker).runOnce("report", { ...RUN, ifUnknown: "run" }, () => expect.fail("it ran again")),
+      () => createJobs(locker).forget("report"),
       async () => {
-        for await (const { name } of locker.admin.iterateJobs()) listed.push(name);
+        for await (const { name } of createJobs(locker).iterate()) listed.push(name);
       },
     ]) {
       await expect(until<unknown>(call())).rejects.toMatchObject({
@@ -104,7 +106,7 @@ describe.each([
 
   test("only costs one vote if it is on one server", async () => {
     const { locker, until, stored, before } = await upgraded(1, rewrite);
-    expect(await until(locker.admin.forgetJob("report"))).toMatchObject({ name: "report" });
+    expect(await until(createJobs(locker).forget("report"))).toMatchObject({ name: "report" });
     expect(await until(locker.withLock("k", () => "held"))).toBe("held");
     expect(await stored()).toEqual(before);
   });

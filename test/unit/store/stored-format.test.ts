@@ -21,6 +21,7 @@ import { formatMetadata, parseMetadata } from "../../../src/protocol/metadata.js
 import { longTtlMark, ownerSuffix } from "../../../src/protocol/owner.js";
 import { addressOf, serverAt } from "../../../src/store/address.js";
 import type { Locker } from "../../../src/index.js";
+import { createJobs } from "../../../src/jobs/index.js";
 import { DEPLOYMENT } from "../../conformance/virtual-context.js";
 import { HOUR, LIMIT, world } from "../jobs/world.js";
 
@@ -32,7 +33,7 @@ const noWork = (): void => undefined;
 
 test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
   ["a multi-key lock", (locker) => locker.withLock(["k", "l"], noWork), ["k", "l"]],
-  ["a job", (locker) => locker.runOnce("k", { everyMs: HOUR }, noWork), ["k"]],
+  ["a job", (locker) => createJobs(locker).runOnce("k", { everyMs: HOUR }, noWork), ["k"]],
   ["a leader", (locker) => locker.runAsLeader("k", {}, noWork), ["k"]],
   ["a writer", (locker) => locker.readWriteLock("k").withWrite(noWork), ["k#slot-gate", ...SLOTS]],
   [

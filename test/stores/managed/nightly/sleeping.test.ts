@@ -3,6 +3,7 @@
  * stores run at once, because each waits for minutes.
  */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { expect } from "vitest";
 import { test } from "../../../tools/kit.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
@@ -37,7 +38,7 @@ await describeWithServer("redis-7", "a host that doesn't poll", () => {
       const backends = [
         store.connect({ host: "127.0.0.1", port, dir: server.dir, place: "sleeping" }, after),
       ];
-      const host = locker({ backends, jobPollIntervalMs: 0 });
+      const host = locker({ backends });
       await host.admin.bootstrap();
 
       // Some of these calls need more connections, and some have to wait for another locker.
@@ -58,7 +59,7 @@ await describeWithServer("redis-7", "a host that doesn't poll", () => {
 
       const due = new Date(Date.now() + 80_000);
       let runs = 0;
-      await host.schedule(
+      await createJobs(host, { pollIntervalMs: 0 }).schedule(
         "report",
         { cron: `${due.getUTCSeconds()} ${due.getUTCMinutes()} * * * *` },
         () => runs++,

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { expect, onTestFinished } from "vitest";
 import { openLocker } from "../../../../src/config/index.js";
 import type { Locker } from "../../../../src/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { test } from "../../../cli/running-cli.js";
 import { root } from "../../../docs/package/installed.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
@@ -60,7 +61,11 @@ await describeWithServer(NAME, "memcached with the documented settings", () => {
       cli(command.split(" "), { env: { QUORUM_LOCK_BACKENDS: url } }).exited;
 
     let failure: Error | undefined;
-    const job = await locker.schedule(name, { cron: "0 0 29 2 *" }, () => failure && Promise.reject(failure));
+    const job = await createJobs(locker).schedule(
+      name,
+      { cron: "0 0 29 2 *" },
+      () => failure && Promise.reject(failure),
+    );
     await job.trigger();
     expect(await alert()).toBe(0);
     failure = new Error("the bank is down");

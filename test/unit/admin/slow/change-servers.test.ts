@@ -13,6 +13,7 @@ import {
   parseMembership,
   type StoredMembership,
 } from "../../../../src/protocol/membership.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
@@ -473,7 +474,9 @@ describe("changeServers()", () => {
   test("copies the jobs again if a new server fails briefly", async () => {
     const { stage, old } = await oneInUse(2);
     await stage.wait(
-      old.locker.runOnce("report", { everyMs: 1_000 }, () => undefined).catch(() => undefined),
+      createJobs(old.locker)
+        .runOnce("report", { everyMs: 1_000 }, () => undefined)
+        .catch(() => undefined),
     );
 
     const [, joining] = stage.memoryBackends as readonly [MemoryBackend, MemoryBackend];
@@ -495,8 +498,8 @@ describe("changeServers()", () => {
       onProgress: ({ state }) => states.push(state),
     });
     expect(states).not.toContain("uncopied");
-    const { admin } = stage.client({ ...QUICK, of: [1] }).locker;
-    expect(await stage.wait(admin.job("report"))).toMatchObject({ state: "succeeded" });
+    const jobs = createJobs(stage.client({ ...QUICK, of: [1] }).locker);
+    expect(await stage.wait(jobs.get("report"))).toMatchObject({ state: "succeeded" });
   });
 
   test("gives up if a member stays silent", async () => {

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Lease, Locker } from "../../../../src/index.js";
 import { parseCron } from "../../../../src/jobs/run/cron.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, startedClient } from "../../locker/stage.js";
 import { watchedLocker } from "../watched-locker.js";
 
@@ -104,12 +105,15 @@ const CALLS: Readonly<Record<string, Call>> = {
     run: (locker, key, { signal }, job) => locker.runAsLeader(key, { signal }, job),
     lacks: ["timeoutMs", "waitMs"],
   },
-  runOnce: { run: (locker, key, options, job) => locker.runOnce(key, { ...options, everyMs: LONG_MS }, job) },
+  runOnce: {
+    run: (locker, key, options, job) =>
+      createJobs(locker).runOnce(key, { ...options, everyMs: LONG_MS }, job),
+  },
   "schedule, trigger and stop": {
     async run(locker, key, { timeoutMs }, job) {
-      const scheduled = await locker.schedule(key, { cron: NEVER_DUE, timeoutMs }, job);
+      const scheduled = await createJobs(locker).schedule(key, { cron: NEVER_DUE, timeoutMs }, job);
       // A new job stores its schedule in the background, after a random delay. `stop` doesn't wait for that write.
-      while ((await locker.admin.job(key))?.cron === undefined);
+      while ((await createJobs(locker).get(key))?.cron === undefined);
       await scheduled.trigger().finally(() => scheduled.stop());
     },
     lacks: ["signal", "waitMs"],
@@ -192,26 +196,26 @@ const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promis
     locker.releaseDetached(await (await locker.acquire(key, { ttlMs: 3_000 })).detach()),
   async "runOnce of a run that is done"({ locker, other }, key) {
     for (const each of [other, locker])
-      await each.runOnce(key, { everyMs: LONG_MS, waitMs: 0 }, () => undefined);
+      await createJobs(each).runOnce(key, { everyMs: LONG_MS, waitMs: 0 }, () => undefined);
   },
   inspect: ({ locker }, key) => locker.admin.inspect(key),
   async list({ locker }) {
     for await (const _ of locker.admin.list());
   },
   checkHealth: ({ locker }) => locker.admin.checkHealth(),
-  job: ({ locker }, key) => locker.admin.job(key),
-  jobs: ({ locker }) => locker.admin.jobs(),
+  job: ({ locker }, key) => createJobs(locker).get(key),
+  jobs: ({ locker }) => createJobs(locker).list(),
   raiseToken: ({ locker }, key) => locker.admin.raiseToken(key, 1_900_000_000_000_000),
   async forceRelease({ locker, other }, key) {
     await other.acquire(key);
     await locker.admin.forceRelease(key);
   },
   async forgetJob({ locker, other, time }, key) {
-    const scheduled = await other.schedule(key, { cron: NEVER_DUE }, () => undefined);
+    const scheduled = await createJobs(other).schedule(key, { cron: NEVER_DUE }, () => undefined);
     // The schedule is stored in the background.
     await time.sleep(10_000);
     await scheduled.stop();
-    await locker.admin.forgetJob(key);
+    await createJobs(locker).forget(key);
   },
 };
 

@@ -4,21 +4,22 @@ import { memory } from "../../../../src/backends/memory.js";
 import { BackendError, type Backend } from "../../../../src/index.js";
 import type { Store } from "../../../../src/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
 
 test("a job that was forgotten while a server was down does not come back with the server", async () => {
   const stores = [memory(), memory(), memory()];
   const backends = stores.map((store) => faulty(store));
   const locker = createLocker({ backends });
-  await locker.runOnce("old", { everyMs: 60_000 }, () => undefined);
+  await createJobs(locker).runOnce("old", { everyMs: 60_000 }, () => undefined);
   backends[0]?.kill();
-  expect(await locker.admin.forgetJob("old")).toMatchObject({ name: "old" });
-  expect(await locker.admin.forgetJob("old")).toBeUndefined();
+  expect(await createJobs(locker).forget("old")).toMatchObject({ name: "old" });
+  expect(await createJobs(locker).forget("old")).toBeUndefined();
   const other = createLocker({ backends: stores });
-  expect([await other.admin.jobs(), (await other.admin.inspect("old")).job]).toEqual([[], undefined]);
+  expect([await createJobs(other).list(), await createJobs(other).get("old")]).toEqual([[], undefined]);
   await other.close();
   backends[1]?.kill();
-  await expect(locker.admin.forgetJob("old")).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+  await expect(createJobs(locker).forget("old")).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
   await locker.close();
 });
 
@@ -26,11 +27,11 @@ test("iterateJobs yields every job in order, and doesn't read them all first", a
   const backend = faulty(memory());
   const locker = createLocker({ backends: [backend] });
   const names = Array.from({ length: 1_100 }, (_, i) => `customer-${i}`);
-  for (const name of names) await locker.runOnce(name, { everyMs: 60_000 }, () => undefined);
+  for (const name of names) await createJobs(locker).runOnce(name, { everyMs: 60_000 }, () => undefined);
 
   const readBefore = backend.calls.readJob;
   const listed: string[] = [];
-  for await (const { name } of locker.admin.iterateJobs()) {
+  for await (const { name } of createJobs(locker).iterate()) {
     expect(backend.calls.readJob - readBefore - listed.length).toBeLessThanOrEqual(512);
     listed.push(name);
   }
@@ -41,9 +42,9 @@ test("iterateJobs yields every job in order, and doesn't read them all first", a
 test("jobs are not shown as none when one of two servers is down", async () => {
   const backends = [faulty(memory()), faulty(memory())];
   const locker = createLocker({ backends });
-  await locker.runOnce("report", { everyMs: 60_000 }, () => undefined);
+  await createJobs(locker).runOnce("report", { everyMs: 60_000 }, () => undefined);
   backends[0]?.kill();
-  await expect(locker.admin.jobs()).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
+  await expect(createJobs(locker).list()).rejects.toMatchObject({ code: "BACKEND_NOT_CONNECTED" });
   await locker.close();
 });
 
@@ -51,7 +52,7 @@ test("jobs are not shown as none when one of two servers is down", async () => {
 async function refusing(operation: "listJobs" | "swapJob") {
   const stores = [memory(), memory(), memory()];
   await using writer = createLocker({ backends: stores });
-  await writer.runOnce("report", { everyMs: 60_000 }, () => undefined);
+  await createJobs(writer).runOnce("report", { everyMs: 60_000 }, () => undefined);
 
   const backends = stores.map((store, i): Backend => {
     const error = new BackendError("BACKEND_NO_PERMISSION", { backend: store.name, detail: "denied" });
@@ -63,14 +64,14 @@ async function refusing(operation: "listJobs" | "swapJob") {
 
 test("a listing that may miss jobs yields those that it has found, and then rejects", async () => {
   await using locker = await refusing("listJobs");
-  const jobs = locker.admin.iterateJobs()[Symbol.asyncIterator]();
+  const jobs = createJobs(locker).iterate()[Symbol.asyncIterator]();
   expect((await jobs.next()).value).toMatchObject({ name: "report" });
   await expect(jobs.next()).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 
 test("forgetting a job rejects if only a minority has stored that", async () => {
   await using locker = await refusing("swapJob");
-  await expect(locker.admin.forgetJob("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
+  await expect(createJobs(locker).forget("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 
 test("a list with one of three members can't show that there are no more jobs", async () => {
@@ -78,7 +79,7 @@ test("a list with one of three members can't show that there are no more jobs", 
   await using all = createLocker({ backends });
   await all.admin.bootstrap();
   await using short = createLocker({ backends: backends.slice(0, 1) });
-  await expect(short.admin.jobs()).rejects.toMatchObject({ code: "BACKEND_REFUSED" });
+  await expect(createJobs(short).list()).rejects.toMatchObject({ code: "BACKEND_REFUSED" });
 });
 
 test("a listing that is cut off by close() doesn't blame the backends", async () => {
@@ -90,5 +91,5 @@ test("a listing that is cut off by close() doesn't blame the backends", async ()
     ],
   });
   await locker.admin.bootstrap();
-  await expect(locker.admin.jobs()).rejects.toMatchObject({ code: "CLOSED" });
+  await expect(createJobs(locker).list()).rejects.toMatchObject({ code: "CLOSED" });
 });

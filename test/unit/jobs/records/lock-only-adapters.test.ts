@@ -5,6 +5,7 @@ import type { Locker } from "../../../../src/index.js";
 import type { Backend } from "../../../../src/store/backend.js";
 import { jobCases } from "../../../../src/testing/conformance/job-cases.js";
 import { runConformance } from "../../../../src/testing/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, type Stage } from "../../locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 100, ttlMs: 1_900, waitMs: 15_000 } as const;
@@ -51,11 +52,11 @@ test("a lock can be taken and inspected, without a warning", async () => {
 });
 
 test.for<[call: string, run: (locker: Locker) => Promise<unknown>]>([
-  ["runOnce", (locker) => locker.runOnce("report", HOURLY, () => undefined)],
-  ["schedule", (locker) => locker.schedule("report", { cron: "0 3 * * *" }, () => undefined)],
-  ["reading a job", (locker) => locker.admin.job("report")],
-  ["listing jobs", (locker) => locker.admin.jobs()],
-  ["forgetting a job", (locker) => locker.admin.forgetJob("report")],
+  ["runOnce", (locker) => createJobs(locker).runOnce("report", HOURLY, () => undefined)],
+  ["schedule", (locker) => createJobs(locker).schedule("report", { cron: "0 3 * * *" }, () => undefined)],
+  ["reading a job", (locker) => createJobs(locker).get("report")],
+  ["listing jobs", (locker) => createJobs(locker).list()],
+  ["forgetting a job", (locker) => createJobs(locker).forget("report")],
 ])("%s refuses the backend by name, although the others form a quorum", async ([, run]) => {
   const stage = stageOf("jobs", "jobs", "locks");
   await expect(stage.wait(run(stage.client(QUICK).locker))).rejects.toMatchObject(refusalOf("b3"));
@@ -84,13 +85,13 @@ test.for([
 test("a change of servers that would lose job records is refused until the jobs are forgotten", async () => {
   const stage = stageOf("jobs", "locks");
   const { locker } = stage.client({ ...QUICK, of: [0] });
-  const run = () => stage.wait(locker.runOnce("report", HOURLY, () => undefined));
+  const run = () => stage.wait(createJobs(locker).runOnce("report", HOURLY, () => undefined));
   const change = () => stage.wait(stage.client(QUICK).locker.admin.changeServers({ without: ["b1"] }));
   await run();
 
   await expect(change()).rejects.toMatchObject(refusalOf("b2"));
   expect(await run()).toMatchObject({ reason: "already-ran" });
 
-  await stage.wait(locker.admin.forgetJob("report"));
+  await stage.wait(createJobs(locker).forget("report"));
   expect((await change()).servers).toEqual(["b2"]);
 });

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import type { ChangeProgress } from "../../../../src/admin/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
@@ -30,7 +31,7 @@ async function command<T>(
 /** What a cron job's next run does, and its warnings about the job. */
 function cron(stage: Stage, of: readonly number[]): Promise<readonly string[]> {
   return command(stage, { of }, async (client) => {
-    const outcome = await client.locker.runOnce("job", { everyMs: HOUR }, () => undefined);
+    const outcome = await createJobs(client.locker).runOnce("job", { everyMs: HOUR }, () => undefined);
     const warnings = client
       .events("warning")
       .flatMap(({ message }) => (message.startsWith("job ") ? [message] : []));
@@ -122,7 +123,9 @@ describe("a rolling restart, with one short lock on another key after each resta
     // With a long TTL, a request to the frozen member takes longer to time out than closing may take.
     const long = { maxValidityMs: 10_000, ttlMs: 10_000, waitMs: 60_000 };
     const stage = createStage({ n: 5 });
-    await command(stage, long, ({ locker }) => locker.runOnce("job", { everyMs: HOUR }, () => undefined));
+    await command(stage, long, ({ locker }) =>
+      createJobs(locker).runOnce("job", { everyMs: HOUR }, () => undefined),
+    );
     const withoutLast = <T>(call: (client: Client) => Promise<T>): Promise<T> =>
       command(stage, long, (client) => {
         client.links[4]?.hang();
@@ -134,7 +137,7 @@ describe("a rolling restart, with one short lock on another key after each resta
       await stage.time.advance(30_000);
     }
     const outcome = await withoutLast(({ locker }) =>
-      locker.runOnce("job", { everyMs: HOUR }, () => undefined),
+      createJobs(locker).runOnce("job", { everyMs: HOUR }, () => undefined),
     );
     expect(outcome).toMatchObject({ ran: false, reason: "already-ran" });
   });
@@ -156,7 +159,7 @@ describe("a rolling restart, with one short lock on another key after each resta
     const names = Array.from({ length: 80 }, (_, i) => `job ${i}`);
     const slow = { ...QUICK, maxValidityMs: 30_000, ttlMs: 10_000 };
     await command(stage, slow, ({ locker }) =>
-      Promise.all(names.map((name) => locker.runOnce(name, { everyMs: HOUR }, () => undefined))),
+      Promise.all(names.map((name) => createJobs(locker).runOnce(name, { everyMs: HOUR }, () => undefined))),
     );
     const [server] = stage.memoryBackends as readonly [MemoryBackend];
     server.restart("lost");

@@ -2,13 +2,14 @@
 import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { faulty } from "../../../../src/testing/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { deploymentOf } from "../../../tools/kit.js";
 import { HOUR, LIMIT, world } from "../world.js";
 
 const DAY = 24 * HOUR;
 const NOW = "2027-01-20T03:00Z";
 const scheduledAt = new Date(NOW);
-const OFF = { jobPollIntervalMs: 0 };
+const OFF = { pollIntervalMs: 0 };
 
 /** The number of servers that have a record of the job. */
 async function copiesOn(backends: readonly MemoryBackend[]): Promise<number> {
@@ -24,7 +25,7 @@ function setUp() {
   const { locker, process, schedule } = made.host(0, OFF);
   const done = <T>(call: Promise<T>): Promise<T> => made.time.until(call, LIMIT);
   const run = (options: object = { scheduledAt }) =>
-    locker.runOnce("report", options, () => made.runs.push("ran"));
+    createJobs(locker).runOnce("report", options, () => made.runs.push("ran"));
   return { ...made, locker, process, schedule, done, run };
 }
 
@@ -34,13 +35,13 @@ describe("the record of a job that is not scheduled", () => {
     async (how) => {
       const { time, backends, locker, done, run } = setUp();
       await done(run());
-      if (how === "forgotten") await done(locker.admin.forgetJob("report"));
+      if (how === "forgotten") await done(createJobs(locker).forget("report"));
 
       await time.advance(40 * DAY - 60_000);
       expect(await done(run())).toMatchObject({ ran: false, lastRunAt: scheduledAt });
       await time.advance(DAY + HOUR);
       expect(await copiesOn(backends)).toBe(0);
-      expect(await done(locker.admin.jobs())).toEqual([]);
+      expect(await done(createJobs(locker).list())).toEqual([]);
     },
   );
 
@@ -91,7 +92,7 @@ describe("a server that was down while a job was forgotten", () => {
   test("is repaired by repeating the command, and otherwise brings the schedule back after the retention", async () => {
     for (const isRepeated of [true, false]) {
       const { time, backends, host, locker, done, run } = setUp();
-      const change = (operator = locker): Promise<unknown> => done(operator.admin.forgetJob("report"));
+      const change = (operator = locker): Promise<unknown> => done(createJobs(operator).forget("report"));
       await done(run({ cron: "0 3 * * *" }));
 
       const reached = backends.map((backend) => faulty(backend));
@@ -102,7 +103,7 @@ describe("a server that was down while a job was forgotten", () => {
       if (isRepeated) await change();
 
       await time.advance(42 * DAY);
-      const cron = (await done(locker.admin.job("report")))?.cron;
+      const cron = (await done(createJobs(locker).get("report")))?.cron;
       expect(cron === undefined).toBe(isRepeated);
     }
   });

@@ -1,7 +1,8 @@
 /** What a deployment does to a run: a drain hands it over, and new options don't revive it. */
 import { describe, expect, test } from "vitest";
-import { ShutdownError, type ScheduledRun } from "../../../../src/index.js";
-import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
+import { ShutdownError } from "../../../../src/index.js";
+import { jobContextOf } from "../../../../src/jobs/create-jobs.js";
+import { createJobs, type ScheduledRun } from "../../../../src/jobs/index.js";
 import { createMetricsExporter } from "../../../../src/prometheus.js";
 import { jobRow } from "../../../../src/summary/job-summary.js";
 import { HOUR } from "../world.js";
@@ -104,7 +105,7 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
       expect((resumed?.startMs ?? Infinity) - (stopped?.endMs ?? 0)).toBeLessThan(2_000);
       expect(resumed?.run.scheduledAt).toEqual(stopped?.run.scheduledAt);
       expect([...old.warnings, ...next.warnings].filter((code) => code.startsWith("JOB_"))).toEqual([]);
-      expect(await world.wait(world.admin.job("job"))).toMatchObject({
+      expect(await world.wait(world.jobs.get("job"))).toMatchObject({
         state: "running",
         problems: [],
         lastFailure: undefined,
@@ -137,7 +138,7 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
     const world = await createWorld();
     const { job } = stepsOf(world, 28_000);
     await shutDown(world, await running(world, way, {}, job));
-    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
+    expect(await world.wait(world.jobs.get("job"))).toMatchObject({ state: "succeeded" });
   });
 
   test.each<[string, (world: World) => Job]>([
@@ -149,7 +150,7 @@ describe.each(Object.entries(WAITING_WAYS))("a drain during a run of %s", (_, wa
   ])("doesn't repeat a job that %s", async (_name, jobOf) => {
     const world = await createWorld();
     await shutDown(world, await running(world, way, RETRIES, jobOf(world)));
-    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
+    expect(await world.wait(world.jobs.get("job"))).toMatchObject({ state: "succeeded" });
   });
 });
 
@@ -175,23 +176,23 @@ describe("a drain", () => {
     await triggered(world, host.locker, RETRIES, job);
     while (attempts.length === 0) await world.time.advance(500);
     await shutDown(world, host);
-    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
+    expect(await world.wait(world.jobs.get("job"))).toMatchObject({ state: "succeeded" });
   });
 
   test("doesn't stop a run whose successor is due before the drain ends", async () => {
     const world = await createWorld();
     const { job } = stepsOf(world, 63_000);
     const host = world.host();
-    await host.locker.schedule("job", { cron: "1,2 8 * * *", ...RETRIES }, job);
+    await createJobs(host.locker).schedule("job", { cron: "1,2 8 * * *", ...RETRIES }, job);
     await world.time.advance(MINUTE + 47_000);
     await shutDown(world, host);
-    expect(await world.wait(world.admin.job("job"))).toMatchObject({ state: "succeeded" });
+    expect(await world.wait(world.jobs.get("job"))).toMatchObject({ state: "succeeded" });
   });
 
   test("makes runOnce reject with SHUTDOWN", async () => {
     const world = await createWorld();
     const host = world.host();
-    const call = host.locker.runOnce("job", { everyMs: DAY, ...RETRIES }, stepsOf(world).job);
+    const call = createJobs(host.locker).runOnce("job", { everyMs: DAY, ...RETRIES }, stepsOf(world).job);
     const outcome = call.catch((error: unknown) => error);
     await world.time.advance(5_000);
     await shutDown(world, host);
@@ -204,8 +205,7 @@ describe("a run that was handed over", () => {
     const world = await createWorld();
     const { attempts, job } = stepsOf(world);
     await shutDown(world, await running(world, schedule, RETRIES, job));
-    const row = async () =>
-      jobRow((await world.wait(world.admin.job("job"))) as Parameters<typeof jobRow>[0]);
+    const row = async () => jobRow((await world.wait(world.jobs.get("job"))) as Parameters<typeof jobRow>[0]);
     return { world, attempts, job, row };
   }
 
@@ -227,7 +227,7 @@ describe("a run that was handed over", () => {
 
   test("is resumed at once by a host with another schedule", async () => {
     const { world, attempts, job } = await handedOver();
-    await world.host().locker.schedule("job", { cron: "30 7 * * *", ...RETRIES }, job);
+    await createJobs(world.host().locker).schedule("job", { cron: "30 7 * * *", ...RETRIES }, job);
     await world.time.advance(2_000);
     expect(attempts.map(({ run }) => run.scheduledAt)).toEqual([DUE, DUE]);
   });
@@ -238,7 +238,7 @@ describe("a run whose host has died", () => {
   const scheduleWith =
     (cron: string): Way =>
     (_, locker, options, job) =>
-      locker.schedule("job", { cron, ...options }, job);
+      createJobs(locker).schedule("job", { cron, ...options }, job);
 
   /** The attempts that a later version makes of the run. */
   async function attemptsAfter(before: { way: Way; retries: number }, downMs: number, way: Way) {
@@ -279,7 +279,7 @@ describe("a run whose host has died", () => {
     const { label, messages } = await running(world, schedule, RETRIES, hang);
     await world.time.advance(MINUTE);
 
-    expect(jobRow((await world.wait(world.admin.job("job"))) as Parameters<typeof jobRow>[0])).toMatchObject({
+    expect(jobRow((await world.wait(world.jobs.get("job"))) as Parameters<typeof jobRow>[0])).toMatchObject({
       status: { text: "running after an interruption" },
       problems: [expect.stringContaining(`attempt 2 is running on ${label}`)],
     });
@@ -303,8 +303,8 @@ describe.each([
     const job: Job = () => (outage(outageMs), time.sleep(20_000));
     // Only the first attempt gets to run, so the call rejects with its error.
     const signal = new AbortController();
-    locker.on("jobFailed", () => signal.abort());
-    locker
+    createJobs(locker).on("jobFailed", () => signal.abort());
+    createJobs(locker)
       .runOnce("job", { everyMs: DAY, retries, signal: signal.signal, ...options }, job)
       .catch((error: unknown) => errors.push(error));
     await time.advance(MINUTE);
@@ -317,13 +317,15 @@ describe("a handover", () => {
     const world = await createWorld();
     const options = { cron: "1,6 8 * * *", ...RETRIES };
     const old = world.host();
-    await old.locker.schedule("job", options, stepsOf(world).job);
+    await createJobs(old.locker).schedule("job", options, stepsOf(world).job);
     await world.time.advance(MINUTE + 10_000);
     await shutDown(world, old);
 
     const { locker, warnings } = world.host();
     // Without retries, this host doesn't resume the run by itself.
-    await world.wait((await locker.schedule("job", { cron: options.cron }, () => undefined)).trigger(DUE));
+    await world.wait(
+      (await createJobs(locker).schedule("job", { cron: options.cron }, () => undefined)).trigger(DUE),
+    );
     await world.time.advance(6 * MINUTE);
     expect(warnings).not.toContain("JOB_INTERRUPTED");
   });
@@ -353,16 +355,16 @@ describe("a handover", () => {
     const world = await createWorld();
     const options = { cron: "1,2 8 * * *", ...RETRIES };
     const old = world.host();
-    await old.locker.schedule("job", options, stepsOf(world).job);
+    await createJobs(old.locker).schedule("job", options, stepsOf(world).job);
     await world.time.advance(MINUTE + 30_000);
     await shutDown(world, old);
     await world.time.advance(30_000);
 
     const { locker, messages } = world.host();
-    await locker.schedule("job", options, () => undefined);
+    await createJobs(locker).schedule("job", options, () => undefined);
     await world.time.advance(10_000);
     expect(messages.join()).toContain("no host resumed it");
-    expect(await world.wait(world.admin.job("job"))).toMatchObject({
+    expect(await world.wait(world.jobs.get("job"))).toMatchObject({
       state: "succeeded",
       lastFailure: { outcome: "handed-over", scheduledAt: DUE },
     });
@@ -374,7 +376,7 @@ describe("a handover", () => {
     const old = world.host();
     await schedule(world, old.locker, RETRIES, job);
     await world.time.advance(40_000);
-    await world.host().locker.schedule("job", { cron: "0 3 * * *", ...RETRIES }, job);
+    await createJobs(world.host().locker).schedule("job", { cron: "0 3 * * *", ...RETRIES }, job);
     await world.time.advance(30_000);
     await shutDown(world, old);
     await world.time.advance(30_000);
@@ -386,7 +388,7 @@ describe("a handover", () => {
     const { attempts, job } = stepsOf(world);
     const way = WAITING_WAYS["runOnce with everyMs"] as Way;
     const hosts = [await running(world, way, RETRIES, job), await running(world, way, RETRIES, job)];
-    for (const { locker } of hosts) void QuorumLocker.jobContextOf(locker).locks.handover.startDrain(20_000);
+    for (const { locker } of hosts) void jobContextOf(locker).locks.handover.startDrain(20_000);
     await world.time.advance(20_000);
     expect(attempts).toHaveLength(1);
   });
@@ -406,7 +408,7 @@ describe("a handover", () => {
 test.each<[string, Way]>([
   [
     "a schedule that doesn't include its time",
-    (_, locker, options, job) => locker.schedule("job", { cron: "0 0 10 * *", ...options }, job),
+    (_, locker, options, job) => createJobs(locker).schedule("job", { cron: "0 0 10 * *", ...options }, job),
   ],
   ["everyMs", once({ everyMs: 30 * DAY })],
 ])("a run of runOnce with only a scheduledAt isn't revived by %s", async (_, later) => {

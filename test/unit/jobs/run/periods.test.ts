@@ -1,5 +1,6 @@
 /** A job with `everyMs` has no scheduled times, so it depends on the age that each server has recorded for its last run. */
 import { expect, onTestFinished, test, vi } from "vitest";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { fc } from "../../../tools/fast-check.js";
 import { LIMIT, world } from "../world.js";
 import { createWorld, MINUTE } from "./ways.js";
@@ -28,7 +29,7 @@ test("a call runs the job exactly if a period has passed since the last run, whi
       if (unreachable !== undefined) links[unreachable]?.kill();
 
       const outcome = await wait(
-        locker.runOnce("job", { everyMs: PERIOD_MINUTES * MINUTE }, () => undefined),
+        createJobs(locker).runOnce("job", { everyMs: PERIOD_MINUTES * MINUTE }, () => undefined),
       );
       await wait(locker.close());
       expect(outcome.ran, `after ${ageMinutes} minutes: ${JSON.stringify(outcome)}`).toBe(
@@ -47,7 +48,7 @@ test("a short period isn't shortened by the hour that daylight saving time skips
   const { locker } = host();
   const run = () =>
     time.until(
-      locker.runOnce("job", { everyMs: 30 * MINUTE }, () => undefined),
+      createJobs(locker).runOnce("job", { everyMs: 30 * MINUTE }, () => undefined),
       LIMIT,
     );
 

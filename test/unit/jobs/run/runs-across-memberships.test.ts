@@ -1,6 +1,6 @@
 /** A job runs once, however the membership changes meanwhile. */
 import { describe, expect, test } from "vitest";
-import type { RunOnceOptions } from "../../../../src/index.js";
+import { createJobs, type RunOnceOptions } from "../../../../src/jobs/index.js";
 import { createStage, type Client, type Stage } from "../../locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0, ttlMs: 1_900, waitMs: 15_000 } as const;
@@ -35,7 +35,7 @@ describe.each(Object.entries(SCHEDULES))("%s runs once from one server to three,
       const options = at(stage);
       let ran = 0;
       const ask = (host: Client): Promise<unknown> =>
-        stage.wait(host.locker.runOnce("job", options, () => void ran++));
+        stage.wait(createJobs(host.locker).runOnce("job", options, () => void ran++));
       await ask(stage.client({ ...QUICK, of: [0] }));
       for (const { of, ...how } of STEPS) {
         const host = stage.client({ ...QUICK, of });
@@ -57,7 +57,7 @@ test("runs a job although one member is dead, once the new members have answered
   await stage.wait(old.locker.withLock("warm", () => undefined));
   for (const server of [2, 3, 4]) young.links[server]?.kill();
   const run = ({ locker }: Client): Promise<unknown> =>
-    stage.wait(locker.runOnce("job", { everyMs: HOUR }, () => undefined));
+    stage.wait(createJobs(locker).runOnce("job", { everyMs: HOUR }, () => undefined));
   expect(await run(young)).toMatchObject({ ran: false });
   for (const server of [3, 4]) young.links[server]?.revive();
   expect(await run(young)).toMatchObject({ ran: true });
@@ -69,7 +69,7 @@ test('skips no run under ifUnknown "skip" when one server has become three befor
   const outcomes: unknown[] = [];
   const run = async ({ locker }: Client): Promise<void> => {
     const options = { everyMs: HOUR, ifUnknown: "skip" } as const;
-    outcomes.push((await stage.wait(locker.runOnce("job", options, () => undefined))).ran);
+    outcomes.push((await stage.wait(createJobs(locker).runOnce("job", options, () => undefined))).ran);
     await stage.time.advance(HOUR);
   };
   const old = stage.client({ ...QUICK, of: [0] });

@@ -1,12 +1,6 @@
 /** Every way to start a job, and a world in which faults can strike at each step of a start. */
-import {
-  createLocker,
-  type Backend,
-  type Locker,
-  type LockerOptions,
-  type RunOnceOptions,
-  type ScheduledRun,
-} from "../../../../src/index.js";
+import { createLocker, type Backend, type Locker, type LockerOptions } from "../../../../src/index.js";
+import { createJobs, type RunOnceOptions, type ScheduledRun } from "../../../../src/jobs/index.js";
 import { parseCron } from "../../../../src/jobs/run/cron.js";
 import type { Read } from "../../../../src/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
@@ -100,7 +94,7 @@ export async function createWorld(members = 3) {
       /** Holds back this host's requests while `fault` runs. */
       at(wanted: Moment, attempt: number, fault: () => unknown): void {
         let fromMs = attempt === 1 ? 0 : Infinity;
-        locker.on("jobFailed", () => (fromMs = time.trueMs() + 1_999));
+        createJobs(locker).on("jobFailed", () => (fromMs = time.trueMs() + 1_999));
         let struck: Promise<unknown> | undefined;
         onRequest = (moment) => {
           const isNow = moment === wanted && time.trueMs() >= fromMs && locker.status().leases > 0;
@@ -121,8 +115,9 @@ export async function createWorld(members = 3) {
     ...stage,
     host,
     admin: operator.admin,
+    jobs: createJobs(operator),
     async stopReplication(): Promise<void> {
-      await stage.wait(operator.admin.job("job"));
+      await stage.wait(createJobs(operator).get("job"));
       isReplicating = false;
     },
     untilDue: () => time.sleep(Math.max(0, MINUTE - time.trueMs())),
@@ -132,12 +127,14 @@ export async function createWorld(members = 3) {
 export function once(identity: RunOnceOptions): Way {
   return async ({ time }, locker, options, job) => {
     await time.advance(Math.max(0, MINUTE - time.trueMs()));
-    locker.runOnce("job", { ...identity, ...options }, job).catch(() => undefined);
+    createJobs(locker)
+      .runOnce("job", { ...identity, ...options }, job)
+      .catch(() => undefined);
   };
 }
 
 export const WAYS: Record<string, Way> = {
-  schedule: (_, locker, options, job) => locker.schedule("job", { cron: CRON, ...options }, job),
+  schedule: (_, locker, options, job) => createJobs(locker).schedule("job", { cron: CRON, ...options }, job),
   "runOnce with scheduledAt": once({ scheduledAt: DUE }),
   "runOnce with everyMs": once({ everyMs: DAY }),
   "runOnce with cron": once({ cron: CRON }),
@@ -145,7 +142,7 @@ export const WAYS: Record<string, Way> = {
 
 /** Makes one attempt, whatever `retries` is. Only a host that is there before {@link DUE} is asked. */
 export const triggered: Way = async (world, locker, options, job) => {
-  const scheduled = await locker.schedule("job", { cron: "0 0 1 1 *", ...options }, job);
+  const scheduled = await createJobs(locker).schedule("job", { cron: "0 0 1 1 *", ...options }, job);
   if (world.time.trueMs() < MINUTE)
     world
       .untilDue()

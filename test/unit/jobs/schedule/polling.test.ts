@@ -3,10 +3,11 @@ import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../src/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { createMetricsExporter } from "../../../../src/prometheus.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { HOUR, world } from "../world.js";
 
 const NIGHTLY = { cron: "0 3 * * *" };
-const OFF = { jobPollIntervalMs: 0 };
+const OFF = { pollIntervalMs: 0 };
 
 describe("between runs", () => {
   test.for([
@@ -15,10 +16,10 @@ describe("between runs", () => {
     [45_000, 80],
     [600_000, 6],
     [0, 0],
-  ] as const)("jobPollIntervalMs %s makes %i probes an hour", async ([jobPollIntervalMs, probes]) => {
+  ] as const)("pollIntervalMs %s makes %i probes an hour", async ([pollIntervalMs, probes]) => {
     let requests = 0;
     const { time, host } = world("2027-01-20T12:00Z", () => requests++);
-    await host(0, { jobPollIntervalMs }).schedule(NIGHTLY);
+    await host(0, { pollIntervalMs }).schedule(NIGHTLY);
     await time.advance(61_000);
 
     requests = 0;
@@ -66,15 +67,15 @@ describe("between runs", () => {
     const hosts = [host(0, OFF), host(0, OFF)];
     for (const each of hosts) await each.schedule(NIGHTLY, () => time.sleep(300_000));
     await time.advance(8 * 60_000);
-    expect(hosts.map(({ locker }) => locker.status().jobs[0]?.succeededAt)).toEqual([
+    expect(hosts.map(({ locker }) => createJobs(locker).status()[0]?.succeededAt)).toEqual([
       expect.any(Date),
       expect.any(Date),
     ]);
   });
 
-  test.for([-1, 500, 1.5, Infinity])("rejects jobPollIntervalMs %s", (jobPollIntervalMs) => {
-    expect(() => createLocker({ backends: [memory()], jobPollIntervalMs })).toThrow(
-      /jobPollIntervalMs.*or 0 to turn/,
+  test.for([-1, 500, 1.5, Infinity])("rejects pollIntervalMs %s", (pollIntervalMs) => {
+    expect(() => createJobs(createLocker({ backends: [memory()] }), { pollIntervalMs })).toThrow(
+      /pollIntervalMs.*or 0 to turn/,
     );
   });
 });

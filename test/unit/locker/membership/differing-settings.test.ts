@@ -5,6 +5,7 @@ import { QuorumLocker } from "../../../../src/api/quorum-locker.js";
 import { createLocker, type Locker } from "../../../../src/index.js";
 import { addressOf } from "../../../../src/store/address.js";
 import { diagnose, findingsOf } from "../../../../src/summary/diagnose.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
 
 const COMPARE = /compare this client's prefix, keyPrefix, table, collection and database/;
@@ -101,8 +102,8 @@ describe("a quorum that differs from the stored one", () => {
 describe("schedule", () => {
   /** Loads croner first, which takes real time. */
   async function schedule(stage: Stage, { locker }: Client, job = (): void => undefined): Promise<unknown> {
-    await (await createStage().client().locker.schedule("first", EVERY_MINUTE, job)).stop();
-    return stage.wait(locker.schedule("report", EVERY_MINUTE, job));
+    await (await createJobs(createStage().client().locker).schedule("first", EVERY_MINUTE, job)).stop();
+    return stage.wait(createJobs(locker).schedule("report", EVERY_MINUTE, job));
   }
 
   test("rejects if the servers store another maxValidityMs, and leaves no job behind", async () => {

@@ -9,6 +9,7 @@ import { findLocks, locksStatus } from "../../../../src/summary/lock-summary.js"
 import { diagnose } from "../../../../src/summary/diagnose.js";
 import { conditionsOf, outageOf } from "../../../../src/summary/outage.js";
 import type { FaultyBackend } from "../../../../src/testing/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { ANY_DEPLOYMENT, createStage, startedClient, startedStage, type Stage } from "../stage.js";
 
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
@@ -31,7 +32,9 @@ test("an outage causes one warning, however many jobs are scheduled", async () =
   locker.on("warning", ({ message }) => warnings.push(message));
   for (const link of links) link.kill();
 
-  const jobs = ["a", "b", "c"].map((name) => locker.schedule(name, { cron: "0 0 29 2 *" }, () => undefined));
+  const jobs = ["a", "b", "c"].map((name) =>
+    createJobs(locker).schedule(name, { cron: "0 0 29 2 *" }, () => undefined),
+  );
   await Promise.all(jobs);
   await stage.time.advance(60_000);
   expect(warnings).toEqual([
@@ -41,7 +44,7 @@ test("an outage causes one warning, however many jobs are scheduled", async () =
 
 test("a second outage with the same cause gets its own warning", async () => {
   const { stage, locker, links, events } = await startedStage();
-  await locker.schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
+  await createJobs(locker).schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
 
   for (const outages of [1, 2]) {
     for (const link of links) link.kill();

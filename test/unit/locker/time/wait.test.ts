@@ -1,6 +1,7 @@
 /** A default wait outlasts a quarantine (`src/locker/time/wait.ts`). */
 import { expect, test } from "vitest";
 import type { Locker } from "../../../../src/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { startedStage } from "../stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
@@ -25,7 +26,7 @@ const CALLS: Readonly<Record<string, (locker: Locker) => Promise<unknown>>> = {
   withRead: (locker) => locker.readWriteLock("k").withRead(job),
   withWrite: (locker) => locker.readWriteLock("k").withWrite(job),
   async runOnce(locker) {
-    const outcome = await locker.runOnce("k", { everyMs: 3_600_000 }, job);
+    const outcome = await createJobs(locker).runOnce("k", { everyMs: 3_600_000 }, job);
     if ("error" in outcome) throw outcome.error;
   },
 };
@@ -87,13 +88,13 @@ test.each([
 
 test("a run that waits for an earlier one on its host outlasts a restart too", async () => {
   const { stage, locker } = await startedStage({ n: 1, ...DEFAULTS });
-  const hanging = locker.runOnce("k", { everyMs: 1_000 }, () => stage.time.sleep(45_000));
+  const hanging = createJobs(locker).runOnce("k", { everyMs: 1_000 }, () => stage.time.sleep(45_000));
   hanging.catch(() => undefined);
   await stage.time.advance(100);
   await stage.wait(locker.admin.forceRelease("k"));
   await stage.time.advance(10_000);
 
-  const next = locker.runOnce("k", { everyMs: 1_000 }, job);
+  const next = createJobs(locker).runOnce("k", { everyMs: 1_000 }, job);
   stage.memoryBackends[0]?.restart("kept");
   await stage.wait(locker.withLock("other", job));
   expect(await stage.wait(next)).toMatchObject({ ran: true });

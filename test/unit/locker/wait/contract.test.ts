@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { BackendError, type Locker, type QuorumLockError } from "../../../../src/index.js";
 import type { Backend } from "../../../../src/store/backend.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, makeVolatile, startedClient, type Client, type Stage } from "../stage.js";
 
 const DEFAULTS = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined } as const;
@@ -15,7 +16,7 @@ const CALLS: Readonly<Record<string, Call>> = {
   "a reader": (locker, options) => locker.readWriteLock("k").withRead(options, job),
   "a writer": (locker, options) => locker.readWriteLock("k").withWrite(options, job),
   runOnce: async (locker, options) => {
-    const outcome = await locker.runOnce("k", { everyMs: 60_000, ...options }, job);
+    const outcome = await createJobs(locker).runOnce("k", { everyMs: 60_000, ...options }, job);
     return outcome.ran ? "ran" : outcome.reason.replace("no-quorum", "NO_QUORUM");
   },
 };

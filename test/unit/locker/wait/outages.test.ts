@@ -1,6 +1,7 @@
 /** A call may only report its key as held, or skip its job, if a quorum has replied. */
 import { describe, expect, test } from "vitest";
 import type { Locker, QuorumLockError } from "../../../../src/index.js";
+import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../stage.js";
 
 const job = (): string => "ran";
@@ -15,10 +16,12 @@ const CALLS: Readonly<Record<string, Call>> = {
   reader: (locker, waitMs) => locker.readWriteLock("k").withRead({ waitMs }, job),
   writer: (locker, waitMs) => locker.readWriteLock("k").withWrite({ waitMs }, job),
   runOnce: (locker, waitMs) =>
-    locker.runOnce("k", { everyMs: 60_000, waitMs }, job).then((outcome) => {
-      if (outcome.ran) return "ran";
-      return outcome.reason === "no-quorum" ? "NO_QUORUM" : outcome.reason;
-    }),
+    createJobs(locker)
+      .runOnce("k", { everyMs: 60_000, waitMs }, job)
+      .then((outcome) => {
+        if (outcome.ran) return "ran";
+        return outcome.reason === "no-quorum" ? "NO_QUORUM" : outcome.reason;
+      }),
 };
 
 const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch(({ code }: QuorumLockError) => code);

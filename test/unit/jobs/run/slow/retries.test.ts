@@ -6,11 +6,12 @@ import type { JobReport } from "../../../../../src/jobs/records/job-report.js";
 import { MAX_RUNS } from "../../../../../src/jobs/rules/job-record.js";
 import type { RunOptions } from "../../../../../src/jobs/run/run-options.js";
 import { jobRow, summarizeRun } from "../../../../../src/summary/job-summary.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
 import { HOUR } from "../../world.js";
 import { createWorld, CRON, DAY, DUE, MINUTE, triggered, WAYS, type Job, type World } from "../ways.js";
 
-const reportOf = async ({ admin, wait }: World): Promise<JobReport> =>
-  (await wait(admin.job("job"))) as JobReport;
+const reportOf = async ({ jobs, wait }: World): Promise<JobReport> =>
+  (await wait(jobs.get("job"))) as JobReport;
 
 /** Bills one of 60 customers each second, and stops when it is told to. */
 function billing({ time }: World): { readonly job: Job; readonly billed: () => number } {
@@ -69,7 +70,11 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
   test("doesn't advance previousRunAt", async () => {
     const { world } = await stopHalfway(WAYS["runOnce with cron"] as never, {});
     await world.time.advance(DAY);
-    const next = world.host().locker.runOnce("job", { cron: CRON }, ({ previousRunAt }) => previousRunAt);
+    const next = createJobs(world.host().locker).runOnce(
+      "job",
+      { cron: CRON },
+      ({ previousRunAt }) => previousRunAt,
+    );
     expect(await world.wait(next)).toEqual({ ran: true, result: undefined });
   });
 });
@@ -77,7 +82,7 @@ describe.each(Object.entries(ABORTS))("a job that returns after %s has aborted i
 test("a job that throws after it has lost its lock was interrupted", async () => {
   const world = await createWorld();
   const { locker, outage } = world.host();
-  const running = locker.runOnce("job", { everyMs: DAY }, async ({ signal }) => {
+  const running = createJobs(locker).runOnce("job", { everyMs: DAY }, async ({ signal }) => {
     outage(12_000);
     await world.time.sleep(15_000);
     signal.throwIfAborted();
@@ -89,7 +94,11 @@ test("a job that throws after it has lost its lock was interrupted", async () =>
 test("a job that has returned in time has succeeded, even if the lock is lost while that is being recorded", async () => {
   const { host, wait } = await createWorld();
   const { locker, outage, warnings } = host();
-  const running = locker.runOnce("job", { everyMs: DAY, retries: 1 }, () => (outage(15_000), "billed"));
+  const running = createJobs(locker).runOnce(
+    "job",
+    { everyMs: DAY, retries: 1 },
+    () => (outage(15_000), "billed"),
+  );
   expect(await wait(running)).toEqual({ ran: true, result: "billed" });
   expect(warnings).toContain("JOB_RECORD_AT_RISK");
 });
@@ -224,7 +233,7 @@ describe("a pending retry of schedule", () => {
       minutes.push(Math.floor(world.time.trueMs() / MINUTE));
       if (isDown) throw new Error("503");
     };
-    const scheduled = await host.locker.schedule("job", options, job);
+    const scheduled = await createJobs(host.locker).schedule("job", options, job);
     await world.time.advance(2 * MINUTE);
     return { ...world, first: host, scheduled, job, minutes, recover: () => (isDown = false) };
   }
@@ -236,7 +245,7 @@ describe("a pending retry of schedule", () => {
 
     recover();
     await time.advance(57 * MINUTE);
-    await host().locker.schedule("job", { ...OPTIONS, cron }, job);
+    await createJobs(host().locker).schedule("job", { ...OPTIONS, cron }, job);
     await time.advance(2 * HOUR);
     expect(minutes).toEqual([1, 61]);
   });
@@ -253,10 +262,10 @@ describe("a pending retry of schedule", () => {
   });
 
   test("outlasts more manual runs than the history has room for, and needs attention after each", async () => {
-    const { time, wait, admin, scheduled, minutes, recover } = await pending();
+    const { time, wait, jobs, scheduled, minutes, recover } = await pending();
     recover();
     for (let i = 0; i <= MAX_RUNS; i++) await wait(scheduled.trigger());
-    expect(await wait(admin.job("job"))).toMatchObject({ state: "retrying", problems: ["failed"] });
+    expect(await wait(jobs.get("job"))).toMatchObject({ state: "retrying", problems: ["failed"] });
     await time.advance(HOUR);
     expect(minutes.at(-1)).toBe(61);
   });
@@ -265,7 +274,7 @@ describe("a pending retry of schedule", () => {
     const { time, host } = await createWorld();
     const { locker, system } = host();
     const attempts: number[] = [];
-    await locker.schedule("job", { ...OPTIONS, retryDelayMs: MINUTE }, ({ attempt }) => {
+    await createJobs(locker).schedule("job", { ...OPTIONS, retryDelayMs: MINUTE }, ({ attempt }) => {
       if (attempts.push(attempt) > 1) return;
       system.jumpWall(DAY);
       void time.sleep(2_000).then(() => system.jumpWall(-DAY));
@@ -279,14 +288,14 @@ describe("a pending retry of schedule", () => {
     const { time, host } = await createWorld();
     const { locker, warnings } = host();
     const options = { cron: "1,11 8 * * *", retries: 1, retryDelayMs: 5 * MINUTE, timeoutMs: MINUTE };
-    await locker.schedule("job", options, () => time.sleep(6 * MINUTE));
+    await createJobs(locker).schedule("job", options, () => time.sleep(6 * MINUTE));
     await time.advance(8 * MINUTE);
     expect(warnings).toContain("JOB_SKIPPED");
   });
 
   test("isn't announced for a time after the next run", async () => {
-    const { time, wait, admin, first, minutes } = await pending({ ...OPTIONS, cron: "1,31 * * * *" });
-    expect(await wait(admin.job("job"))).toMatchObject({ state: "failed", retryAt: undefined });
+    const { time, wait, jobs, first, minutes } = await pending({ ...OPTIONS, cron: "1,31 * * * *" });
+    expect(await wait(jobs.get("job"))).toMatchObject({ state: "failed", retryAt: undefined });
     expect(first.messages.join()).toContain("the next run is due before a retry would be");
     await time.advance(45 * MINUTE);
     expect(minutes).toEqual([1, 31]);
@@ -301,7 +310,7 @@ describe("runOnce", () => {
     const world = await createWorld();
     const { locker, system } = world.host();
     await world.time.advance(MINUTE);
-    const first = locker.runOnce("job", OPTIONS, () => Promise.reject(new Error("503")));
+    const first = createJobs(locker).runOnce("job", OPTIONS, () => Promise.reject(new Error("503")));
     await world.time.advance(1_000);
     system.stall(15 * MINUTE);
     return { ...world, first };
@@ -309,7 +318,7 @@ describe("runOnce", () => {
 
   test("reports another host's retry that is due after its wait", async () => {
     const { host, wait } = await failedOnFrozenHost();
-    expect(await wait(host().locker.runOnce("job", OPTIONS, () => "billed"))).toEqual({
+    expect(await wait(createJobs(host().locker).runOnce("job", OPTIONS, () => "billed"))).toEqual({
       ran: false,
       reason: "retry-pending",
     });
@@ -317,7 +326,9 @@ describe("runOnce", () => {
 
   test("takes a retry that is due within its wait, and the first host then reports no failure", async () => {
     const { host, time, first } = await failedOnFrozenHost();
-    const second = host().locker.runOnce("job", { ...OPTIONS, waitMs: 11 * MINUTE }, () => time.trueMs());
+    const second = createJobs(host().locker).runOnce("job", { ...OPTIONS, waitMs: 11 * MINUTE }, () =>
+      time.trueMs(),
+    );
     await time.advance(20 * MINUTE);
     expect(await second).toEqual({ ran: true, result: expect.closeTo(11 * MINUTE, -3) });
     expect(await first).toEqual({ ran: false, reason: "already-ran", lastRunAt: DUE });
@@ -329,7 +340,9 @@ describe("runOnce", () => {
     { retries: 1, retryDelayMs: 2 * DAY },
   ])("rejects %j", async (options) => {
     const { locker } = (await createWorld()).host();
-    await expect(locker.runOnce("job", { everyMs: DAY, ...options }, () => undefined)).rejects.toMatchObject({
+    await expect(
+      createJobs(locker).runOnce("job", { everyMs: DAY, ...options }, () => undefined),
+    ).rejects.toMatchObject({
       code: "INVALID_OPTION",
       option: "retryDelayMs",
     });
@@ -368,24 +381,26 @@ test.each(Object.entries(WAYS))(
 );
 
 test("a call that waits for a hung run on its own host learns that another host has done its run", async () => {
-  const { host, admin, time, wait } = await createWorld();
+  const { host, jobs, time, wait } = await createWorld();
   const [hung, other] = [host(), host()];
   await time.advance(MINUTE);
-  hung.locker.runOnce("job", { scheduledAt: DUE }, () => time.sleep(DAY)).catch(() => undefined);
+  createJobs(hung.locker)
+    .runOnce("job", { scheduledAt: DUE }, () => time.sleep(DAY))
+    .catch(() => undefined);
   await time.advance(1_000);
   await wait(admin.forceRelease("job"));
   await time.advance(MINUTE);
 
   const next = { scheduledAt: new Date(+DUE + MINUTE), waitMs: HOUR };
-  const waiting = hung.locker.runOnce("job", next, () => undefined);
-  await wait(other.locker.runOnce("job", next, () => undefined));
+  const waiting = createJobs(hung.locker).runOnce("job", next, () => undefined);
+  await wait(createJobs(other.locker).runOnce("job", next, () => undefined));
   expect(await time.until(waiting, { limitMs: 5_000 })).toMatchObject({ ran: false, reason: "already-ran" });
 });
 
 test("a call says why it couldn't retry, and still rejects with the job's own error", async () => {
   const { host, client, memoryBackends, time, wait, error } = await createWorld();
   const { locker, messages } = host();
-  const running = locker.runOnce("job", { everyMs: DAY, retries: 1, retryDelayMs: HOUR }, () => {
+  const running = createJobs(locker).runOnce("job", { everyMs: DAY, retries: 1, retryDelayMs: HOUR }, () => {
     throw new Error("503");
   });
   await time.advance(MINUTE);

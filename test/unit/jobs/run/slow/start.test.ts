@@ -1,10 +1,11 @@
 /** One table of faults against every way to start an attempt of a job. */
 import { describe, expect, test } from "vitest";
-import { QuorumLocker } from "../../../../../src/api/quorum-locker.js";
 import { writeJob } from "../../../../../src/jobs/records/job-store.js";
 import { NO_JOB } from "../../../../../src/jobs/rules/job-record.js";
 import { BackendError } from "../../../../../src/errors/errors.js";
 import type { Locker } from "../../../../../src/index.js";
+import { jobContextOf } from "../../../../../src/jobs/create-jobs.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
 import { HOUR, START } from "../../world.js";
 import {
   createWorld,
@@ -74,14 +75,14 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
     });
 
     test("starts on another host, and only there, if its own freezes with the request in flight", async () => {
-      const { starts, addHost, settle, admin, wait } = await strike(moment, ({ system }, { time }) => {
+      const { starts, addHost, settle, jobs, wait } = await strike(moment, ({ system }, { time }) => {
         system.stall(40_000);
         return time.sleep(39_000);
       });
       await addHost();
       await settle();
       expect(starts).toEqual(isTrigger ? [] : ["second"]);
-      expect(await wait(admin.job("job"))).toMatchObject({ problems: [] });
+      expect(await wait(jobs.get("job"))).toMatchObject({ problems: [] });
     });
 
     test("never starts without its lock, if its host is suspended while the replies are on their way", async () => {
@@ -119,7 +120,7 @@ describe.each(STARTS)("$name", ({ way, attempt }) => {
     });
 
     test.runIf(attempt > 1)("is stopped by forgetJob, with a warning", async () => {
-      const { starts, first, settle } = await strike(moment, (_, { admin }) => admin.forgetJob("job"));
+      const { starts, first, settle } = await strike(moment, (_, { jobs }) => jobs.forget("job"));
       await settle();
       expect(starts).toEqual([]);
       expect(first.warnings).toContain("JOB_SKIPPED");
@@ -177,7 +178,7 @@ describe.each([
     // What the second host has left behind must not mislead a third one.
     await way(world, world.host().locker, { retries }, on("third"));
     await world.time.advance(2 * MINUTE);
-    return { attempts, report: await world.wait(world.admin.job("job")) };
+    return { attempts, report: await world.wait(world.jobs.get("job")) };
   }
 
   const fail: Job = () => Promise.reject(new Error("503"));
@@ -254,7 +255,9 @@ describe("while a run that has lost its lock is still going", () => {
         await time.sleep(78_000);
         events.push(signal.aborted ? "ended without its lock" : "ended");
       };
-      locker.runOnce("job", { everyMs: DAY }, stubborn).catch(() => undefined);
+      createJobs(locker)
+        .runOnce("job", { everyMs: DAY }, stubborn)
+        .catch(() => undefined);
       void time.sleep(outageAtMs).then(() => outage(11_000));
 
       await way(world, locker, {}, () => events.push("started"));
@@ -266,11 +269,11 @@ describe("while a run that has lost its lock is still going", () => {
   test("a call that doesn't wait says why, and other hosts can have the lock", async () => {
     const { host, time, wait } = await createWorld();
     const { locker, outage, warnings } = host();
-    void locker.runOnce("job", { everyMs: 1_000 }, () => new Promise(() => outage(11_000)));
+    void createJobs(locker).runOnce("job", { everyMs: 1_000 }, () => new Promise(() => outage(11_000)));
     await time.advance(20_000);
 
     const run = (on: Locker): Promise<unknown> =>
-      wait(on.runOnce("job", { everyMs: 1_000, waitMs: 0 }, () => undefined));
+      wait(createJobs(on).runOnce("job", { everyMs: 1_000, waitMs: 0 }, () => undefined));
     const error = { message: expect.stringContaining("has lost its lock but is still running") as string };
     expect(await run(locker)).toMatchObject({ reason: "still-running", error });
     expect(warnings).toContain("JOB_SKIPPED");
@@ -285,11 +288,15 @@ describe("the retries of runOnce", () => {
   ])("with waitMs: 0, after an outage of %i ms: %s", async (outageMs, expected, hasWarned) => {
     const { host, wait } = await createWorld();
     const { locker, outage, warnings } = host();
-    const running = locker.runOnce("job", { everyMs: DAY, retries: 3, waitMs: 0 }, ({ attempt }) => {
-      if (attempt > 1) return;
-      outage(outageMs);
-      throw new Error("the job's own error");
-    });
+    const running = createJobs(locker).runOnce(
+      "job",
+      { everyMs: DAY, retries: 3, waitMs: 0 },
+      ({ attempt }) => {
+        if (attempt > 1) return;
+        outage(outageMs);
+        throw new Error("the job's own error");
+      },
+    );
     expect(
       await wait(
         running.then(
@@ -311,8 +318,8 @@ describe("the retries of runOnce", () => {
         if (attempts.push(attempt) === 2) outage(20_000);
         throw new Error("failed");
       };
-      await error(locker.runOnce("job", { everyMs: DAY, retries: 3 }, job));
-      await wait(host().locker.runOnce("job", { everyMs: DAY, retries: 3 }, job));
+      await error(createJobs(locker).runOnce("job", { everyMs: DAY, retries: 3 }, job));
+      await wait(createJobs(host().locker).runOnce("job", { everyMs: DAY, retries: 3 }, job));
       expect(attempts).toEqual([1, 2, 3, 4]);
     },
   );
@@ -325,7 +332,7 @@ describe("the retries of runOnce", () => {
     const [first, second] = [host(firstMs), host(secondMs)];
     const attempts: number[] = [];
     const run = ({ locker }: typeof first): Promise<unknown> =>
-      locker.runOnce("job", { everyMs: DAY, retries: 1 }, ({ attempt }) => {
+      createJobs(locker).runOnce("job", { everyMs: DAY, retries: 1 }, ({ attempt }) => {
         if (attempts.push(attempt) === 1) first.outage(MINUTE);
         throw new Error("failed");
       });
@@ -338,20 +345,22 @@ describe("the retries of runOnce", () => {
 
 describe("a daily job", () => {
   test("with cron stays forgotten if that happens during the call", async () => {
-    const { host, error, wait, admin } = await createWorld();
-    const running = host().locker.runOnce("job", { cron: CRON, retries: 1 }, async () => {
-      await admin.forgetJob("job");
+    const { host, error, wait, jobs } = await createWorld();
+    const running = createJobs(host().locker).runOnce("job", { cron: CRON, retries: 1 }, async () => {
+      await jobs.forget("job");
       throw new Error("failed");
     });
     await error(running);
-    expect(await wait(admin.jobs())).toEqual([]);
+    expect(await wait(jobs.list())).toEqual([]);
   });
 
   test("with cron takes a punctual trigger for today's on a host that knows its clock is behind", async () => {
     const { host, wait, untilDue } = await createWorld();
     const { locker } = host(-HOUR);
     await wait(locker.withLock("connect", untilDue));
-    const outcome = await wait(locker.runOnce("job", { cron: CRON }, ({ scheduledAt }) => scheduledAt));
+    const outcome = await wait(
+      createJobs(locker).runOnce("job", { cron: CRON }, ({ scheduledAt }) => scheduledAt),
+    );
     expect(outcome).toEqual({ ran: true, result: DUE });
   });
 
@@ -361,25 +370,25 @@ describe("a daily job", () => {
     const ran: boolean[] = [];
     for (const afterMs of [0, DAY - 31 * MINUTE, 2 * MINUTE]) {
       await time.advance(afterMs);
-      ran.push((await wait(locker.runOnce("job", { everyMs: DAY }, () => undefined))).ran);
+      ran.push((await wait(createJobs(locker).runOnce("job", { everyMs: DAY }, () => undefined))).ran);
     }
     expect(ran).toEqual([true, false, true]);
   });
 
   test("with cron runs once for each scheduled time, whether its trigger is late, repeated or a moment early", async () => {
-    const { host, time, wait, admin } = await createWorld();
+    const { host, time, wait, jobs } = await createWorld();
     const { locker } = host();
     const schedule = { cron: "1 9 * * *", timeZone: "Europe/Berlin" };
     const days: number[] = [];
     for (const atMs of [3 * HOUR, 4 * HOUR, DAY, 2 * DAY - 500, 2 * DAY]) {
       await time.advance(MINUTE + atMs - time.trueMs());
-      const running = locker.runOnce("job", schedule, ({ scheduledAt }) =>
+      const running = createJobs(locker).runOnce("job", schedule, ({ scheduledAt }) =>
         days.push((+scheduledAt - +DUE) / DAY),
       );
       await wait(running);
     }
     expect(days).toEqual([0, 1, 2]);
-    expect(await wait(admin.job("job"))).toMatchObject({ nextRunAt: new Date(+DUE + 3 * DAY) });
+    expect(await wait(jobs.get("job"))).toMatchObject({ nextRunAt: new Date(+DUE + 3 * DAY) });
   });
 
   test.each([
@@ -391,7 +400,7 @@ describe("a daily job", () => {
     [{ everyMs: DAY, timeZone: "UTC" }, "timeZone"],
   ])("rejects %j", async (options, option) => {
     const { locker } = (await createWorld()).host();
-    await expect(locker.runOnce("job", options, () => undefined)).rejects.toMatchObject({
+    await expect(createJobs(locker).runOnce("job", options, () => undefined)).rejects.toMatchObject({
       code: "INVALID_OPTION",
       option,
     });
@@ -417,7 +426,7 @@ describe.each(Object.entries(WAYS))(
           const [stuck, other] = [world.host(), world.host()];
           // If the record's revisions are ahead of the tokens, both hosts choose the same one.
           const update = { record: { ...NO_JOB, fence }, claimAgeMs: 0, mustWrite: true };
-          await world.wait(writeJob(QuorumLocker.jobContextOf(world.host().locker).core, "job", update));
+          await world.wait(writeJob(jobContextOf(world.host().locker).core, "job", update));
 
           const starts: string[] = [];
           // The test is already advancing the time.

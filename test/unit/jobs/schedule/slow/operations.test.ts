@@ -2,8 +2,7 @@
 import { once } from "node:events";
 import { describe, expect, test } from "vitest";
 import { createLocker } from "../../../../../src/api/create-locker.js";
-import type { LockerEvents } from "../../../../../src/index.js";
-import type { JobReport } from "../../../../../src/admin/index.js";
+import { createJobs, type JobEvents, type JobReport } from "../../../../../src/jobs/index.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
 import { createMetricsExporter } from "../../../../../src/prometheus.js";
 import { DEPLOYMENT } from "../../../../conformance/virtual-context.js";
@@ -22,7 +21,7 @@ function operatedWorld(now: string) {
   const { time, host } = made;
   return {
     ...made,
-    report: async () => (await time.until(host().locker.admin.job("report"), LIMIT)) as JobReport,
+    report: async () => (await time.until(createJobs(host().locker).get("report"), LIMIT)) as JobReport,
   };
 }
 
@@ -188,7 +187,7 @@ describe("the history", () => {
     expect(healthy.warnings.at(-1)).toContain("a run for 2028-01-20T03:00:00Z is recorded");
     expect((await report()).problems).toContain("blocked");
 
-    await time.until(host().locker.admin.forgetJob("report"), LIMIT);
+    await time.until(createJobs(host().locker).forget("report"), LIMIT);
     await time.advance(HOUR);
     expect(runs).toEqual(["01-20T03:00", "01-20T05:00"]);
     expect((await report()).problems).toEqual([]);
@@ -216,8 +215,8 @@ describe("a failed attempt", () => {
   test("emits jobFailed, and also warns", async () => {
     const { time, host } = world("2027-01-20T02:59:30Z");
     const only = host();
-    const events: LockerEvents["jobFailed"][] = [];
-    only.locker.on("jobFailed", (event) => events.push(event));
+    const events: JobEvents["jobFailed"][] = [];
+    createJobs(only.locker).on("jobFailed", (event) => events.push(event));
     const error = new Error("no disk");
     await only.schedule({ ...DAILY, retries: 1 }, () => Promise.reject(error));
 
@@ -241,7 +240,7 @@ describe("a failed attempt", () => {
     const error = new Error("fetch failed", { cause });
     cause.cause = error;
 
-    const running = locker.runOnce("sync", { everyMs: HOUR }, () => Promise.reject(error));
+    const running = createJobs(locker).runOnce("sync", { everyMs: HOUR }, () => Promise.reject(error));
 
     await expect(time.until(running, LIMIT)).rejects.toBe(error);
     expect(lines).toEqual([
@@ -306,7 +305,7 @@ describe("many jobs that are due at once", () => {
     let running = 0;
 
     const runs = Array.from({ length: 1_500 }, (_, i) =>
-      host.locker.runOnce(
+      createJobs(host.locker).runOnce(
         `job-${i}`,
         { everyMs: HOUR, waitMs: 200 },
         () => (running++, stage.time.sleep(5_000)),

@@ -5,6 +5,7 @@ import { memory } from "../../../../../src/backends/memory.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
 import { JobView } from "../../../../../src/jobs/schedule/job-view.js";
 import { BackendError } from "../../../../../src/errors/errors.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
 import { changed } from "../../../../tools/vitest/changed.js";
 import { HOUR, LIMIT, START, text, world, type Host } from "../../world.js";
 import { createWorld, DAY, MINUTE } from "../../run/ways.js";
@@ -66,7 +67,7 @@ describe("a scheduled job", () => {
     await time.advance(HOUR);
     expect(reported).toEqual(["06-01T03:00 06-01T07:00"]);
     expect(second.warnings.join()).toContain("missed 3 scheduled times before 2027-06-01T07:00:00Z");
-    const [job] = await time.until(second.locker.admin.jobs(), { limitMs: 10_000 });
+    const [job] = await time.until(createJobs(second.locker).list(), { limitMs: 10_000 });
     expect(job).toMatchObject({ name: "report", state: "succeeded", lastRun: { label: "web-2", missed: 3 } });
     expect(text(job?.nextRunAt)).toBe("06-01T08:00");
   });
@@ -116,7 +117,7 @@ describe("a scheduled job", () => {
         worker.locker.on("released", () => ++releases > failures && resolve(0)),
       );
       await time.until(withdrawn, { limitMs: 120_000 });
-      expect(worker.locker.status().jobs[0]?.runs).toMatchObject([
+      expect(createJobs(worker.locker).status()[0]?.runs).toMatchObject([
         { attempt: failures, reason: expect.stringContaining("broken") },
       ]);
       await time.advance(60_000);
@@ -162,7 +163,7 @@ describe("a scheduled job", () => {
     }
     await time.advance(10 * 60_000);
     expect(attempts).toEqual([1, 2, 3]);
-    const [job] = await time.until(host().locker.admin.jobs(), { limitMs: 10_000 });
+    const [job] = await time.until(createJobs(host().locker).list(), { limitMs: 10_000 });
     expect(job).toMatchObject({
       state: "failed",
       lastRun: { reason: "no disk on redis://***@a, password=***" },
@@ -186,8 +187,8 @@ describe("a scheduled job", () => {
       });
     }
     await time.advance(10 * 60_000);
-    expect(await time.until(host().locker.admin.jobs(), { limitMs: 10_000 })).toMatchObject([job]);
-    expect(hosts[0]?.locker.status().jobs).toMatchObject([job]);
+    expect(await time.until(createJobs(host().locker).list(), { limitMs: 10_000 })).toMatchObject([job]);
+    expect(hosts[0] && createJobs(hosts[0].locker).status()).toMatchObject([job]);
   });
 
   test("runs once, and on time, where clocks are an hour ahead and behind", async () => {
@@ -329,7 +330,7 @@ describe("a scheduled job", () => {
     const job = await each.schedule({ cron: "* * * * *" }, () => job.stop());
     await expect(each.schedule({ cron: "* * * * *" })).rejects.toMatchObject({ code: "INVALID_OPTION" });
     await time.advance(2 * 60_000);
-    expect(each.locker.status().jobs).toEqual([]);
+    expect(createJobs(each.locker).status()).toEqual([]);
     await each.schedule({ cron: "* * * * *" });
     await time.advance(60_000);
     expect(runs.at(-1)).toBe("01-20T03:02");
@@ -348,11 +349,13 @@ describe("a scheduled job", () => {
     }
     await time.advance(5 * 60_000);
     const other = hosts.find((each) => each !== died);
-    expect(other?.locker.status().jobs).toMatchObject([{ state: "interrupted" }]);
+    expect(other && createJobs(other.locker).status()).toMatchObject([{ state: "interrupted" }]);
     other?.process.crash();
     for (const backend of backends.slice(0, 2)) backend.restart("lost");
-    expect(await time.until(host().locker.admin.jobs(), LIMIT)).toMatchObject([{ state: "interrupted" }]);
-    expect((await time.until(host().locker.admin.inspect("report"), LIMIT)).job?.state).toBe("interrupted");
+    expect(await time.until(createJobs(host().locker).list(), LIMIT)).toMatchObject([
+      { state: "interrupted" },
+    ]);
+    expect((await time.until(createJobs(host().locker).get("report"), LIMIT))?.state).toBe("interrupted");
   });
 
   test("costs almost nothing while it waits, and spreads the work over the hosts", async () => {
@@ -419,12 +422,12 @@ describe("a scheduled job", () => {
     const job = await here.schedule({ cron: "0 3 * * *" }, write);
     await other.schedule({ cron: "0 3 * * *" }, write);
     await time.advance(2 * 60_000);
-    expect(other.locker.status().jobs).toMatchObject([{ state: "failed" }]);
+    expect(createJobs(other.locker).status()).toMatchObject([{ state: "failed" }]);
     isFull = false;
     await time.until(job.trigger(), { limitMs: 10_000 });
     await time.advance(10 * 60_000);
     for (const { locker } of [here, other]) {
-      const [shown] = locker.status().jobs;
+      const [shown] = createJobs(locker).status();
       expect(shown).toMatchObject({ state: "succeeded", lastRun: { reason: undefined } });
       expect([text(shown?.scheduledAt), text(shown?.nextRunAt)]).toEqual(["01-20T03:00", "01-21T03:00"]);
     }
@@ -438,7 +441,7 @@ describe("a scheduled job", () => {
     const locker = createLocker({ backends: [memory()] });
     try {
       const ran = vi.fn<ScheduledFunction>();
-      await locker.schedule("report", { cron: "0 3 * * *" }, ran);
+      await createJobs(locker).schedule("report", { cron: "0 3 * * *" }, ran);
       await vi.advanceTimersByTimeAsync(60_000);
       await vi.waitFor(() => expect(ran).toHaveBeenCalledOnce(), 60_000);
       expect(text(ran.mock.lastCall?.[0].scheduledAt)).toBe("01-20T03:00");
@@ -471,7 +474,7 @@ describe("a scheduled job", () => {
     await time.advance(60_000);
     await deployed.schedule({ cron: "0 12 * * *" });
     await time.advance(HOUR / 2);
-    const [job] = await time.until(deployed.locker.admin.jobs(), { limitMs: 10_000 });
+    const [job] = await time.until(createJobs(deployed.locker).list(), { limitMs: 10_000 });
     expect([text(job?.scheduledAt), text(job?.nextRunAt)]).toEqual(["01-20T03:00", "01-20T12:00"]);
   });
 
@@ -480,7 +483,8 @@ describe("a scheduled job", () => {
     const [before, other] = [host(), host()];
     await before.schedule({ cron: "0 3 * * *" });
     await time.advance(cause === "runOnce" ? 120_000 : HOUR);
-    if (cause === "runOnce") void other.locker.runOnce("report", { everyMs: 1 }, () => time.sleep(5_000));
+    if (cause === "runOnce")
+      void createJobs(other.locker).runOnce("report", { everyMs: 1 }, () => time.sleep(5_000));
     else await other.schedule({ cron: "0 3 1 * *" });
     await time.advance(60_000);
     other.process.crash();
@@ -497,9 +501,15 @@ describe("a scheduled job", () => {
     const [before, moved] = [host(), host()];
     await before.schedule({ cron: "0 3 * * *" });
     await time.advance(HOUR / 2);
-    void moved.locker.runOnce("report", { scheduledAt: new Date("2027-01-20T03:10Z") }, () => undefined);
+    void createJobs(moved.locker).runOnce(
+      "report",
+      { scheduledAt: new Date("2027-01-20T03:10Z") },
+      () => undefined,
+    );
     await time.advance(1_000);
-    expect(text((await time.until(moved.locker.admin.jobs(), LIMIT))[0]?.nextRunAt)).toBe("01-21T03:00");
+    expect(text((await time.until(createJobs(moved.locker).list(), LIMIT))[0]?.nextRunAt)).toBe(
+      "01-21T03:00",
+    );
     await moved.schedule({ cron: "20 3 * * *" });
     await time.advance(60_000);
     expect(moved.warnings).toEqual([
@@ -523,7 +533,7 @@ describe("a scheduled job", () => {
     await only.schedule({ cron: "0 3 * * *" }, () => time.sleep(15_000));
     await time.advance(10_000);
     await time.until(only.locker.close({ drainMs: 20_000 }), LIMIT);
-    expect(await time.until(host().locker.admin.jobs(), LIMIT)).toMatchObject([{ state: "succeeded" }]);
+    expect(await time.until(createJobs(host().locker).list(), LIMIT)).toMatchObject([{ state: "succeeded" }]);
   });
 
   // The number decides whether the host registers the job again first, or tries to run it.
@@ -585,7 +595,9 @@ test("a host takes its schedule back from an aborted rollout before its own next
   await time.advance(60_000);
   aborted.process.crash();
   await time.advance(2 * HOUR);
-  expect(text((await time.until(old.locker.admin.job("report"), LIMIT))?.nextRunAt)).toBe("06-02T03:00");
+  expect(text((await time.until(createJobs(old.locker).get("report"), LIMIT))?.nextRunAt)).toBe(
+    "06-02T03:00",
+  );
 });
 
 test("a run is reported as skipped if a later time was claimed first", async () => {
@@ -596,7 +608,11 @@ test("a run is reported as skipped if a later time was claimed first", async () 
   late.process.stall(120_000);
   await time.advance(100_000);
   await time.until(
-    other.locker.runOnce("report", { scheduledAt: new Date("2027-06-01T03:01Z") }, () => undefined),
+    createJobs(other.locker).runOnce(
+      "report",
+      { scheduledAt: new Date("2027-06-01T03:01Z") },
+      () => undefined,
+    ),
     LIMIT,
   );
   await time.advance(120_000);
@@ -608,7 +624,9 @@ test("a schedule that was stored while all clocks were ahead still catches up af
   const { host, aheadMs, time } = await createWorld();
   const runs: string[] = [];
   const scheduleOn = ({ locker }: ReturnType<typeof host>) =>
-    locker.schedule("job", { cron: "0 12 * * *" }, ({ scheduledAt }) => runs.push(text(scheduledAt)));
+    createJobs(locker).schedule("job", { cron: "0 12 * * *" }, ({ scheduledAt }) =>
+      runs.push(text(scheduledAt)),
+    );
   aheadMs.fill(DAY);
   const first = host(DAY);
   await scheduleOn(first);
@@ -631,7 +649,7 @@ test.for(["stop", "close"] as const)(
       const { host, time, wait } = await createWorld();
       const { locker, links, warnings } = host();
       for (const link of links) link.hang();
-      const job = await locker.schedule("job", { cron: "0 12 * * *" }, () => undefined);
+      const job = await createJobs(locker).schedule("job", { cron: "0 12 * * *" }, () => undefined);
       await time.advance(afterMs);
 
       warnings.length = 0;

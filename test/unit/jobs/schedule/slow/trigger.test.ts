@@ -1,6 +1,6 @@
 /** Running a job by hand, and what that means for its later runs. */
 import { describe, expect, test } from "vitest";
-import type { ScheduledRun } from "../../../../../src/index.js";
+import { createJobs, type ScheduledRun } from "../../../../../src/jobs/index.js";
 import { HOUR, LIMIT, text, world } from "../../world.js";
 
 const HOURLY = { cron: "0 * * * *" };
@@ -20,7 +20,7 @@ async function hourlyJob(failing: string[]) {
 
   const { locker } = host();
   const until = <T>(promise: Promise<T>): Promise<T> => time.until(promise, LIMIT);
-  const report = () => until(locker.admin.job("report"));
+  const report = () => until(createJobs(locker).get("report"));
   return { time, job, periods, until, report };
 }
 
@@ -66,13 +66,17 @@ describe("trigger", () => {
     await time.advance(HOUR);
     const job = await second.schedule({ ...HOURLY, catchUpMs: 60_000 });
     await time.advance(60_000);
-    expect((await time.until(operator.locker.admin.job("report"), LIMIT))?.problems).toEqual(["skipped"]);
+    expect((await time.until(createJobs(operator.locker).get("report"), LIMIT))?.problems).toEqual([
+      "skipped",
+    ]);
 
     await time.until(job.trigger(at("01:00")), LIMIT);
-    const late = operator.locker.runOnce("report", { scheduledAt: at("01:00") }, () => runs.push("again"));
+    const late = createJobs(operator.locker).runOnce("report", { scheduledAt: at("01:00") }, () =>
+      runs.push("again"),
+    );
     expect(await time.until(late, LIMIT)).toMatchObject({ ran: false });
     expect(runs).toEqual(["01-20T01:00"]);
-    expect((await time.until(operator.locker.admin.job("report"), LIMIT))?.problems).toEqual([]);
+    expect((await time.until(createJobs(operator.locker).get("report"), LIMIT))?.problems).toEqual([]);
   });
 });
 
@@ -148,11 +152,11 @@ test.for([
   const { time, host } = world("2027-01-20T00:50Z");
   const { locker } = host(aheadMs);
   await time.until(
-    locker.runOnce("other", { everyMs: 1_000 }, () => undefined),
+    createJobs(locker).runOnce("other", { everyMs: 1_000 }, () => undefined),
     LIMIT,
   );
   await time.advance(600_000 - aheadMs - time.trueMs());
   const scheduledAt = new Date("2027-01-20T01:00Z");
-  const running = locker.runOnce("report", { scheduledAt, waitMs: 4_000 }, () => undefined);
+  const running = createJobs(locker).runOnce("report", { scheduledAt, waitMs: 4_000 }, () => undefined);
   expect(await time.until(running, LIMIT)).toMatchObject(expected);
 });
