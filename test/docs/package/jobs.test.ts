@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { install, root, type Installed } from "./installed.js";
 
 /** One name from each layer of jobs. */
-const JOB_CODE = ["mergeJobs", "parseStoredJob", "tryStart", "ServerProbe", "forgetJob", "jobSucceeded"];
+const JOB_CODE = ["mergeJobs", "parseStoredJob", "tryStart", "ServerProbe", "forgetJob", "jobHandedOver"];
 /** Only matches at the top level, so it skips what a function loads later. */
 const STATIC_IMPORT = /^(?:import |export |const |let |require)[^"\n]*"(\.[^"]+\.js)"/gm;
 
@@ -63,7 +63,7 @@ test("both builds share a locker's jobs, which follow a fake clock and show in t
   const printed = await runMixed(`
     const locker = createLocker({ backends: [memory()] });
     const jobs = createJobs(locker);
-    Date.now = () => Date.parse("2001-01-20T12:00Z");
+    globalThis.Date = class extends Date { static now = () => Date.parse("2001-01-20T12:00Z") };
     const { result } = await jobs.runOnce("once", { cron: "0 3 * * *" }, (run) => run.scheduledAt);
     await jobs.schedule("report", { cron: "0 3 * * *" }, () => undefined);
 
