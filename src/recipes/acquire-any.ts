@@ -4,7 +4,7 @@
  * 1. Try some permits, one at a time. If callers took several at once and released the spare ones, they would reject
  *    each other although enough permits are free.
  * 2. Queue for a few random permits, and for the gate. Different waiters pick different permits, so they are served in
- *    parallel. The gate's holder queues for all others too, so nobody starves behind a few long jobs.
+ *    parallel. The gate's holder queues for all others too, so nobody starves behind a few long callbacks.
  * 3. Before giving up, ask for the remaining permits at once.
  *
  * It tries to acquire permits instead of reading which are free, because a read of several backends is stale at once.

@@ -5,7 +5,7 @@ import { attemptsStarted, hasSucceeded, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
 import { LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
-import { JobScope } from "../../locker/hold/job-scope.js";
+import { CallbackScope } from "../../locker/hold/callback-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
 import { either, NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
 import { calendarOf } from "../../locker/time/system.js";
@@ -144,7 +144,7 @@ async function attemptOnce<T>(
     void tracker.recordTimeout();
   };
 
-  const scope = new JobScope(lease, { key: lease.key, timeoutMs, isRetried, onTimeout });
+  const scope = new CallbackScope(lease, { key: lease.key, timeoutMs, isRetried, onTimeout });
   let stop: ShutdownError | undefined;
   const askToStop = (): void => {
     if (!isResumable()) return;

@@ -93,7 +93,7 @@ export async function resolveSchedule(
   return {
     catchUpMs,
     ...resolveRunOptions(options, "skip"),
-    lock: resolveAcquire({ ttlMs, label }, core.resolved, "job"),
+    lock: resolveAcquire({ ttlMs, label }, core.resolved, "callback"),
     job,
     times: await parseCron({ cron, timeZone }),
   };

@@ -34,7 +34,7 @@ export class HoldWarnings {
 
   /** An expiry alone may be intended. A release after it shows that the work took longer than the lock lasted. */
   onReleasedAfterLoss(key: string, reason: LossReason): void {
-    // A job's call rejects with `LEASE_LOST` instead.
+    // A callback's call rejects with `LEASE_LOST` instead.
     if (!this.#isManual) return;
     const remedy =
       reason === "expired" && !this.#keepAlive

@@ -1,7 +1,7 @@
-/** Runs a job while a lease is held. */
+/** Runs a callback while a lease is held. */
 import { LeaseLostError } from "../../errors/errors.js";
 import type { Lease } from "../lease.js";
-import { JobScope, type JobLease, type ScopeOptions } from "./job-scope.js";
+import { CallbackScope, type CallbackLease, type ScopeOptions } from "./callback-scope.js";
 
 export interface RunUnderOptions extends ScopeOptions {
   /** Gives up a lease that is shared. Default: releases the lease. */
@@ -9,28 +9,28 @@ export interface RunUnderOptions extends ScopeOptions {
 }
 
 /**
- * Runs `job` in a {@link JobScope}, and then releases the lease. Settles only after the job has: with its result, with
+ * Runs `callback` in a {@link CallbackScope}, and then releases the lease. Settles only after the callback has: with its result, with
  * its own error, with `TIMEOUT`, or with `LEASE_LOST` if the lease was lost in the meantime.
  */
-export async function runUnder<T, Held extends JobLease>(
+export async function runUnder<T, Held extends CallbackLease>(
   lease: Held,
   options: RunUnderOptions,
-  job: (lease: Held) => T | Promise<T>,
+  callback: (lease: Held) => T | Promise<T>,
 ): Promise<T> {
   const { release = () => lease.releaseInBatch() } = options;
   try {
     // An event listener may have stalled the process since the lock was won.
     lease.assertHeld();
-    // If the job throws, its own error is more useful to the caller than a lost lease.
-    return resultIfHeld(lease, await new JobScope(lease, options).run(job));
+    // If the callback throws, its own error is more useful to the caller than a lost lease.
+    return resultIfHeld(lease, await new CallbackScope(lease, options).run(callback));
   } finally {
     await release();
   }
 }
 
 /**
- * Call this as soon as a job has returned. Throws `LEASE_LOST` if its lease was lost first: the job's signal has then aborted,
- * so it may have stopped halfway. Releasing its own lease doesn't abort a job's signal.
+ * Call this as soon as a callback has returned. Throws `LEASE_LOST` if its lease was lost first: the callback's signal has then aborted,
+ * so it may have stopped halfway. Releasing its own lease doesn't abort a callback's signal.
  */
 export function resultIfHeld<T>(
   lease: Pick<Lease, "assertHeld">,
@@ -42,7 +42,7 @@ export function resultIfHeld<T>(
   throw new LeaseLostError(loss, loss.reason, {
     blockedMs: loss.blockedMs,
     outage: loss.outage,
-    job: { result, isRetried },
+    callback: { result, isRetried },
   });
 }
 

@@ -1,4 +1,4 @@
-/** Notices a job that returns its work instead of finishing it. */
+/** Notices a callback that returns its work instead of finishing it. */
 import { formatValue } from "../../errors/errors.js";
 import type { Reporter } from "../report/reporter.js";
 
@@ -9,11 +9,11 @@ interface UnawaitedWork {
 
 const GENERATOR_TAGS: readonly unknown[] = ["Generator", "AsyncGenerator"];
 
-/** This only warns. The job may have done its real work, which an error would make the caller repeat. */
+/** This only warns. The callback may have done its real work, which an error would make the caller repeat. */
 export function warnOfUnawaitedWork(reporter: Reporter, key: string, result: unknown): void {
   const found = unawaitedWorkIn(result);
   if (found === undefined) return;
-  const message = `the job of ${formatValue(key)} returned ${found.what}, whose work runs without the lock or not at all. ${found.remedy}`;
+  const message = `the callback of ${formatValue(key)} returned ${found.what}, whose work runs without the lock or not at all. ${found.remedy}`;
   reporter.warnOnce({ code: "UNAWAITED_WORK", message, key });
 }
 
@@ -26,9 +26,9 @@ function unawaitedWorkIn(result: unknown): UnawaitedWork | undefined {
     if (hasMethod(result, "subscribe") && hasMethod(result, "pipe"))
       return { what: "an Observable", remedy: "Wrap it in lastValueFrom()" };
     if (GENERATOR_TAGS.includes(Reflect.get(result, Symbol.toStringTag)))
-      return { what: "a generator", remedy: "Iterate over it inside the job" };
+      return { what: "a generator", remedy: "Iterate over it inside the callback" };
   } catch {
-    // A strict proxy throws on unknown properties. That must not fail a job that has succeeded.
+    // A strict proxy throws on unknown properties. That must not fail a callback that has succeeded.
   }
   return undefined;
 }

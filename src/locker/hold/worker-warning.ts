@@ -24,7 +24,7 @@ export type Obstacle =
 export function warnOfObstacle(reporter: Reporter, obstacle: Obstacle): void {
   const { problem, remedy } = textOf(obstacle);
   const message =
-    `the renewal worker ${problem}, so a job that blocks the event loop for longer than its TTL will lose its lock. ` +
+    `the renewal worker ${problem}, so a callback that blocks the event loop for longer than its TTL will lose its lock. ` +
     `${remedy}, or set maxBlockMs: 0 to disable the worker`;
   const key = "key" in obstacle ? obstacle.key : undefined;
   reporter.warnOnce({ code: "NO_RENEWAL_WORKER", message, key }, obstacle.kind);
@@ -46,7 +46,7 @@ function textOf(obstacle: Obstacle): { readonly problem: string; readonly remedy
       };
     case "cannot-connect":
       return {
-        problem: `could not connect while a job was blocking (${obstacle.reason})`,
+        problem: `could not connect while a callback was blocking (${obstacle.reason})`,
         remedy:
           "Check that the servers accept another connection, open the backends by URL with openLocker()",
       };
@@ -58,7 +58,7 @@ function textOf(obstacle: Obstacle): { readonly problem: string; readonly remedy
     case "no-slot":
       return {
         problem: `has no room for more than ${SLOTS} leases per process`,
-        remedy: "Run fewer jobs at once",
+        remedy: "Run fewer callbacks at once",
       };
     default:
       return unreachable(obstacle);

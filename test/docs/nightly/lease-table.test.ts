@@ -65,7 +65,7 @@ await describeWithServer("postgres", "a lease table of your own", () => {
     expect(wasTold).toBe(kind === "quorum-lock");
   });
 
-  test.for(KINDS)("%s: a job that blocks the event loop", async (kind, { postgresServer, after }) => {
+  test.for(KINDS)("%s: a callback that blocks the event loop", async (kind, { postgresServer, after }) => {
     const server = await postgresServer();
     const { pool, locks } = hostOn(server, server.url, after);
     await pool.query(SCHEMA);

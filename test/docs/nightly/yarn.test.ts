@@ -61,7 +61,7 @@ await describeWithServer("redis-7", "under Yarn Plug'n'Play", () => {
     60_000,
   );
 
-  test("the renewal worker keeps the lock of a job that blocks the event loop", async () => {
+  test("the renewal worker keeps the lock of a callback that blocks the event loop", async () => {
     const { stdout, stderr } = await yarn(["node", "blocked.mjs"]);
     expect(stdout).toBe("kept\n");
     expect(stderr).not.toContain("NO_RENEWAL_WORKER");

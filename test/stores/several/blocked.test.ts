@@ -9,7 +9,7 @@ import { startServer, type RunningServer } from "../../tools/servers/start-serve
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { expectKept, play } from "./blocked-job.js";
 
-await describeWithServer("redis-7", "a job that blocks the event loop", (name) => {
+await describeWithServer("redis-7", "a callback that blocks the event loop", (name) => {
   let servers: readonly RunningServer[];
   const one = (): readonly string[] => servers.slice(0, 1).map(({ url }) => url);
   beforeAll(async () => {
@@ -56,7 +56,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   });
 });
 
-await describeWithServer("postgres", "a job that blocks the event loop", (name) => {
+await describeWithServer("postgres", "a callback that blocks the event loop", (name) => {
   let server: RunningServer;
   beforeAll(async () => {
     server = await startServer(name);

@@ -177,7 +177,7 @@ test("an inner call doesn't start if the lease that it borrows is lost while it 
 });
 
 test.each([["b"], [["a", "b"]]])(
-  "warns if the job of %j returns before a call that has borrowed its lease",
+  "warns if the callback of %j returns before a call that has borrowed its lease",
   async (keys) => {
     const { stage, client, locker } = await start();
     const listener = () => locker.withLock("b", REENTRANT, () => stage.time.sleep(100));

@@ -15,7 +15,7 @@ import { BLOCK_MS, expectKept, play, SCRIPT, TTL_MS } from "../blocked-job.js";
 
 const RELEASED = fileURLToPath(new URL("../released-process.mjs", import.meta.url));
 
-await describeWithServer("redis-7", "a job that blocks the event loop", (name) => {
+await describeWithServer("redis-7", "a callback that blocks the event loop", (name) => {
   let servers: readonly RunningServer[];
   const one = (): readonly string[] => servers.slice(0, 1).map(({ url }) => url);
   beforeAll(async () => {
@@ -58,7 +58,7 @@ await describeWithServer("redis-7", "a job that blocks the event loop", (name) =
   });
 });
 
-await describeWithServer("postgres", "a job that blocks the event loop", (name) => {
+await describeWithServer("postgres", "a callback that blocks the event loop", (name) => {
   let server: RunningServer;
   beforeAll(async () => {
     server = await startServer(name);
@@ -81,7 +81,7 @@ const OTHERS: readonly (readonly [ServerName, client: string])[] = [
   ["memcached-1.6.38", "memjs"],
 ];
 for (const [name, own] of OTHERS) {
-  await describeWithServer(name, "a job that blocks the event loop", () => {
+  await describeWithServer(name, "a callback that blocks the event loop", () => {
     test.each([undefined, own])("keeps its lock, with the client %s", async (client) => {
       const server = await startServer(name);
       try {

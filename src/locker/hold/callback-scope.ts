@@ -7,14 +7,14 @@
  */
 import { currentContext } from "../../async-context.js";
 import { formatValue, TimeoutError } from "../../errors/errors.js";
-import type { ReturnedJob } from "../../errors/messages.js";
+import type { ReturnedCallback } from "../../errors/messages.js";
 import { calendarOf } from "../time/system.js";
-import { createJobController } from "../time/interruption.js";
+import { createCallbackController } from "../time/interruption.js";
 import type { HeldLease } from "./held-lease.js";
 import { warnOfUnawaitedWork } from "./unawaited-work.js";
 
 /** A lease on one key or on several. */
-export type JobLease = Pick<
+export type CallbackLease = Pick<
   HeldLease,
   "core" | "remainingMs" | "abortOnLoss" | "assertHeld" | "releaseInBatch"
 >;
@@ -23,17 +23,17 @@ export interface ScopeOptions {
   /** The lock's name in errors and warnings. */
   readonly key: string;
   readonly timeoutMs?: number | undefined;
-  /** True if the job is called again after a timeout. This only changes the advice in the error. */
+  /** True if the callback is called again after a timeout. This only changes the advice in the error. */
   readonly isRetried?: boolean;
-  /** Called at the timeout, while the job is still running. */
+  /** Called at the timeout, while the callback is still running. */
   readonly onTimeout?: (error: TimeoutError) => void;
 }
 
-export class JobScope<Held extends JobLease> {
+export class CallbackScope<Held extends CallbackLease> {
   readonly #lease: Held;
   readonly #options: ScopeOptions;
   readonly #asyncContext = currentContext();
-  /** Created on first use. Most jobs never read their signal, which costs about as much as a lock in memory. */
+  /** Created on first use. Most callbacks never read their signal, which costs about as much as a lock in memory. */
   #controller: AbortController | undefined;
   #stopFollowingLease: (() => void) | undefined;
   #timeout: TimeoutError | undefined;
@@ -46,18 +46,20 @@ export class JobScope<Held extends JobLease> {
   }
 
   /**
-   * Calls `job`, and settles only after the job has. A job that exceeds the timeout has failed even if it then
+   * Calls `callback`, and settles only after the callback has. A callback that exceeds the timeout has failed even if it then
    * returns, because it may have stopped halfway.
    */
-  async run<T>(job: (lease: Held) => T | Promise<T>): Promise<T> {
+  async run<T>(callback: (lease: Held) => T | Promise<T>): Promise<T> {
     const { core } = this.#lease;
     const cancelTimeout = this.#startTimeout();
 
     let result: T;
     try {
-      result = await core.drain.runJob(job, withSignalOf(this, this.#lease));
+      result = await core.drain.runCallback(callback, withSignalOf(this, this.#lease));
     } catch (error) {
-      this.abort(new DOMException("the job has failed, so the rest of its work must stop", "AbortError"));
+      this.abort(
+        new DOMException("the callback has failed, so the rest of its work must stop", "AbortError"),
+      );
       // After a timeout, Node's own APIs reject with a generic AbortError, which must not replace the real reason.
       throw this.#timeout === undefined ? error : this.#timeoutError(this.#timeout, { cause: error });
     } finally {
@@ -67,18 +69,18 @@ export class JobScope<Held extends JobLease> {
     }
 
     if (this.#timeout !== undefined)
-      throw this.#timeoutError(this.#timeout, { job: { result, isRetried: this.#options.isRetried } });
+      throw this.#timeoutError(this.#timeout, { callback: { result, isRetried: this.#options.isRetried } });
     warnOfUnawaitedWork(core.reporter, this.#options.key, result);
     return result;
   }
 
-  /** Aborts when the lease is lost, or when the job fails or times out. A success leaves it alone. */
+  /** Aborts when the lease is lost, or when the callback fails or times out. A success leaves it alone. */
   get signal(): AbortSignal {
     this.#isSignalRead = true;
     return this.#ensureController().signal;
   }
 
-  /** False as long as the job has never asked for its signal, and so can't have noticed an abort. */
+  /** False as long as the callback has never asked for its signal, and so can't have noticed an abort. */
   get isSignalRead(): boolean {
     return this.#isSignalRead;
   }
@@ -90,9 +92,9 @@ export class JobScope<Held extends JobLease> {
 
   #ensureController(): AbortController {
     if (this.#controller === undefined) {
-      this.#controller = createJobController(this.#asyncContext);
+      this.#controller = createCallbackController(this.#asyncContext);
       this.#stopFollowingLease = this.#lease.abortOnLoss(this.#controller);
-      // A shared lease may outlive millions of jobs, and must not retain their signals.
+      // A shared lease may outlive millions of callbacks, and must not retain their signals.
       if (this.#hasSettled) this.#stopFollowingLease();
     }
     return this.#controller;
@@ -100,7 +102,7 @@ export class JobScope<Held extends JobLease> {
 
   #timeoutError(
     timeout: TimeoutError,
-    end: { readonly cause: unknown } | { readonly job: ReturnedJob },
+    end: { readonly cause: unknown } | { readonly callback: ReturnedCallback },
   ): TimeoutError {
     return new TimeoutError(timeout, { ...end, hasLeaseEnded: this.#lease.remainingMs === 0 });
   }
@@ -116,8 +118,8 @@ export class JobScope<Held extends JobLease> {
       const what = `timed out after ${timeoutMs} ms`;
       this.#timeout = new TimeoutError({ key, timeoutMs }, { what });
       onTimeout?.(this.#timeout);
-      // If the job hangs and ignores its signal, its call never rejects, and this is the only sign of trouble.
-      const message = `the job of ${formatValue(key)} ${what}, and has been asked to stop; its call waits until it does`;
+      // If the callback hangs and ignores its signal, its call never rejects, and this is the only sign of trouble.
+      const message = `the callback of ${formatValue(key)} ${what}, and has been asked to stop; its call waits until it does`;
       reporter.warn({ code: "LONG_HOLD", message, key });
       this.abort(this.#timeout);
     });
@@ -125,7 +127,7 @@ export class JobScope<Held extends JobLease> {
   }
 }
 
-/** The lease as a job sees it. A proxy covers every kind of lease, whatever other members it has. */
+/** The lease as a callback sees it. A proxy covers every kind of lease, whatever other members it has. */
 function withSignalOf<Held extends object>(scope: { readonly signal: AbortSignal }, lease: Held): Held {
   return new Proxy(lease, {
     get(target, name): unknown {
