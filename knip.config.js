@@ -36,5 +36,7 @@ export default {
     // An optional peer, which is only loaded if the application has it.
     "better-sqlite3",
   ],
+  // spec/answers.mjs loads its modules from a folder that is chosen at run time.
+  tags: ["-usedBySpec"],
   include: ["files", "exports", "types", "dependencies", "unlisted"],
 };
