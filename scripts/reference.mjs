@@ -98,7 +98,7 @@ function importPathOf(name) {
   return name === MAIN ? MAIN : `${MAIN}/${name}`;
 }
 
-/** Does the callback of a `@group` tag, which would be easy to omit on a new export. */
+/** Does the job of a `@group` tag, which would be easy to omit on a new export. */
 function assignSection(child) {
   const { packagePath } = child.project.getSymbolIdFromReflection(child);
   const section = ESSENTIALS.includes(child.name)

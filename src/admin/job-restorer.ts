@@ -65,7 +65,7 @@ export class JobRestorer {
 
   async #copy(members: readonly Endpoint[]): Promise<true> {
     const onListed = (count: number): void => void (this.#jobCount = count);
-    // Only the locker's closing makes this reject. After a fault, other clients and the job's hosts repair the copy.
+    // This only rejects if the locker closes or the package's files are gone. After a fault, other clients and the job's hosts repair the copy.
     await copyJobs(this.#core, { members, onListed }).catch(() => undefined);
     return true;
   }

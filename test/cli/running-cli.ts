@@ -59,10 +59,10 @@ interface Tools {
   cli: (args: readonly string[], options?: CliOptions) => RunningCli;
   redises: (n: number, options?: Omit<RedisOptions, "port">) => Promise<RunningRedis[]>;
   /** Runs `job.mjs` under a lock. Resolves when all its processes are alive and the lock was extended. */
-  startJob: (options: CallbackOptions) => Promise<RunningJob>;
+  startJob: (options: JobOptions) => Promise<RunningJob>;
 }
 
-interface CallbackOptions extends Required<Pick<RedisOptions, "server">> {
+interface JobOptions extends Required<Pick<RedisOptions, "server">> {
   /** The number of servers; default 3. */
   readonly servers?: number;
   readonly ttl?: string;

@@ -101,7 +101,7 @@ export interface TimedFault extends Fault {
 }
 
 export const PERMITS = 2;
-/** The callback of `schedule` is due this often. */
+/** The job of `schedule` is due this often. */
 export const PERIOD_MS = 30_000;
 
 /** Not the production code's, so that a bug there can't hide itself. */

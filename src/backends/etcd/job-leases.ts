@@ -11,7 +11,7 @@ const MAX_WRITES = 1_000;
 /** A new lease is longer than needed by this fraction, and is reused until that is used up. */
 const SPARE = 0.025;
 
-interface CallbackLease {
+interface JobLease {
   readonly id: string;
   /** Its earliest expiry on both of this host's clocks. The monotonic one stands still while the host is suspended. */
   readonly until: { readonly monotonicMs: number; readonly wallMs: number };
@@ -19,7 +19,7 @@ interface CallbackLease {
 
 export class JobLeases {
   readonly #leases;
-  #shared: { readonly lease: Promise<CallbackLease>; writes: number } | undefined;
+  #shared: { readonly lease: Promise<JobLease>; writes: number } | undefined;
 
   constructor(leases: Leases) {
     this.#leases = leases;
@@ -52,13 +52,13 @@ export class JobLeases {
     this.#shared = undefined;
   }
 
-  async #grant(ms: number): Promise<CallbackLease> {
+  async #grant(ms: number): Promise<JobLease> {
     const until = { monotonicMs: realTime.monotonicMs() + ms, wallMs: realTime.wallMs() + ms };
     return { id: await this.#leases.grant(ms), until };
   }
 }
 
-function leftMs({ until }: CallbackLease): number {
+function leftMs({ until }: JobLease): number {
   return Math.min(until.monotonicMs - realTime.monotonicMs(), until.wallMs - realTime.wallMs());
 }
 

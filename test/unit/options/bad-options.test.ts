@@ -177,7 +177,7 @@ describe("acquire, tryAcquire and withLock reject", () => {
       "use acquire",
     );
     expect((await stage.error(locker.withLock("key", {}, undefined as never))).message).toContain(
-      "job must be",
+      "callback must be",
     );
   });
 });

@@ -283,7 +283,8 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
   if (ending.startsJob && ending.hasOutage !== true) expect(writes, "writes after the call").toEqual([]);
 
   await world.wait(Promise.resolve(blocking));
-  expect(locker.status()).toMatchObject({ leases: 0, waiters: 0, jobs: [] });
+  expect(locker.status()).toMatchObject({ leases: 0, waiters: 0 });
+  expect(createJobs(locker).status()).toEqual([]);
   if (ending.hasOutage !== true)
     expect(await world.wait(lockedKeys(other)), "locks on the servers").toEqual([]);
 }

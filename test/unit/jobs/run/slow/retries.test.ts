@@ -381,7 +381,7 @@ test.each(Object.entries(WAYS))(
 );
 
 test("a call that waits for a hung run on its own host learns that another host has done its run", async () => {
-  const { host, jobs, time, wait } = await createWorld();
+  const { host, admin, time, wait } = await createWorld();
   const [hung, other] = [host(), host()];
   await time.advance(MINUTE);
   createJobs(hung.locker)
