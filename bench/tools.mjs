@@ -12,7 +12,7 @@ import { versionOf, LIBRARIES } from "./libraries.mjs";
 /** @typedef {Awaited<ReturnType<typeof createTools>>} Tools */
 
 /** About the round trip between two hosts in one data center. */
-export const NETWORK_MS = 0.5;
+const NETWORK_MS = 0.5;
 
 /** @param {{ quick: boolean }} options `quick`: only show that it works */
 export async function createTools({ quick }) {

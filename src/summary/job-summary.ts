@@ -149,7 +149,7 @@ export function summarizeRun(run: RunReport): RunSummary {
 }
 
 /** Such as "ok" or "failed: ENOSPC". */
-export function resultText(run: Pick<RunReport, "outcome" | "reason">): string {
+function resultText(run: Pick<RunReport, "outcome" | "reason">): string {
   const { text } = OUTCOMES[run.outcome];
   const reason = reasonText(run);
   if (reason === undefined) return text;

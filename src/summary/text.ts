@@ -53,14 +53,6 @@ export function timeText(moment: Date | undefined): string {
   return moment.toDateString() === new Date().toDateString() ? time : `${day} ${time}`;
 }
 
-/** The reverse of {@link timeText}. Undefined for any other text. */
-export function timeIn(text: string): Date | undefined {
-  const [, day, time] = /^(?:(\d{4}-\d\d-\d\d) )?(\d\d:\d\d:\d\d)$/.exec(text) ?? [];
-  if (time === undefined) return undefined;
-  // Both forms are parsed in this host's zone.
-  return new Date(day === undefined ? `${new Date().toDateString()} ${time}` : `${day}T${time}`);
-}
-
 /** Must accompany any `timeText`, which has no zone suffix. */
 export function timeZoneText(): string {
   // A zone without an IANA name, such as TZ=XYZ-3, is identified by its offset.

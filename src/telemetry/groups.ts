@@ -5,7 +5,7 @@ import { LABEL, type CounterName, type Labels } from "./instruments.js";
 /** Later groups count as {@link OTHER}. Each group has up to 40 series. */
 export const MAX_GROUPS = 100;
 /** The group of keys that have none. */
-export const OTHER = "other";
+const OTHER = "other";
 
 /** The error codes with which an acquire can fail, and OpenTelemetry's name for all other errors. */
 const FAILURES = [

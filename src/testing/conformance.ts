@@ -20,7 +20,7 @@ import { storeCases } from "./conformance/store-cases.js";
 import { tokenCases } from "./conformance/token-cases.js";
 
 export { missingNeeds } from "./conformance/case.js";
-export type { ConformanceCase, ConformanceContext, Need, Restarts } from "./conformance/case.js";
+export type { ConformanceCase, ConformanceContext } from "./conformance/case.js";
 export { ConformanceFailure } from "./conformance/check.js";
 
 /**

@@ -10,7 +10,7 @@ export interface Dice {
 }
 
 /** A fault that has been chosen but not yet started. */
-export interface Fault {
+interface Fault {
   /** No other fault may touch these meanwhile: "server 1", "client 0", "memory". */
   readonly holds: readonly string[];
   /** Resolves when the fault is undone, to the number of strikes: 0 if the assumptions forbade it. */

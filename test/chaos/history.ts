@@ -72,7 +72,7 @@ export interface WriteRecord {
 }
 
 /** The time in which a reader believed that nobody writes. */
-export interface ReadRecord {
+interface ReadRecord {
   readonly client: string;
   readonly key: string;
   readonly fromMs: number;
@@ -87,7 +87,7 @@ export interface ResourceLog {
 }
 
 /** Which promises must hold in a phase. */
-export interface Judged {
+interface Judged {
   /** Otherwise violations of it are only counted. */
   readonly exclusion: boolean;
   /** Every attempt gets its lock. */

@@ -58,8 +58,8 @@ export interface Stage {
 }
 
 /** Short, so that many data losses fit into a run. A quarantine lasts slightly longer than this. */
-export const MAX_VALIDITY_MS = 2_000;
-export const CLOCK_SKEW_MS = 100;
+const MAX_VALIDITY_MS = 2_000;
+const CLOCK_SKEW_MS = 100;
 const MAX_STATUS_MS = 500;
 const USUAL = { ttlMs: { min: 400, max: MAX_VALIDITY_MS }, holdMs: 35 };
 const LONG = { ttlMs: { min: MAX_VALIDITY_MS, max: MAX_VALIDITY_MS }, holdMs: 1_500 };

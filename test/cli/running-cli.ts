@@ -38,7 +38,7 @@ export interface RunningCli {
   watchdogPid(): number;
 }
 
-export interface LogLine {
+interface LogLine {
   readonly event: string;
   readonly time: number;
   readonly [field: string]: unknown;

@@ -44,7 +44,7 @@ export async function* runMutants(run: MutantRun): AsyncGenerator<MutantOutcome>
 }
 
 /** Runs one mutant from a seed on, for as many worlds as its budget has. */
-export async function runMutant(mutant: Mutant, first: number): Promise<MutantOutcome> {
+async function runMutant(mutant: Mutant, first: number): Promise<MutantOutcome> {
   const { judge } = await plant(mutant);
   for (let seed = first; seed < first + mutant.worlds; seed++) {
     const { broken } = await judge(drawPlan(seed, mutant.profile));

@@ -60,7 +60,7 @@ export interface Hold {
   wasLost?: boolean;
 }
 
-export interface Write {
+interface Write {
   readonly key: string;
   readonly token: number;
   readonly isAccepted: boolean;
@@ -78,7 +78,7 @@ export interface Attempt {
   };
 }
 
-export interface DueRun {
+interface DueRun {
   readonly job: string;
   readonly scheduledMs: number;
 }

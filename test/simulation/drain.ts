@@ -24,7 +24,7 @@ const tick: Tick = typeof found === "function" ? () => Reflect.apply(found, proc
 export type Drain = "tick" | "turn";
 
 /** The cheapest way that this Node offers. */
-export const CHEAPEST: Drain = tick === undefined ? "turn" : "tick";
+const CHEAPEST: Drain = tick === undefined ? "turn" : "tick";
 
 /** Runs a world to its end. */
 export function drive<T>(running: Running<T>, drain: Drain = CHEAPEST): Promise<T> {

@@ -5,7 +5,7 @@ import type { Job } from "./schedule.js";
 import type { Sharing } from "./sharing.js";
 
 /** The protocol's assumptions that hold in a world. They determine which guarantees apply. */
-export interface Assumptions {
+interface Assumptions {
   /** No backend lost its data, so tokens are ordered whatever the clocks do. */
   readonly noDataLoss: boolean;
   /** The wall clocks of backends agree within clockSkewMs, which bounds the proposals of clients. */
@@ -229,7 +229,7 @@ export interface WakeRecord {
 }
 
 /** The bounds within which the wait queues of a world can be checked. */
-export interface QueueBounds {
+interface QueueBounds {
   readonly driftPpm: number;
   /** The resolution of the coarsest backend clock. */
   readonly grainMs: number;
@@ -299,7 +299,7 @@ export interface Violation {
 }
 
 /** The expiry of a lease as of a point of true time; undefined before it was won. */
-export function endAt(lease: Pick<LeaseRecord, "ends">, trueMs: number): Instant | undefined {
+function endAt(lease: Pick<LeaseRecord, "ends">, trueMs: number): Instant | undefined {
   return lease.ends.findLast(({ setAtMs }) => setAtMs <= trueMs)?.validUntil;
 }
 

@@ -15,7 +15,7 @@ import type { Kernel } from "./kernel.js";
 import type { SimProcess } from "./process.js";
 
 /** Everything that a recorder has. */
-export interface Records {
+interface Records {
   readonly leases: readonly LeaseRecord[];
   readonly writes: readonly WriteRecord[];
   readonly losses: readonly LossRecord[];

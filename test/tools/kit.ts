@@ -16,7 +16,7 @@ import { startTcpProxy, type TcpProxy } from "./servers/tcp-proxy.js";
 import { waitUntil } from "./servers/wait-until.js";
 
 /** ioredis has two types for this one, which exclude each other. */
-export type ClientOptions = Omit<IoredisOptions, "replyMapping">;
+type ClientOptions = Omit<IoredisOptions, "replyMapping">;
 
 export interface Kit {
   /** Runs when the test is over, however it ends; the last one first. */
@@ -35,7 +35,7 @@ export interface Kit {
   readonly locker: (options: LockerOptions) => Locker;
 }
 
-export interface InServiceOptions extends RedisBackendOptions {
+interface InServiceOptions extends RedisBackendOptions {
   readonly client?: ClientOptions;
   readonly deployment?: Partial<Deployment>;
 }

@@ -4,7 +4,7 @@ import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
 
 /** The key of the lock that protects the account. */
 export const KEY = "account";
-export const FIRST_BALANCE = 100;
+const FIRST_BALANCE = 100;
 
 export interface Account {
   readonly balance: number;

@@ -33,7 +33,7 @@ export interface Breach {
 }
 
 /** A scheduled run that a client skipped because another client had already done it. */
-export interface Skip {
+interface Skip {
   readonly atMs: number;
   readonly letter: string;
 }

@@ -36,7 +36,7 @@ export interface OwnClient extends ZooKeeperLike {
 }
 
 /** An atomic transaction. Version 0 means any version, because the client sends `version || -1`. */
-export interface Transaction {
+interface Transaction {
   check(path: string, version: number): void;
   create(path: string, data: Buffer, acl: readonly ZooKeeperAcl[] | undefined): void;
   setData(path: string, data: Buffer, version: number): void;

@@ -119,7 +119,7 @@ export interface RunEntry {
 }
 
 /** What `jobs --forget` leaves behind, so that a stale copy cannot bring the job back. */
-export interface Tombstone {
+interface Tombstone {
   /** Everything up to this revision is deleted, except the claim. */
   readonly revision: number;
   /** Set once a claim in the future has been deleted. */
@@ -127,7 +127,7 @@ export interface Tombstone {
 }
 
 /** The claims below a revision that are for a time after `afterMs`. */
-export interface VoidedClaims {
+interface VoidedClaims {
   readonly afterMs: number;
   readonly revision: number;
 }

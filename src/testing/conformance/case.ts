@@ -34,7 +34,7 @@ export type Need =
   | "store";
 
 /** Restarts the backend's server. Each method resolves when the server responds again. */
-export interface Restarts {
+interface Restarts {
   /** Restarts the server without any data, as after a flush. The metadata record is gone too. */
   readonly lost?: (() => Promise<void>) | undefined;
   /** Restarts the server with all of its data intact. */

@@ -22,7 +22,7 @@ export interface Cluster {
   untilCommittingWithout(leader: Member): Promise<number>;
 }
 
-export interface Member extends Machine {
+interface Member extends Machine {
   /** Resolves to a function that ends the fault. */
   suffer(fault: Fault): Promise<() => Promise<void>>;
 }

@@ -10,7 +10,7 @@ import { MACHINES, type Machine } from "./network.js";
 import type { ClusterServer } from "./play.mjs";
 
 /** What a member believes. An isolated member may still believe that it is the leader. */
-export type Role = "leader" | "follower" | "neither";
+type Role = "leader" | "follower" | "neither";
 
 export interface Product {
   /** The arguments of a member. Writes any configuration files to `dir`. */

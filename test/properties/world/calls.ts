@@ -15,7 +15,7 @@ import type { Faults } from "./faults.js";
 import type { Resource } from "./resource.js";
 import { BEGIN_MS, timeText, type Host, type World } from "./world.js";
 
-export const ONCE_JOB = "invoices";
+const ONCE_JOB = "invoices";
 export const SCHEDULED_JOB = "report";
 /** Every `runOnce` is for the run that was due just before the first step. */
 const ONCE_AT_MS = BEGIN_MS - 1_000;

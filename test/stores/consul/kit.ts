@@ -16,7 +16,7 @@ export interface ConsulKit {
 }
 
 /** A server and a prefix on it. */
-export interface Place {
+interface Place {
   readonly port: number;
   readonly prefix: string;
 }
@@ -28,7 +28,7 @@ export const test = plainTest.extend<ConsulKit>({
   place: placeOn(startConsul, (port, n) => ({ port, prefix: `place${n}` })),
 });
 
-export function addressOf({ port }: { readonly port: number }): string {
+function addressOf({ port }: { readonly port: number }): string {
   return `http://127.0.0.1:${port}`;
 }
 

@@ -87,7 +87,7 @@ export interface Store {
 }
 
 /** A user of the server with the first of the {@link PASSWORDS}, and clients that log in as this user. */
-export interface Login {
+interface Login {
   readonly backends: readonly Backend[];
   /** Makes the server accept only this password, and closes the user's connections. */
   readonly accept: (password: string) => Promise<unknown>;
@@ -99,7 +99,7 @@ export interface Login {
 export const PASSWORDS = ["aaaaaaaa-1111-2222-3333-444444444444", "bbbbbbbb-1111-2222-3333-444444444444"];
 
 /** The first example on the adapter's page. */
-export interface Example {
+interface Example {
   /** Its imports beside this package. */
   readonly packages: readonly string[];
   /** Its addresses. Each is replaced by one of another server. */

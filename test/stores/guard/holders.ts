@@ -8,7 +8,7 @@ import type { CheckedLease } from "../../../src/guard/lease.js";
 import { seededRandom } from "../../../src/testing/random.js";
 
 /** The points in a write where a holder may be paused. */
-export type Place = "before-guard" | "before-write" | "before-commit";
+type Place = "before-guard" | "before-write" | "before-commit";
 
 /**
  * One write to a guarded resource. It calls `pauseAt` at each point, and throws StaleTokenError when refused.

@@ -10,7 +10,7 @@ import { startPgbouncer } from "../../tools/servers/start-pgbouncer.js";
 import { startMysql, startPostgres } from "../../tools/servers/start-sql.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 
-export interface Imitation {
+interface Imitation {
   /** In the form that "Choosing backends" gives for the service. */
   readonly url: string;
   /** The settings that "Choosing backends" asks for. */

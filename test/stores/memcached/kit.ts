@@ -8,7 +8,7 @@ import { startMemcached, type MemcachedName } from "../../tools/servers/start-me
 import type { StartOptions } from "../../tools/servers/start-options.js";
 
 /** The tests' locks last 5 s, so that none expires by accident. */
-export const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 10_000, clockSkewMs: 500 });
+const DEPLOYMENT: Deployment = deploymentOf({ maxValidityMs: 10_000, clockSkewMs: 500 });
 export const TTL_MS = 5_000;
 
 export interface Kit {

@@ -20,7 +20,7 @@ export interface MongoKit {
 }
 
 /** A server and a database on it. */
-export interface Place {
+interface Place {
   readonly port: number;
   readonly database: string;
 }

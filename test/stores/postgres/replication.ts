@@ -8,7 +8,7 @@ import type { RunningServer } from "../../tools/servers/running-server.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { test as postgresTest } from "./kit.js";
 
-export interface Pair {
+interface Pair {
   readonly primary: RunningServer;
   readonly standby: RunningServer;
   /** Leads to the primary at first. */

@@ -6,7 +6,7 @@ import { createClient as createClient6 } from "redis";
 import { createClient as createClient5 } from "redis-5";
 import type { NodeRedisLike, RedisLike } from "../../../src/backends/redis.js";
 
-export interface ClientSettings {
+interface ClientSettings {
   /** Default: this machine. */
   readonly host?: string;
   readonly port: number;
@@ -15,7 +15,7 @@ export interface ClientSettings {
 }
 
 /** A user's client, and how its user gives it another password. */
-export interface UsersClient {
+interface UsersClient {
   readonly client: RedisLike | NodeRedisLike;
   readonly setPassword: (password: string) => void;
   readonly close: () => void;

@@ -34,7 +34,7 @@ export interface ZooKeeperKit {
 }
 
 /** A server and a prefix on it. */
-export interface Place {
+interface Place {
   readonly port: number;
   readonly prefix: string;
 }

@@ -24,12 +24,12 @@ export interface PatroniCluster {
   untilHealthy(): Promise<Roles>;
 }
 
-export interface Roles {
+interface Roles {
   readonly primary: PatroniNode;
   readonly standby: PatroniNode;
 }
 
-export interface PatroniNode extends Target {
+interface PatroniNode extends Target {
   readonly links: Links;
   /** Calls Patroni's REST API, with POST if there is a body. */
   call(path: string, body?: object): Promise<Response>;

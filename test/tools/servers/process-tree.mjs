@@ -50,7 +50,7 @@ async function everyLevel(pid, visit) {
 }
 
 /** @param {number} pid @returns {number[]} it and all its descendants, from the top down */
-export function treeOf(pid) {
+function treeOf(pid) {
   return [pid, ...childrenOf(pid).flatMap(treeOf)];
 }
 
@@ -71,7 +71,7 @@ function standsStill(pid) {
 }
 
 /** @param {number} pid @returns {boolean} false also when it is dead and nobody has looked yet */
-export function lives(pid) {
+function lives(pid) {
   return stateOf(pid) !== undefined;
 }
 

@@ -12,7 +12,7 @@ import { serveSite } from "./serve-site.js";
 export type Open = (path: string, options?: OpenOptions) => Promise<Page>;
 
 /** Playwright's, such as `{ colorScheme: "dark", viewport }`, and one of ours. */
-export interface OpenOptions extends BrowserContextOptions {
+interface OpenOptions extends BrowserContextOptions {
   /** The clock of the page runs so many times faster. The simulator waits for a reader, and a test does not read. */
   readonly hurry?: number;
 }

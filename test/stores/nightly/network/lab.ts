@@ -17,7 +17,7 @@ import { fileURLToPath } from "node:url";
 import type { Kit } from "../../../tools/kit.js";
 import { addToSummary } from "../../../tools/summary.js";
 
-export const APPLICATION = "10.77.0.2";
+const APPLICATION = "10.77.0.2";
 export const NAME_SERVERS = ["10.77.0.53", "10.77.0.54"] as const;
 export const SERVER = "10.77.0.10";
 

@@ -12,7 +12,7 @@ export const MAX_VALIDITY_MS = 6_000;
 /** After this long, a client gives up on a message that was lost. */
 const TIMEOUT_MS = 2_000;
 
-export interface NetworkFault {
+interface NetworkFault {
   readonly kind: "lost requests" | "lost replies" | "late replies";
   /** Undefined for all keys. */
   readonly key: string | undefined;

@@ -8,7 +8,7 @@ import type { VirtualTime } from "../../../../src/testing/virtual-time.js";
 import type { Surroundings } from "./load-program.js";
 
 /** SIGKILL takes a while on a busy host. */
-export const KILL_MS = 30;
+const KILL_MS = 30;
 const HARMLESS_SIGNALS: readonly string[] = ["SIGCONT", "SIGWINCH"];
 
 /** Unwinds the stack, since `process.exit` never returns. */

@@ -13,7 +13,7 @@ import { createServer, MAX_VALIDITY_MS } from "./servers.js";
 import { childProcess, pipe, VirtualHost, type HostProcess } from "./virtual-host.js";
 
 /** One start of the command. Times are in true milliseconds. */
-export interface Attempt {
+interface Attempt {
   readonly startedMs: number;
   /** The command's own process, and then its child. */
   readonly processes: readonly HostProcess[];
@@ -25,7 +25,7 @@ export interface Attempt {
 }
 
 /** A moment at which a process of the command was alive without one of its locks. */
-export interface Lapse {
+interface Lapse {
   readonly kind: "expired" | "released";
   readonly key: string;
   readonly isKillable: boolean;
