@@ -5,6 +5,7 @@
 import { acquireCases } from "./conformance/acquire-cases.js";
 import { batchCases } from "./conformance/batch-cases.js";
 import type { ConformanceCase } from "./conformance/case.js";
+import { delayedExtensionCases } from "./conformance/delayed-extension-cases.js";
 import { expiryCases } from "./conformance/expiry-cases.js";
 import { jobCases } from "./conformance/job-cases.js";
 import { keyCases } from "./conformance/key-cases.js";
@@ -32,6 +33,7 @@ export const conformanceCases: readonly ConformanceCase[] = [
   ...tokenCases,
   ...ownerCases,
   ...expiryCases,
+  ...delayedExtensionCases,
   ...longLockCases,
   ...keyCases,
   ...metadataCases,

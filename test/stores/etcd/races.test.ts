@@ -182,7 +182,7 @@ await describeWithServer("etcd-3.5", "on one etcd", () => {
       const lasting = vi.spyOn(LockLeases.prototype, "lasting").mockResolvedValue("1");
       after(() => lasting.mockRestore());
       const refuse = async (key: string) =>
-        store.discard?.(await store.read(key, { mayLockForMs: TTL_MS }), key);
+        store.discard?.(await store.read(key, { mayLockForMs: TTL_MS, acquire: { ticket: undefined } }), key);
       await refuse("first");
       await Promise.all(Array.from({ length: 1_024 }, (_, i) => refuse(`k${i}`)));
       lasting.mockClear();

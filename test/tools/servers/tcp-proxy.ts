@@ -45,6 +45,8 @@ export interface TcpProxy {
    * Cuts one direction when a client sends `text`, so that either this request or its reply is held back. Resolves then.
    */
   cutAt(text: string, direction: Direction): Promise<void>;
+  /** Like {@link cutAt}, for the request that follows `skipped` further ones. */
+  cutAtRequest(skipped: number, direction: Direction): Promise<void>;
   /** Ends every cut. */
   heal(): void;
   /** Resets all connections, to both sides, losing what was under way. New ones are welcome. */
@@ -84,6 +86,15 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
   const drop = (): void => {
     for (const link of links) link.destroy();
   };
+  const cutWhen = (isDue: (request: Buffer) => boolean, direction: Direction): Promise<void> =>
+    new Promise((resolve) => {
+      network.sent = (bytes) => {
+        if (!isDue(bytes)) return;
+        network.sent = () => undefined;
+        network.cuts.add(direction);
+        resolve();
+      };
+    });
   let closing: Promise<void> | undefined;
   return {
     port,
@@ -131,15 +142,11 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
         };
         network.answered();
       }),
-    cutAt: (text, direction) =>
-      new Promise((resolve) => {
-        network.sent = (bytes) => {
-          if (!bytes.includes(text)) return;
-          network.sent = () => undefined;
-          network.cuts.add(direction);
-          resolve();
-        };
-      }),
+    cutAt: (text, direction) => cutWhen((bytes) => bytes.includes(text), direction),
+    cutAtRequest: (skipped, direction) => {
+      let left = skipped;
+      return cutWhen((bytes) => !isFlowControl(bytes) && left-- === 0, direction);
+    },
     heal: () => {
       network.sent = () => undefined;
       network.answered = () => undefined;
