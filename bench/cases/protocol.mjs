@@ -4,15 +4,17 @@ import { memoryMarks, guardInProcess } from "../../dist/lib/guard/in-process.js"
 import { extensionVerdict } from "../../dist/protocol/extension.js";
 import { countVote, startTally, verdict } from "../../dist/protocol/tally.js";
 import { instant } from "../../dist/protocol/time.js";
+import { withoutSpares } from "../../dist/protocol/quorum.js";
 
 const NOW = instant(0);
+const RULE = withoutSpares(3, 2);
 const END = instant(10_000);
 const GRANTED = { kind: "granted", fence: 1_795_000_000_000_000n };
 const marks = memoryMarks();
 
 const PARTS = {
   "counting three votes on an acquire"() {
-    let tally = startTally(3, 2, END);
+    let tally = startTally(RULE, END);
     for (let i = 0; i < 3; i++) {
       tally = countVote(tally, i, GRANTED);
       verdict(tally, NOW);
@@ -22,7 +24,7 @@ const PARTS = {
     const votes = [undefined, undefined, undefined];
     for (let i = 0; i < 3; i++) {
       votes[i] = "extended";
-      extensionVerdict({ quorum: 2, size: 3, validUntil: END, confirmBefore: END, votes }, NOW);
+      extensionVerdict({ rule: RULE, size: 3, validUntil: END, confirmBefore: END, votes }, NOW);
     }
   },
   "`guardInProcess`"() {

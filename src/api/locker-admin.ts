@@ -149,8 +149,12 @@ export class LockerAdmin implements Admin {
 
     // Commands exclude each other with an ordinary lock. That only avoids wasted work, because the servers also
     // compare ballots. So losing the lock does no harm, and a membership that has permanently lost its quorum can
-    // be changed without it.
-    const isLockable = plan.current.servers.length - plan.unreachable.length >= plan.current.quorum;
+    // be changed without it. So can one whose lock would need spares that are down or quarantined.
+    const { membership } = this.#core;
+    const isLockable =
+      membership.areEnough((each) =>
+        membership.isSpare(each) ? each.isVoting() : !plan.unreachable.includes(each.backend.name),
+      ) && plan.current.servers.length - plan.unreachable.length >= plan.current.quorum;
     if (!isLockable) return changeServers(this.#core, this.#core.system.propose(), options);
 
     this.#serverChanges++;

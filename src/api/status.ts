@@ -15,6 +15,9 @@ export interface LockerStatus {
    * at every poll while metrics are exported.
    */
   readonly jobs: readonly JobReport[];
-  /** In the order of the locker's backends. */
+  /**
+   * In the order of the locker's backends. A lock needs `servers.quorum` of them to be "voting", and more than half to be
+   * "voting" or "spare".
+   */
   readonly backends: readonly BackendStatus[];
 }

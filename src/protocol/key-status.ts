@@ -2,6 +2,7 @@
  * Summarizes the records of one key on all backends, for `inspect` and `list`. No decision about a lease uses it.
  * It is a plain quorum read (Gifford 1979), and writes nothing back.
  */
+import { backendsNeeded, type QuorumRule } from "./quorum.js";
 import { higherFence } from "./token.js";
 
 /** What one backend reported. `doubtful`: the backend is quarantined, so it may have lost a lock that is in use. */
@@ -19,7 +20,7 @@ export type KeySighting =
 
 /**
  * The state of a key.
- * - "held": one owner has the lock on a quorum.
+ * - "held": one owner has the lock on a quorum of the members. It needn't have any spares, since its list may be shorter.
  * - "contended": two or more owners have locks, and none of them can have a quorum.
  * - "orphan": one owner has locks, but can't have a quorum. The locks are left over from a failed attempt or a lost
  *   lease.
@@ -56,16 +57,22 @@ export interface KeyStatus {
 
 type Locked = Extract<KeySighting, { kind: "locked" }>;
 
-/** `seen` has one entry per backend, in the order of {@link KeyStatus.roles}. */
-export function keyStatus(seen: readonly KeySighting[], quorum: number): KeyStatus {
-  const locks = seen.filter((each): each is Locked => each.kind === "locked");
+/** `seen` has one entry per listed backend, followed by a fault for each member that the list lacks. */
+export function keyStatus(seen: readonly KeySighting[], rule: QuorumRule): KeyStatus {
+  const { quorum, isSpare } = rule;
+  const listed = seen.slice(0, isSpare.length);
+  const members = seen.filter((_, i) => isSpare[i] !== true);
+  const locks = locksIn(seen);
   const owners = [...new Set(locks.map(({ owner }) => owner))];
-  const holder = owners.find((owner) => ownedBy(locks, owner).length >= quorum);
+  const holder = owners.find((owner) => ownedBy(locksIn(members), owner).length >= quorum);
 
-  const possible = new Set(owners.filter((owner) => most(seen, owner) >= quorum));
-  const isUnknown = possible.size > 0 || most(seen, undefined) >= quorum;
+  // An owner with a majority of the list may follow another membership, and keeps this client from locking either way.
+  const mayHold = (owner: string | undefined): boolean =>
+    most(members, owner) >= quorum || most(listed, owner) >= backendsNeeded(rule);
+  const possible = new Set(owners.filter(mayHold));
+  const isUnknown = possible.size > 0 || mayHold(undefined);
   const state = holder === undefined ? stateWithoutHolder(owners, isUnknown) : "held";
-  const held = holder === undefined ? undefined : ownedBy(locks, holder);
+  const held = holder === undefined ? undefined : ownedBy(locksIn(members), holder);
 
   const roleOf = (owner: string): LockRole => {
     if (owner === holder) return "holder";
@@ -79,7 +86,7 @@ export function keyStatus(seen: readonly KeySighting[], quorum: number): KeyStat
   return {
     state,
     owner: holder ?? (state === "orphan" ? owners[0] : undefined),
-    token: held && tokenOf(held, quorum),
+    token: held && tokenOf(ownedBy(locks, holder), held, quorum),
     remainingMs: nthLargest(held ?? locks, held === undefined ? 1 : quorum),
     counter,
     roles: seen.map((each) => (each.kind === "locked" ? roleOf(each.owner) : undefined)),
@@ -99,12 +106,18 @@ function most(seen: readonly KeySighting[], owner: string | undefined): number {
   ).length;
 }
 
-function ownedBy(locks: readonly Locked[], owner: string): readonly Locked[] {
+function locksIn(seen: readonly KeySighting[]): readonly Locked[] {
+  return seen.filter((each) => each.kind === "locked");
+}
+
+function ownedBy(locks: readonly Locked[], owner: string | undefined): readonly Locked[] {
   return locks.filter((each) => each.owner === owner);
 }
 
-function tokenOf(held: readonly Locked[], quorum: number): bigint | undefined {
-  return held.find(({ fence }) => held.filter(({ counter }) => counter === fence).length >= quorum)?.fence;
+/** A spare may have granted the token, but a quorum of the members stores it. */
+function tokenOf(all: readonly Locked[], onMembers: readonly Locked[], quorum: number): bigint | undefined {
+  return all.find(({ fence }) => onMembers.filter(({ counter }) => counter === fence).length >= quorum)
+    ?.fence;
 }
 
 function nthLargest(locks: readonly Locked[], nth: number): number | undefined {

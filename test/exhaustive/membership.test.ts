@@ -13,10 +13,14 @@ itKeepsThePromises([
 // These also show that the search can find two holders.
 describe("assumption A6 is needed", () => {
   test("for different lists, if one client finds all of its servers empty", () => {
-    const { history } = search({ servers: "AB", lists: ["AB", "A"], q: "cron", restarts: 0 }, hasTwoHolders);
+    const { history } = search(
+      { servers: "ABC", lists: ["ABC", "A"], q: "cron", restarts: 0 },
+      hasTwoHolders,
+    );
     expect(history).toEqual([
       "a process with B locks another key",
       "P acquires, with replies from A, B",
+      "P acquires, with replies from C, B",
       "Q acquires, with replies from A",
     ]);
   });

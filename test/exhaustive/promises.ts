@@ -1,6 +1,7 @@
 /** What the membership rules promise to clients with identical endpoint lists, as questions about one state. */
 import { expect, test } from "vitest";
 import { quorumOf } from "../../src/protocol/membership.js";
+import { majority } from "../../src/protocol/quorum.js";
 import { search, type Bounds } from "./search.js";
 import { newClient, serverIndex, storedOn, Turn, type Client, type Server, type World } from "./world.js";
 
@@ -8,12 +9,7 @@ export function hasTwoHolders({ clients }: World): boolean {
   return clients.every(({ holdsLock }) => holdsLock);
 }
 
-/** Assumption A6 excludes a wrong presumption about a silent endpoint. Nothing else may give a lock two holders. */
-function breaksExclusion(world: World): boolean {
-  return hasTwoHolders(world) && !world.clients.some(({ presumedWrongly }) => presumedWrongly);
-}
-
-/** A client that has joined needs only a quorum of its own deployment, whatever happens on its other endpoints. */
+/** A client that has joined needs only a quorum of its own deployment and a majority of its list, whatever the others store. */
 function stopsRunningClient(world: World): boolean {
   return world.clients.some((client) => {
     const quorum = client.joined === undefined ? undefined : healthyQuorum(world, client, client.joined);
@@ -48,7 +44,12 @@ function healthyQuorum(world: World, { list }: Client, deployment: string): read
   // Of two servers with one id, only one votes.
   if (new Set(healthy.map(({ id }) => id)).size < healthy.length) return undefined;
   const quorum = healthy[0]?.quorum ?? Infinity;
-  return healthy.length < quorum ? undefined : healthy.slice(0, quorum).map(({ position }) => position);
+  if (healthy.length < quorum) return undefined;
+
+  const members = healthy.slice(0, quorum).map(({ position }) => position);
+  const others = servers.flatMap((server, i) => (server.isQuarantined || members.includes(i) ? [] : [i]));
+  const needed = Math.max(quorum, majority(list.length));
+  return quorum + others.length < needed ? undefined : [...members, ...others].slice(0, needed);
 }
 
 function wins(world: World, client: Client, replying: readonly number[]): boolean {
@@ -56,7 +57,7 @@ function wins(world: World, client: Client, replying: readonly number[]): boolea
 }
 
 const PROMISES = {
-  "two holders": breaksExclusion,
+  "two holders": hasTwoHolders,
   "a running client is stopped": stopsRunningClient,
   "a new process is stopped": stopsNewProcess,
 };

@@ -28,6 +28,8 @@ export interface Bounds {
   readonly swaps?: number;
   /** How many bootstraps may be interrupted. Default 0. */
   readonly interruptions?: number;
+  /** Restarts show in the uptime, but holders may miss the pause, spares restart too, and any swap is allowed. */
+  readonly isHostile?: boolean;
   /** The longest history. Default: any length, so that the search visits all states. */
   readonly steps?: number;
 }
@@ -49,7 +51,14 @@ type Step = readonly [description: string, next: World];
 export function search(bounds: Bounds, isLookedFor: (world: World) => boolean): Result {
   const [p, q] = bounds.lists;
   const servers = bounds.servers.split("").map((name) => newServer(name));
-  const start = { swaps: 0, interruptions: 0, servers, clients: [newClient("P", p), newClient("Q", q)] };
+  const { isHostile = false } = bounds;
+  const start = {
+    isHostile,
+    swaps: 0,
+    interruptions: 0,
+    servers,
+    clients: [newClient("P", p), newClient("Q", q)],
+  };
 
   const seen = new Set([keyOf(start)]);
   let frontier: readonly Visit[] = [{ world: start }];
@@ -61,7 +70,7 @@ export function search(bounds: Bounds, isLookedFor: (world: World) => boolean): 
         if (seen.has(key)) continue;
         seen.add(key);
 
-        if (world.servers.some(isImpostor)) continue;
+        if (!isHostile && world.servers.some(isImpostor)) continue;
 
         const visit = { world, step, previous };
         if (isLookedFor(world)) return { states: seen.size, history: historyOf(visit) };
@@ -97,7 +106,7 @@ function* stepsFrom(world: World, bounds: Bounds): Generator<Step> {
   const restarts = world.servers.reduce((sum, server) => sum + server.restarts, 0);
   if (restarts === bounds.restarts) return;
   for (const [index, { name, membership, restarts: own }] of world.servers.entries()) {
-    if (membership === undefined) continue;
+    if (membership === undefined && !world.isHostile) continue;
     yield [
       `${name} restarts empty`,
       { ...world, servers: world.servers.with(index, newServer(name, own + 1)) },
@@ -110,15 +119,16 @@ function* stepsFrom(world: World, bounds: Bounds): Generator<Step> {
  * restart. A client that finds its members' addresses empty starts over, so nothing is promised to it until it rejoins.
  */
 function* swapsIn(world: World): Generator<Step> {
-  if (world.servers.some(({ isPausing }) => isPausing)) return;
+  if (!world.isHostile && world.servers.some(({ isPausing }) => isPausing)) return;
   const clients = world.clients.map((client) => ({ ...client, joined: undefined }));
   for (const [i, one] of world.servers.entries()) {
     for (const [j, other] of world.servers.slice(0, i).entries()) {
       const servers = world.servers.with(i, other).with(j, one);
-      if (areRivals(one, other) && clients.some(({ known }) => known.view.isPinned)) continue;
+      if (!world.isHostile && areRivals(one, other) && clients.some(({ known }) => known.view.isPinned))
+        continue;
       yield [
         `${other.name} and ${one.name} swap addresses`,
-        withEachHolder({ ...world, servers, clients, swaps: world.swaps + 1 }, (turn) => turn.heartbeat()),
+        afterHeartbeats({ ...world, servers, clients, swaps: world.swaps + 1 }),
       ];
     }
   }
@@ -173,8 +183,12 @@ function withNewQ(world: World): World {
   return { ...world, clients };
 }
 
+function afterHeartbeats(world: World): World {
+  return world.isHostile ? world : withEachHolder(world, (turn) => turn.heartbeat());
+}
+
 function afterPause(world: World): World {
-  const afterHeartbeat = withEachHolder(world, (turn) => turn.heartbeat());
+  const afterHeartbeat = afterHeartbeats(world);
   return {
     ...afterHeartbeat,
     servers: afterHeartbeat.servers.map((server) => ({ ...server, isPausing: false })),
@@ -212,8 +226,8 @@ function keyOf({ swaps, interruptions, servers, clients }: World): string {
   for (const { name, membership, restarts, isPausing, isQuarantined, lockedBy } of servers) {
     key += `${name}${membership ?? ""} ${restarts}${Number(isPausing)}${Number(isQuarantined)}${lockedBy ?? ""};`;
   }
-  for (const { known, holdsLock, presumedWrongly, joined } of clients) {
-    key += `${known.id} ${Number(holdsLock)}${Number(presumedWrongly)}${joined ?? ""};`;
+  for (const { known, holdsLock, joined } of clients) {
+    key += `${known.id} ${Number(holdsLock)}${joined ?? ""};`;
   }
   return key;
 }

@@ -6,8 +6,8 @@
  * steps: the bootstrap pause and the quarantine. During both, a holder reaches all of its servers (assumption A5).
  * Reconfiguration and forced bootstraps are left to the TLA+ specification.
  */
-import { endpointAt, initialView, mustAsk, standingOf } from "../../src/protocol/membership-view.js";
-import { majority } from "../../src/protocol/quorum.js";
+import { endpointAt, initialView, isKnownSpare } from "../../src/protocol/membership-view.js";
+import { isEnough, majority } from "../../src/protocol/quorum.js";
 import {
   isVoter,
   formatMembership,
@@ -33,13 +33,13 @@ export interface Client {
   readonly list: List;
   readonly known: KnownView;
   readonly holdsLock: boolean;
-  /** It won its lock while it presumed that a silent endpoint was a member, which it was not. */
-  readonly presumedWrongly: boolean;
   /** The deployment in which it has won with a reply from every endpoint, for as long as it follows that one. */
   readonly joined: string | undefined;
 }
 
 export interface World {
+  /** See `Bounds.isHostile`. */
+  readonly isHostile: boolean;
   /** How many swaps and interrupted bootstraps there have been. */
   readonly swaps: number;
   readonly interruptions: number;
@@ -68,7 +68,7 @@ const initialViews = new Map<List, KnownView>();
 export function newClient(name: string, list: List): Client {
   const known = initialViews.get(list) ?? KnownView.of(initialView(list.split("")));
   initialViews.set(list, known);
-  return { name, list, known, holdsLock: false, presumedWrongly: false, joined: undefined };
+  return { name, list, known, holdsLock: false, joined: undefined };
 }
 
 function positionsOf({ list }: Client): readonly number[] {
@@ -108,14 +108,12 @@ export class Turn {
 
   /** Asks the servers, repairs them, and bootstraps them if all are empty. That is all a passing process does. */
   connect(): this {
-    this.#askAndRepair("as needed");
-    // A client without a quorum also asks the endpoints that it took for non-members.
-    if (this.#voters().length < this.#quorum()) this.#askAndRepair("all");
+    this.#askAndRepair();
 
     const isAllEmpty = this.#replying.length === this.#client.list.length && this.#membership() === undefined;
     if (isAllEmpty && this.#positions.every((each) => this.#isUnused(each))) {
       this.#bootstrap();
-      this.#askAndRepair("all");
+      this.#askAndRepair();
     }
     return this;
   }
@@ -132,37 +130,34 @@ export class Turn {
     if (membership === undefined || !this.#client.known.mayLock) return this;
 
     // Rule 5: a lock on a reclaimed member counts, although that member is quarantined and has no vote.
-    const asked = this.#replying.filter((each) => this.#isAsked(each));
-    const isHeldElsewhere = asked.some((each) => this.#serverAt(each).isQuarantined && !this.#isFree(each));
-    const granting = asked.filter((each) => !this.#serverAt(each).isQuarantined && this.#isFree(each));
-    const votes = this.#voters().filter((each) => granting.includes(each));
-    if (isHeldElsewhere || votes.length < this.#quorum()) return this;
+    const isHeldElsewhere = this.#replying.some(
+      (each) => !this.#isKnownSpare(each) && this.#serverAt(each).isQuarantined && !this.#isFree(each),
+    );
+    const granting = this.#replying.filter(
+      (each) => !this.#serverAt(each).isQuarantined && this.#isFree(each),
+    );
+    if (isHeldElsewhere || !this.#areEnough(granting)) return this;
 
     for (const each of granting) this.#change(each, { lockedBy: this.#client.name });
     const hasHeardAll = this.#replying.length === this.#client.list.length;
     const joined = hasHeardAll ? membership.deploymentId : this.#client.joined;
-    this.#client = {
-      ...this.#client,
-      holdsLock: true,
-      joined,
-      presumedWrongly: this.#presumesWrongly(membership),
-    };
+    this.#client = { ...this.#client, holdsLock: true, joined };
     return this;
   }
 
   /** The heartbeat of a holder. */
   heartbeat(): this {
-    this.#askAndRepair("all");
+    this.#askAndRepair();
     return this;
   }
 
   /** A holder keeps its lease if a quorum still has its lock or restores it. Otherwise the lease expires. */
   extend(): this {
     this.heartbeat();
-    const confirming = this.#voters().filter((each) => this.#isFree(each));
-    if (confirming.length < this.#quorum()) return this.release();
+    const storing = this.#replying.filter((each) => this.#isFree(each));
+    if (!this.#areEnough(storing)) return this.release();
 
-    for (const each of confirming) this.#change(each, { lockedBy: this.#client.name });
+    for (const each of storing) this.#change(each, { lockedBy: this.#client.name });
     return this;
   }
 
@@ -170,23 +165,23 @@ export class Turn {
     for (const each of this.#positions) {
       if (this.#serverAt(each).lockedBy === this.#client.name) this.#change(each, { lockedBy: undefined });
     }
-    this.#client = { ...this.#client, holdsLock: false, presumedWrongly: false };
+    this.#client = { ...this.#client, holdsLock: false };
     return this;
   }
 
   /** Repeats rounds of requests until one changes nothing, as the attempts of one acquire do. */
-  #askAndRepair(whom: "all" | "as needed"): void {
+  #askAndRepair(): void {
     const { holdsLock } = this.#client;
     const replying = this.#replying;
     for (let isChanged = true; isChanged;) {
       const before = this.#client.known;
-      const asked = this.#positions.filter((each) => whom === "all" || this.#isAsked(each));
 
       let known = before;
-      for (const each of replying)
-        if (asked.includes(each)) known = known.afterReply(each, this.#serverAt(each), holdsLock);
+      for (const each of replying) known = known.afterReply(each, this.#serverAt(each), holdsLock);
       // Failures only matter between twins, so recording others would just multiply the states.
-      const silent = known.isTwin.includes(true) ? asked.filter((each) => !replying.includes(each)) : [];
+      const silent = known.isTwin.includes(true)
+        ? this.#positions.filter((each) => !replying.includes(each))
+        : [];
       for (const each of silent) known = known.afterFailure(each, holdsLock);
       this.#client = { ...this.#client, known };
 
@@ -226,19 +221,20 @@ export class Turn {
       previous: [],
       addresses: {},
     };
+    // The startup wait.
+    const isQuarantined =
+      this.#before.isHostile && this.#positions.some((each) => this.#serverAt(each).isQuarantined);
     for (const position of reached) {
       const self = ids[position] as string;
-      this.#change(position, { membership: formatMembership({ ...membership, self }), isQuarantined: false });
+      this.#change(position, { membership: formatMembership({ ...membership, self }), isQuarantined });
     }
   }
 
-  #presumesWrongly(membership: Membership): boolean {
-    const { view } = this.#client.known;
-    return this.#positions.some(
-      (each) =>
-        standingOf(membership, endpointAt(view, each), view.endpoints) === "presumed-member" &&
-        !isFounder(this.#serverAt(each), membership),
-    );
+  #areEnough(locked: readonly number[]): boolean {
+    const voters = this.#voters();
+    const isSpare = this.#positions.map((each) => !voters.includes(each));
+    const rule = { quorum: this.#quorum(), listMajority: majority(isSpare.length), isSpare };
+    return isEnough(rule, this.#positions, (each) => locked.includes(each));
   }
 
   #membership(): Membership | undefined {
@@ -250,21 +246,18 @@ export class Turn {
     return membership === undefined ? Infinity : quorumOf(membership);
   }
 
-  /** The endpoints that were asked, have replied, and store the client's membership. */
+  /** The endpoints that have replied, and store the client's membership. */
   #voters(): readonly number[] {
     const membership = this.#membership();
     if (membership === undefined) return [];
     return this.#replying.filter(
-      (each) =>
-        this.#isAsked(each) &&
-        !this.#client.known.isTwin[each] &&
-        isVoter(membership, storedOn(this.#serverAt(each))),
+      (each) => !this.#client.known.isTwin[each] && isVoter(membership, storedOn(this.#serverAt(each))),
     );
   }
 
-  #isAsked(position: number): boolean {
+  #isKnownSpare(position: number): boolean {
     const { view } = this.#client.known;
-    return mustAsk(view, endpointAt(view, position));
+    return isKnownSpare(view, endpointAt(view, position));
   }
 
   #isUnused(position: number): boolean {

@@ -42,9 +42,11 @@ export function createSimThread(
     system,
     async open(locker, holdsLease) {
       const [core] = [...numbers].find(([, number]) => number === locker) ?? [];
-      return {
-        core: openCore(optionsOf(locker), core?.membership.quorumConfig.membership, { system, holdsLease }),
-      };
+      return (
+        core && {
+          core: openCore(optionsOf(locker), core.membership.quorumConfig, { system, holdsLease }),
+        }
+      );
     },
   });
   const poll = (): void => {

@@ -43,19 +43,23 @@ export async function quarantine(args: Arguments): Promise<number> {
       : "";
     const others = votingWithout(examined, name);
     const keepsQuorum = others >= deployment.quorum;
-    const effect =
-      `Without ${name}, ${others} of ${examined.length} backends are voting, ${deployment.quorum} needed: ` +
-      (keepsQuorum
-        ? "locks are granted and renewed as usual."
-        : "no lock can be granted during the quarantine, and held locks may be lost.");
+    const isSpare = !isForeign && examined.some(({ backend, isMember }) => backend === name && !isMember);
+    const effect = isSpare
+      ? `${name} is not a member, so this only affects clients that list it.`
+      : `Without ${name}, ${others} of ${examined.length} backends are voting, ${deployment.quorum} needed: ` +
+        (keepsQuorum
+          ? "locks are granted and renewed as usual."
+          : "no lock can be granted during the quarantine, and held locks may be lost.");
     await confirm("quarantine", args, `${wrapped(`${foreign}${effect}`)}\nQuarantine ${name}?`);
 
     const { remainingMs } = await locker.admin.quarantine(name);
-    const text = `${name} is quarantined for ${formatMs(remainingMs)}, and then resumes voting automatically.`;
     const meanwhile = keepsQuorum
       ? "Existing locks can still be renewed."
       : "No lock can be granted until then.";
-    print(wrapped(`${text} ${meanwhile}`));
+    const afterwards = isSpare
+      ? "counts towards the majority of any list that has it."
+      : `resumes voting automatically. ${meanwhile}`;
+    print(wrapped(`${name} is quarantined for ${formatMs(remainingMs)}, and then ${afterwards}`));
     // The quarantine itself is no outage to warn of: the operator has asked for it.
     if (names.some((each) => isDown(locker, each))) warnOfOutage(locker);
     return EXIT.ok.code;

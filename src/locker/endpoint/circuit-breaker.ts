@@ -17,7 +17,7 @@ export interface BreakerOptions {
   /** How long the backend has owed a reply. */
   readonly silentMs: (now: Instant) => number;
   /** True if the other backends can form a quorum. */
-  readonly isSpare: boolean;
+  readonly isDispensable: boolean;
 }
 
 /** Why a request is not sent: the backend has stopped replying, or this process sends more than it can answer. */
@@ -42,7 +42,7 @@ export class CircuitBreaker {
     const now = this.#system.now();
     const isSilent = this.#options.silentMs(now) >= SILENCE_MS;
     if (pending >= MAX_PENDING) return isSilent ? "silent" : "overloaded";
-    if (!isSilent || !this.#options.isSpare) return undefined;
+    if (!isSilent || !this.#options.isDispensable) return undefined;
 
     if (this.#probedAt === undefined) {
       // After a stall of this process, the replies may have arrived without having been read.

@@ -7,8 +7,8 @@
  * Invariants:
  *
  * 1. Only `#publish` replaces the view, and it recomputes every cached field.
- * 2. Without a membership, nobody votes, every endpoint is asked, and no lock is granted.
- * 3. Every voter is asked.
+ * 2. Without a membership, nobody votes, no endpoint is a spare, and no lock is granted.
+ * 3. No voter is a spare.
  * 4. No endpoint is both `outdated` and `foreign`: a foreign member that we may reclaim counts as outdated.
  * 5. `quorumConfig` is replaced only when it changes, so running attempts can compare it by identity.
  * 6. While `brokenInvariant` is set, no lock is granted and no membership is installed.
@@ -24,6 +24,7 @@ import {
   type Membership,
   type InstallEvidence,
 } from "../../protocol/membership.js";
+import { majority, type QuorumRule } from "../../protocol/quorum.js";
 import { MAX_INSTALL_MS } from "../../protocol/split-brain.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import {
@@ -36,18 +37,19 @@ import {
 } from "../endpoint/endpoint-set.js";
 
 /** The membership and quorum under which votes are counted. */
-export interface QuorumConfig {
+export interface QuorumConfig extends QuorumRule {
   /** Undefined until a backend has reported one. Until then, `size` and `quorum` follow from the endpoint list. */
   readonly membership: Membership | undefined;
   /** The number of members, including any that this locker doesn't list. */
   readonly size: number;
-  readonly quorum: number;
-  /** The endpoints that an acquire is sent to: the members, and those that may be members or obstacles. */
-  readonly asked: EndpointSet;
-  readonly askedCount: number;
+  /** The number of endpoints that aren't known to be spares. */
+  readonly possibleMembers: number;
   /** The endpoints that have no vote, because another one reports the same member id. */
   readonly twins: EndpointSet;
 }
+
+/** What the renewal worker takes over from the main thread. It learns newer memberships from the backends. */
+export type InheritedConfig = Pick<QuorumConfig, "membership" | "listMajority">;
 
 export class MembershipView {
   quorumConfig: QuorumConfig;
@@ -71,6 +73,7 @@ export class MembershipView {
   listMismatch: readonly number[] | undefined;
   /** Recorded instead of thrown, because a bug in this library must not crash the application. */
   brokenInvariant: string | undefined;
+  #listMajority: number;
   #view: View;
   readonly #ownQuorum: number;
   readonly #holdsLease: () => boolean;
@@ -85,6 +88,7 @@ export class MembershipView {
   ) {
     this.#view = rules.initialView(addressIds);
     this.#ownQuorum = quorum;
+    this.#listMajority = majority(addressIds.length);
     this.#holdsLease = holdsLease;
     this.#onBroken = onBroken;
     this.quorumConfig = this.#currentQuorumConfig();
@@ -118,9 +122,13 @@ export class MembershipView {
     if (!this.#endpoint(index).hasFailed) this.#observe(index, "failed");
   }
 
-  /** Pins the renewal worker to the deployment that granted its leases, so that it never extends them in another. */
-  pinTo(membership: Membership): void {
-    this.#publish({ ...this.#view, membership, isPinned: true });
+  /**
+   * Makes the renewal worker count as the main thread does. It must not extend leases in another deployment than the one
+   * that granted them. And if it can only open part of the list, a majority of that part isn't enough.
+   */
+  inherit({ membership, listMajority }: InheritedConfig): void {
+    this.#listMajority = listMajority;
+    this.#publish({ ...this.#view, membership, isPinned: membership !== undefined });
   }
 
   /** Replaces the hashed addresses, once the clients have revealed them all; see `Backend.resolveAddress`. */
@@ -156,13 +164,14 @@ export class MembershipView {
 
   #currentQuorumConfig(): QuorumConfig {
     const { membership, endpoints } = this.#view;
-    const isAsked = (each: EndpointState): boolean => rules.mustAsk(this.#view, each);
+    const isSpare = endpoints.map((each) => rules.isKnownSpare(this.#view, each));
     return {
       membership,
       size: membership?.ids.length ?? endpoints.length,
       quorum: membership === undefined ? this.#ownQuorum : quorumOf(membership),
-      asked: this.#where(isAsked),
-      askedCount: endpoints.filter(isAsked).length,
+      listMajority: this.#listMajority,
+      isSpare,
+      possibleMembers: isSpare.filter((each) => !each).length,
       twins: this.#matching(rules.isTwin),
     };
   }
@@ -350,7 +359,8 @@ function hasStaleReply(membership: Membership, endpoint: EndpointState, all: Vie
 }
 
 function isSameQuorumConfig(a: QuorumConfig, b: QuorumConfig): boolean {
-  if (a.quorum !== b.quorum || a.asked !== b.asked || a.twins !== b.twins) return false;
+  if (a.quorum !== b.quorum || a.listMajority !== b.listMajority || a.twins !== b.twins) return false;
+  if (a.isSpare.some((isSpare, index) => isSpare !== b.isSpare[index])) return false;
   if (a.membership === undefined || b.membership === undefined) return a.membership === b.membership;
   return isSameMembership(a.membership, b.membership) && a.membership.version === b.membership.version;
 }

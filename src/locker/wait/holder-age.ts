@@ -7,7 +7,7 @@ export class HolderAge {
   readonly #locks = new Map<number, { readonly fence: bigint; readonly since: Instant }>();
 
   /** Records a lost attempt. Returns how long the locks that refused it have been in place, at least. */
-  observe({ votes, quorum }: Tally, now: Instant): number {
+  observe({ votes, rule }: Tally, now: Instant): number {
     const agesMs = votes.flatMap((vote, index) => {
       if (vote?.kind !== "held") return [];
       const { holderFence: fence } = vote;
@@ -23,7 +23,7 @@ export class HolderAge {
     return (
       agesMs
         .sort((a, b) => b - a)
-        .slice(0, quorum)
+        .slice(0, rule.quorum)
         .at(-1) ?? 0
     );
   }

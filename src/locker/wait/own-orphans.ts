@@ -4,6 +4,7 @@
  * Suppose A and B grant too late, and their releases are slow too. The call's next attempt has a new owner, so both refuse
  * it. If the call reported the key as held, its caller would skip work that nobody is doing.
  */
+import { isEnough } from "../../protocol/quorum.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import { has, NO_ENDPOINTS, union, type EndpointSet } from "../endpoint/endpoint-set.js";
@@ -52,8 +53,11 @@ export class OwnOrphans {
 }
 
 /** True if the attempt might have won without the refusals of the endpoints that may have had the call's own orphans. */
-export function mayBeBlockedBy(orphansAt: EndpointSet, { tally: { states, quorum } }: LostAttempt): boolean {
+export function mayBeBlockedBy(orphansAt: EndpointSet, { tally: { states, rule } }: LostAttempt): boolean {
   const refusing = [...states.keys()].filter((index) => states[index] === "held");
   const certain = refusing.filter((index) => !has(orphansAt, index));
-  return certain.length < refusing.length && states.length - certain.length >= quorum;
+  return (
+    certain.length < refusing.length &&
+    isEnough(rule, [...states.keys()], (index) => !certain.includes(index))
+  );
 }

@@ -89,20 +89,19 @@ export class WaitWarnings {
     this.#isOver = true;
 
     const { endpoints, reporter, membership } = this.#core;
-    const asked = endpoints.filter((endpoint) => membership.isAsked(endpoint));
-    const faults = availabilityAtFailure(this.#core).impaired.filter(
-      ({ vote, backend }) => vote === "fault" && asked.some((endpoint) => endpoint.backend.name === backend),
-    );
-    const reasons = asked
-      .filter(({ backend }) => faults.every((fault) => fault.backend !== backend.name))
-      .flatMap((endpoint) => this.#reasonOf(endpoint) ?? []);
+    const faults = availabilityAtFailure(this.#core).impaired.filter(({ vote }) => vote === "fault");
+    const others = endpoints.filter(({ backend }) => faults.every((fault) => fault.backend !== backend.name));
+    const reasons = others.flatMap((endpoint) => this.#reasonOf(endpoint) ?? []);
 
     // If enough backends vote, the lock is simply held by another client.
-    const voting = asked.length - faults.length - reasons.length;
+    const isVoting = (endpoint: Endpoint): boolean =>
+      others.includes(endpoint) && this.#reasonOf(endpoint) === undefined;
     const hint = membership.hint();
-    if (voting === asked.length || (voting >= membership.quorum && hint === undefined)) return;
+    if (endpoints.every(isVoting) || (membership.areEnough(isVoting) && hint === undefined)) return;
 
-    const why = [causesText(faults), ...reasons, hint, adviceText(faults)].filter(Boolean).join("; ");
+    const why = [causesText(faults), ...reasons, hint ?? membership.listMismatch(), adviceText(faults)]
+      .filter(Boolean)
+      .join("; ");
     // "No response yet" has already said what a timeout would.
     this.#explained = [...causeKinds(this.#core), "unreachable"];
     reporter.warn({ code: "LONG_WAIT", message: `still waiting for the first lock: ${why}` });

@@ -7,13 +7,19 @@ import {
   type ExtendVote,
 } from "../../../src/protocol/extension.js";
 import { instant } from "../../../src/protocol/time.js";
+import { withoutSpares } from "../../../src/protocol/quorum.js";
 
 const BEFORE = instant(99);
 const END = instant(100);
 const ENDS = { validUntil: END, confirmBefore: END };
 
 function extension(n: number, quorum: number, ...votes: readonly ExtendVote[]): Extension {
-  return { quorum, size: n, ...ENDS, votes: Array.from({ length: n }, (_, i) => votes[i]) };
+  return {
+    rule: withoutSpares(n, quorum),
+    size: n,
+    ...ENDS,
+    votes: Array.from({ length: n }, (_, i) => votes[i]),
+  };
 }
 
 describe("an extension", () => {

@@ -1,6 +1,7 @@
 import { fc } from "../../tools/fast-check.js";
 import { describe, expect, test } from "vitest";
 import { keyStatus, type KeySighting } from "../../../src/protocol/key-status.js";
+import { withoutSpares } from "../../../src/protocol/quorum.js";
 
 const counter = fc.bigInt({ min: 0n, max: 9n });
 const sighting: fc.Arbitrary<KeySighting> = fc.oneof(
@@ -35,7 +36,7 @@ describe("the survey of a key", () => {
   test("names the owner of a held lock and of an orphan only, and the highest counter", () => {
     fc.assert(
       fc.property(scene, ({ seen, quorum }) => {
-        const { state, owner, roles, counter: highest } = keyStatus(seen, quorum);
+        const { state, owner, roles, counter: highest } = keyStatus(seen, withoutSpares(seen.length, quorum));
         expect(owner !== undefined).toBe(state === "held" || state === "orphan");
         seen.forEach((each, i) => {
           if (each.kind !== "locked") return;
@@ -53,8 +54,8 @@ describe("the survey of a key", () => {
         const silent = seen.flatMap((each, i) => (each.kind === "fault" ? [i] : []));
         const index = silent[pick % Math.max(1, silent.length)];
         if (index === undefined) return;
-        const before = keyStatus(seen, quorum);
-        const after = keyStatus(seen.with(index, answer), quorum);
+        const before = keyStatus(seen, withoutSpares(seen.length, quorum));
+        const after = keyStatus(seen.with(index, answer), withoutSpares(seen.length, quorum));
         if (before.state === "held") expect(after.owner).toBe(before.owner);
         if (before.state === "free" || before.state === "orphan" || before.state === "contended") {
           expect(after.state).not.toBe("held");

@@ -16,6 +16,7 @@ import {
   type Vote,
 } from "../../../src/protocol/tally.js";
 import { instant } from "../../../src/protocol/time.js";
+import { withoutSpares } from "../../../src/protocol/quorum.js";
 
 const granted = (fence: bigint): Vote => ({ kind: "granted", fence });
 const held = (remainingMs?: number): Vote => ({ kind: "held", remainingMs });
@@ -27,12 +28,15 @@ const END = instant(100);
 
 /** A round of n backends, valid until 100, in which the first ones answered so. */
 function roundOf(n: number, quorum: number, ...votes: readonly Vote[]): Tally {
-  return votes.reduce((tally, vote, i) => countVote(tally, i, vote), startTally(n, quorum, END));
+  return votes.reduce(
+    (tally, vote, i) => countVote(tally, i, vote),
+    startTally(withoutSpares(n, quorum), END),
+  );
 }
 
 test("begins with nothing known of any backend", () => {
   const nothing = [undefined, undefined, undefined];
-  expect(startTally(3, 2, END)).toMatchObject({ votes: nothing, token: undefined });
+  expect(startTally(withoutSpares(3, 2), END)).toMatchObject({ votes: nothing, token: undefined });
 });
 
 describe("the verdict", () => {
@@ -69,7 +73,7 @@ describe("the verdict", () => {
     const all = roundOf(3, 2, granted(7n), granted(7n), granted(7n));
     expect(verdict(all, instant(99.999))).toBe("won");
     expect(verdict(all, END)).toBe("lost");
-    expect(verdict(startTally(3, 2, END), END)).toBe("lost");
+    expect(verdict(startTally(withoutSpares(3, 2), END), END)).toBe("lost");
   });
 });
 
@@ -167,7 +171,7 @@ describe("the reason of a refusal", () => {
   });
 
   test("is no-quorum when nobody answered in time", () => {
-    expect(failureReason(giveUp(startTally(3, 2, END)))).toBe("no-quorum");
+    expect(failureReason(giveUp(startTally(withoutSpares(3, 2), END)))).toBe("no-quorum");
     expect(failureReason(roundOf(3, 2, granted(7n), granted(7n)))).toBe("no-quorum");
   });
 });
@@ -186,7 +190,7 @@ describe("when a quorum may be free", () => {
 
   test("is unknown when too few said anything", () => {
     expect(freeInMs(roundOf(3, 2, held(50), held(), fault))).toBeUndefined();
-    expect(freeInMs(startTally(3, 2, END))).toBeUndefined();
+    expect(freeInMs(startTally(withoutSpares(3, 2), END))).toBeUndefined();
   });
 
   test("is not derived from a key that is reserved for a called waiter", () => {
@@ -211,7 +215,9 @@ describe("a misuse", () => {
 
   test("is a broken invariant: an answer of no known kind", () => {
     const raising = raiseSent(roundOf(2, 2, granted(7n), granted(8n)), 0);
-    expect(() => countVote(startTally(1, 1, END), 0, { kind: "other" } as never)).toThrow(InvariantError);
+    expect(() => countVote(startTally(withoutSpares(1, 1), END), 0, { kind: "other" } as never)).toThrow(
+      InvariantError,
+    );
     expect(() => countRaise(raising, 0, "other" as never)).toThrow(InvariantError);
   });
 

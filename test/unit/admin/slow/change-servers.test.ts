@@ -19,6 +19,7 @@ import {
   makeVolatile,
   startedClient,
   startedStage,
+  warmSpares,
   type Client,
   type Stage,
 } from "../../locker/stage.js";
@@ -148,6 +149,7 @@ describe("a deployment with more servers", () => {
 
   test("leaves new servers free for another deployment", async () => {
     const { stage } = await oneInUse(4);
+    await warmSpares(stage, QUICK);
     await stage.wait(stage.client(QUICK).locker.withLock("job", () => undefined));
     expect(await gets(stage, stage.client({ ...QUICK, of: [1, 2, 3] }).locker)).toBeDefined();
   });
@@ -224,6 +226,7 @@ describe("changeServers()", () => {
 
   test("is discovered by a client that was idle meanwhile, even if its only previous server is dead", async () => {
     const { stage } = await oneInUse(3);
+    await warmSpares(stage, QUICK);
     const idle = stage.client(QUICK);
     await stage.wait(idle.locker.withLock("warm", () => undefined));
     await change(stage, stage.client(QUICK));
@@ -232,7 +235,8 @@ describe("changeServers()", () => {
   });
 
   test("does not wait for a listed server that hangs while the one in use is briefly unreachable", async () => {
-    const { stage } = await oneInUse(2);
+    const { stage } = await oneInUse(3);
+    await warmSpares(stage, QUICK);
     const { locker, links } = await startedClient(stage, QUICK);
     links[1]?.hang();
     links[0]?.kill();
@@ -862,6 +866,7 @@ describe("two of three servers that are empty, while the third is dead", () => {
     const stage = createStage({ n: 4 });
     makeVolatile(stage);
     await stage.wait(stage.client({ ...QUICK, of: [0] }).locker.withLock("warm", () => undefined));
+    await warmSpares(stage, { ...QUICK, of: [0, 1] });
     await stage.wait(stage.client({ ...QUICK, of: [0, 1] }).locker.withLock("job", () => undefined));
     const present = stage.client({ ...QUICK, of: [0, 2, 3] });
     await change(stage, present);

@@ -7,9 +7,9 @@ const MANY = 512;
 const refuses = (breaker: CircuitBreaker, pending: number): boolean => breaker.refusal(pending) === "silent";
 
 /** The breaker has been asked once, and the process has since had a moment to read its sockets. */
-async function breakerAfter(silentMs: number, { isSpare = true } = {}) {
+async function breakerAfter(silentMs: number, { isDispensable = true } = {}) {
   const time = createVirtualTime({ seed: 1 });
-  const breaker = new CircuitBreaker(time.process(), { silentMs: () => silentMs, isSpare });
+  const breaker = new CircuitBreaker(time.process(), { silentMs: () => silentMs, isDispensable });
   expect(refuses(breaker, MANY)).toBe(false);
   await time.advance(1);
   return { time, breaker };
@@ -28,7 +28,7 @@ test.each([
 );
 
 test("a backend that the quorum needs is asked however long it is silent", async () => {
-  const { breaker } = await breakerAfter(60_000, { isSpare: false });
+  const { breaker } = await breakerAfter(60_000, { isDispensable: false });
   expect(refuses(breaker, MANY)).toBe(false);
 });
 

@@ -14,7 +14,7 @@ import type { LockerCore } from "../../../../src/locker/core.js";
 import type { LockerOptions } from "../../../../src/options/locker.js";
 import { faulty, type FaultyBackend, type VirtualProcess } from "../../../../src/testing/index.js";
 import type { Lease, Locker } from "../../../../src/index.js";
-import { createStage, makeVolatile, type Stage } from "../stage.js";
+import { createStage, makeVolatile, startedClient, warmSpares, type Stage } from "../stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const TTL_MS = 2_000;
@@ -25,6 +25,7 @@ function withThread(
   options: Partial<LockerOptions> = {},
   startsInMs = 0,
   canOpen = (): boolean => true,
+  openable = memoryBackends.length,
 ): {
   readonly first: VirtualProcess;
   readonly second: VirtualProcess;
@@ -38,7 +39,7 @@ function withThread(
     memoryBackends.map((memory) =>
       faulty(memory, { sleep: time.sleep, random: time.random, receive: system.awake }),
     );
-  const links = linksOf(second);
+  const links = linksOf(second).slice(0, openable);
   const optionsOf = (system: VirtualProcess): LockerOptions => ({
     ttlMs: TTL_MS,
     maxValidityMs: 60_000,
@@ -56,11 +57,11 @@ function withThread(
     system,
     onUnreachable: (_locker, reason) => unreachable.push(reason),
     async open(_locker, holdsLease) {
-      if (!canOpen()) return undefined;
+      if (known === undefined || !canOpen()) return undefined;
       isConnected = true;
       return {
         close: () => (isConnected = false),
-        core: openCore(optionsOf(second), known?.membership.quorumConfig.membership, { system, holdsLease }),
+        core: openCore(optionsOf(second), known.membership.quorumConfig, { system, holdsLease }),
       };
     },
   });
@@ -215,7 +216,7 @@ test("a job that blocks keeps its lock while three servers become five", async (
   await stage.time.advance(100);
   first.stall(60_000);
   await stage.time.advance(10_000);
-  expect((await stage.owners("job")).filter((owner) => owner !== undefined)).toHaveLength(3);
+  expect((await stage.owners("job")).filter((owner) => owner !== undefined)).toHaveLength(5);
   const other = stage.client(quick).locker;
   await stage.wait(other.admin.changeServers());
   await stage.time.advance(5_000);
@@ -366,3 +367,21 @@ test("a worker that couldn't open a locker lets its lease expire, and tries agai
   };
   expect([await survivesBlock("a"), await survivesBlock("b")]).toEqual([false, true]);
 });
+
+test.each([
+  { failed: 0, keepsLease: true },
+  { failed: 1, keepsLease: false },
+])(
+  "a worker that can open three of five backends needs all three: $failed failed",
+  async ({ failed, keepsLease }) => {
+    const stage = createStage({ n: 5 });
+    await startedClient(stage, { of: [0] });
+    await warmSpares(stage, {});
+    const { first, locker, links } = withThread(stage, {}, 0, () => true, 3);
+    for (const link of links.slice(1, 1 + failed)) link.kill();
+
+    const lease = await stage.wait(jobOf(locker, "job", () => first.stall(3 * TTL_MS)));
+    await stage.time.advance(3 * TTL_MS + 100);
+    expect(lease.remainingMs > 0).toBe(keepsLease);
+  },
+);

@@ -8,6 +8,7 @@ import {
   createStage,
   makeVolatile,
   startedClient,
+  warmSpares,
   type Client,
   type Stage,
 } from "../stage.js";
@@ -90,6 +91,7 @@ describe("a client that lists three servers while one votes", () => {
   async function grown(): Promise<{ readonly stage: Stage; readonly client: Client }> {
     const stage = createForgetfulStage(3);
     await startedClient(stage, { ...OPTIONS, of: [0] });
+    await warmSpares(stage, OPTIONS);
     const client = stage.client(OPTIONS);
     for (let i = 0; i < 3; i++) await stage.wait(client.locker.withLock("job", () => undefined));
     return { stage, client };
@@ -196,6 +198,7 @@ describe("a new process that has to ask a non-member twice", () => {
   test("reclaims a member that was tried alone, instead of being refused", async () => {
     const stage = createForgetfulStage(4);
     await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
+    await warmSpares(stage, OPTIONS);
     await startedClient(stage, OPTIONS);
     stage.memoryBackends[2]?.restart("lost");
     await startedClient(stage, { ...OPTIONS, of: [2] });
@@ -208,6 +211,7 @@ describe("a new process that has to ask a non-member twice", () => {
   test("gives up soon, and names that server, if it dies between the two requests", async () => {
     const stage = createStage({ n: 2 });
     await startedClient(stage, { ...OPTIONS, of: [0] });
+    await warmSpares(stage, OPTIONS);
     const { locker, links } = stage.client(OPTIONS);
     links[0]?.setDelay({ toMs: [10, 10], backMs: [10, 10] });
     const refused = locker.acquire("job", { waitMs: 0 }).catch((error: unknown) => error);

@@ -12,7 +12,14 @@ import {
   type Locker,
   type LockHeldError,
 } from "../../../../src/index.js";
-import { ANY_DEPLOYMENT, createStage, makeVolatile, startedClient, type Stage } from "../stage.js";
+import {
+  ANY_DEPLOYMENT,
+  createStage,
+  makeVolatile,
+  startedClient,
+  warmSpares,
+  type Stage,
+} from "../stage.js";
 import { tryWithDetails } from "../../../tools/try-with-details.js";
 
 const OPTIONS = { ttlMs: 30_000, maxValidityMs: 30_000, clockSkewMs: 100, waitMs: 10_000 };
@@ -150,6 +157,7 @@ test("a removed server that was bootstrapped again revokes a lease by its late r
 test("a holder stays with its only server when that restarts, although others have bootstrapped the rest of its list", async () => {
   const stage = createForgetfulStage();
   const old = await startedClient(stage, { ...OPTIONS, of: [0] });
+  await warmSpares(stage, OPTIONS);
   await stage.wait(stage.client(OPTIONS).locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1, 2] });
   await stage.time.advance(5_000);
@@ -163,6 +171,7 @@ test.each([false, true])(
     const stage = createForgetfulStage();
     const both = { ...OPTIONS, of: [0, 1] };
     await startedClient(stage, { ...OPTIONS, of: [0] });
+    await warmSpares(stage, both);
     const [holder, running] = [stage.client(both), await startedClient(stage, both)];
     const lease = await stage.wait(holder.locker.acquire("job", { keepAlive: true }));
     await startedClient(stage, { ...OPTIONS, of: [1] });
@@ -180,6 +189,7 @@ test.each([false, true])(
 test("a holder that probes only after the pause stays with its only server", async () => {
   const stage = createForgetfulStage();
   await startedClient(stage, { ...OPTIONS, of: [0] });
+  await warmSpares(stage, OPTIONS);
   const holder = stage.client(OPTIONS);
   await stage.wait(holder.locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1, 2] });
@@ -200,6 +210,7 @@ test("a client does not join by what a server said long ago", async () => {
   const idle = await startedClient(stage, both);
   for (const i of [0, 1]) stage.memoryBackends[i]?.restart("lost");
   await startedClient(stage, { ...OPTIONS, of: [0] });
+  await warmSpares(stage, both);
   await stage.wait(stage.client(both).locker.acquire("job", { keepAlive: true }));
   await startedClient(stage, { ...OPTIONS, of: [1] });
   idle.links[0]?.setDelay({ toMs: [20, 20], backMs: [20, 20] });
@@ -324,6 +335,7 @@ test("running clients get locks after other listed servers were quarantined manu
   for (const name of ["b2", "b3"]) {
     expect((await stage.error(locker.acquire("job"))).message).toContain("quorum-lock quarantine");
     await stage.wait(locker.admin.quarantine(name));
+    await stage.time.advance(3_000);
   }
   await stage.wait(locker.withLock("job", () => undefined));
   stage.memoryBackends[0]?.restart("lost");
