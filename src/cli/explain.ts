@@ -14,12 +14,12 @@ import { withRemedy } from "../errors/remedies.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
 import { elapsedText } from "./output/terminal.js";
 import { keyText } from "../summary/text.js";
+import { onOneLine } from "../errors/format.js";
 
 export function explain(error: unknown): { readonly exitCode: number; readonly line: string } {
-  const line = (text: string): string => text.replace(/\s*\n\s*/g, " ");
-  if (error instanceof CommandLineError) return { exitCode: error.exitCode, line: line(error.message) };
+  if (error instanceof CommandLineError) return { exitCode: error.exitCode, line: onOneLine(error.message) };
   if (error instanceof QuorumLockError) {
-    return { exitCode: exitOf(error).code, line: line(textOf(error)) };
+    return { exitCode: exitOf(error).code, line: onOneLine(textOf(error)) };
   }
 
   const what = error instanceof Error ? (error.stack ?? error.message) : String(error);

@@ -40,7 +40,7 @@ function fieldsOf(env: Environment): RawConfig["fields"] {
     const secret = isSecret(field);
     // A password may begin or end with a space, so it isn't trimmed. A trailing line break, however, is an artifact
     // of a Kubernetes Secret or a Windows file.
-    const text = env[name]?.replace(/[\r\n]+$/, "") ?? "";
+    const text = env[name]?.replace(/(?<![\r\n])[\r\n]+$/, "") ?? "";
     const entry =
       secret && text !== "" ? { text, place: { kind: "variable", name } as const } : entryOf(env, name);
     if (entry === undefined) continue;

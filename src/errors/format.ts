@@ -1,10 +1,11 @@
 /** Turns arbitrary values and thrown errors into text that is safe to log. */
 import { withoutQuotedInputs } from "./quoted-inputs.js";
-import { textWithoutPasswords, withoutPasswords } from "./secrets.js";
+import { MAX_SHOWN_LENGTH, textWithoutPasswords, withoutPasswords } from "./secrets.js";
 
 /** A value for an error message: one short line without passwords. */
 export function formatValue(value: unknown): string {
   if (typeof value === "string") {
+    if (value.length > MAX_SHOWN_LENGTH) return `a string of ${value.length} characters`;
     const text = JSON.stringify(withoutPasswords(value));
     return text.length <= 80 ? text : `${text.slice(0, 60)}…" (${value.length} characters)`;
   }
@@ -34,7 +35,7 @@ const MAX_CAUSES = 8;
 const MAX_AGGREGATED = 3;
 const MAX_NESTING = 2;
 /** Keeps the cost of redacting bounded. */
-const MAX_MESSAGE_LENGTH = 4_000;
+export const MAX_MESSAGE_LENGTH = 4_000;
 
 /** An error followed by its chain of causes. */
 export function causeChainOf(error: unknown): readonly unknown[] {
@@ -102,6 +103,11 @@ export function describeStack(error: unknown): string | undefined {
     // A getter threw. `describeError` still has the message.
     return undefined;
   }
+}
+
+/** Replaces each line break, and the white space around it, with one space. */
+export function onOneLine(text: string): string {
+  return text.replace(/\s+/g, (space) => (space.includes("\n") ? " " : space));
 }
 
 /** Joins names for a sentence: "a", "a and b", "a, b and c". */

@@ -14,10 +14,18 @@ const NAMED =
 /** `?token=…`, signed URLs and `"token": "…"`. Not "token: 42", which in this project is a fencing token. */
 const TOKEN = /((?:token|\bsig|signature|[?&]key|jwt)=["']?|token["']\s*:\s*["'])[^\s&;,"']+/gi;
 const AUTHORIZATION = /(\bBearer\s+|\bauthorization["']?\s*[=:]\s*["']?(?:Basic|Token)\s+)[^\s,;"']+/gi;
-const URL_IN_TEXT = /\b[a-z][a-z0-9+.-]*:\/\/[^\s"'<>]+/gi;
+/** This one sees text of any length. Without a limit on the scheme, it would take quadratic time on "a.a.a.…". */
+const URL_IN_TEXT = /[a-z][a-z0-9+.-]{0,31}:\/\/[^\s"'<>]+/gi;
+
+/**
+ * The patterns for logins take quadratic time, and a value may come from a request body. A longer one is hidden
+ * entirely, because cutting it could drop the "@" that marks a password.
+ */
+export const MAX_SHOWN_LENGTH = 1_024;
 
 /** Hides the passwords in a value, such as a URL. */
 export function withoutPasswords(value: string): string {
+  if (value.length > MAX_SHOWN_LENGTH) return `*** (${value.length} characters)`;
   return value.replace(LOGIN, "$1***@").replace(LOGIN_ALONE, "$1***").replace(NAMED, "$1***");
 }
 

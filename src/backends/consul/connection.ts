@@ -41,7 +41,7 @@ export function dialOptions(settings: ConnectionSettings): DialOptions<Send> {
 /** The first reply is a consistent read, which needs the leader like any request. Its status doesn't matter. */
 async function dial(settings: ConnectionSettings, link: Link): Promise<Send> {
   const { url, prefix, token, fetch } = settings;
-  const base = url.href.replace(/\/+$/, "");
+  const base = url.href.replace(/(?<!\/)\/+$/, "");
   const headers = token === undefined ? {} : { "X-Consul-Token": token };
   const transport = fetch === undefined ? throughAgent(settings, link) : throughFetch(fetch, link);
   const send: Send = (path, body) =>

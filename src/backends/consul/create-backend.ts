@@ -35,7 +35,7 @@ export function createConsulBackend(
 
   const port = Number(url.port || (url.protocol === "https:" ? 443 : 80));
   // A reverse proxy may route each path to a different cluster.
-  const path = url.pathname.replace(/\/+$/, "");
+  const path = url.pathname.replace(/(?<!\/)\/+$/, "");
   const server = serverAt({ host: url.hostname, port, servername: tls.servername });
   return {
     kind: "consul",
