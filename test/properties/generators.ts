@@ -1,12 +1,14 @@
 /** The scenarios that fast-check draws. Each optional part shrinks to nothing, and each duration to the shortest. */
 import { fc } from "../tools/fast-check.js";
 import {
+  DELAYS,
   HOST_FAULTS,
   MOMENTS,
   NETWORK_FAULTS,
   SERVER_FAULTS,
   type Call,
   type Fault,
+  type LeaseCall,
   type Scenario,
   type Step,
   type TimedFault,
@@ -47,6 +49,25 @@ const withLock = fc.record({
   ...lockOptions,
   twist: maybe(fc.constantFrom("reenters", "throws", "times out", "aborts the wait")),
 });
+/** Most of these are short enough for the vote to count, so that the call succeeds late. */
+const delay = fc.record({
+  fault: fc.constantFrom(...DELAYS, "late replies", "lost requests", "pause"),
+  servers: maybe(fc.subarray([0, 1, 2], { minLength: 1 })),
+  forMs: duration(20, 3_000),
+});
+const leaseCall: fc.Arbitrary<LeaseCall> = fc.record({
+  call: fc.constantFrom("extend", "extend", "extend", "extend", "extend", "extend", "release", "abort"),
+  afterMs: maybe(duration(1, 12_000)),
+  ttlMs: fc.option(duration(200, 30_000), { nil: undefined, freq: 4 }),
+  fault: maybe(delay),
+});
+const overlapping = fc.record({
+  call: fc.constantFrom("acquire", "withLock"),
+  keys,
+  ttlMs: maybe(duration(1_000, 90_000)),
+  workMs: duration(1_000, 30_000),
+  meanwhile: fc.array(leaseCall, { minLength: 2, maxLength: 6 }),
+});
 const recipe = fc.record({
   call: fc.constantFrom("withPermit", "withPermit", "withRead", "withWrite", "runAsLeader"),
   ...lockOptions,
@@ -70,6 +91,7 @@ const jobCommand = fc.record({
 /** Calls that can get in each other's way. */
 export const CALLS = {
   locks: weighted([6, acquire], [3, withLock], [2, raiseToken], [1, lockCommand]),
+  leases: overlapping,
   recipes: weighted([6, recipe], [1, withLock]),
   jobs: weighted([6, job], [1, jobCommand]),
 } satisfies Record<string, fc.Arbitrary<Call>>;

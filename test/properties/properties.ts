@@ -9,9 +9,9 @@ const DEFAULT_WAIT_MS = 40_000;
 const FASTEST_CLOCK = 1 + DEFAULTS.driftPpm / 1e6;
 
 export const PROPERTIES = {
-  /** Two leases on a key are never valid at once, and no majority of the servers would allow it. Only readers share a key. */
+  /** Two leases on a key are never valid at once. Only readers share a key. */
   "a lock has one holder"(history) {
-    const { holds, unprotected } = history;
+    const { holds } = history;
     const overlaps = pairsOf(holds).filter(
       ([first, second]) =>
         first.key === second.key &&
@@ -23,9 +23,11 @@ export const PROPERTIES = {
     return [
       ...overlaps.map(([first, second]) => `${holdText(second)} began during ${holdText(first)}`),
       ...(permits.size > PERMITS ? [`the semaphore has ${permits.size} permits`] : []),
-      ...unprotected,
     ];
   },
+
+  /** While a lease is valid, no majority of the servers would grant its key. It takes no rival to show a violation. */
+  "a lease never outlasts its locks": ({ unprotected }) => unprotected,
 
   /** A later lease has a higher token than every earlier one on its key, and than every `raiseToken`. */
   "tokens increase"(history) {

@@ -37,6 +37,19 @@ interface LockOptions {
   /** With 0, the call is a `tryAcquire` or a `tryWithLock`. */
   readonly waitMs?: number | undefined;
   readonly workMs?: number | undefined;
+  /** Only for `acquire` and `withLock`. */
+  readonly meanwhile?: readonly LeaseCall[] | undefined;
+}
+
+/** A call on a lease, `afterMs` after the grant or the previous such call. It waits neither for that call nor for the work. */
+export interface LeaseCall {
+  /** "abort" aborts the signal with which the lease was acquired. */
+  readonly call: "extend" | "release" | "abort";
+  readonly afterMs?: number | undefined;
+  /** Only for "extend". */
+  readonly ttlMs?: number | undefined;
+  /** Strikes just before the call. */
+  readonly fault?: Fault | undefined;
 }
 
 export type Call =
@@ -72,11 +85,13 @@ export type Call =
 export const SERVER_FAULTS = ["crash", "data loss", "freeze"] as const;
 /** These hit the network between one host and the servers. A partition delivers its messages when it ends. */
 export const NETWORK_FAULTS = ["lost requests", "lost replies", "partition", "silence"] as const;
+/** These hold back one direction of that network, and then deliver everything. */
+export const DELAYS = ["late requests", "late replies"] as const;
 /** These hit the host. A drain is `close({ drainMs })`, after which the process exits. A clock jump is forward by `forMs`. */
 export const HOST_FAULTS = ["pause", "suspend", "kill", "drain", "clock jump"] as const;
 
 export interface Fault {
-  readonly fault: (typeof SERVER_FAULTS | typeof NETWORK_FAULTS | typeof HOST_FAULTS)[number];
+  readonly fault: (typeof SERVER_FAULTS | typeof NETWORK_FAULTS | typeof DELAYS | typeof HOST_FAULTS)[number];
   /** Default 0, with which only the next request or reply is lost. */
   readonly forMs?: number | undefined;
   /** Default: all. */

@@ -22,28 +22,32 @@ export class Audit {
     this.#deployment = deployment;
   }
 
-  /** While the lease is valid, every majority must include a server that would refuse its key until the lease ends. */
-  watch(hold: Hold): void {
+  /** Repeats {@link check} for as long as the lease is valid. */
+  async watch(hold: Hold): Promise<void> {
+    const { kernel } = this.#world;
+    if (await this.check(hold)) kernel.plan(kernel.nowMs + INTERVAL_MS, () => this.watch(hold));
+  }
+
+  /**
+   * Every majority of the list must include a server that would refuse the lease's key until the lease ends. Resolves to
+   * true if the lease is valid, and that is so.
+   */
+  async check(hold: Hold): Promise<boolean> {
     const { kernel, history, servers } = this.#world;
-    const { members = servers.length } = history.scenario;
-    // During a reconfiguration, only the servers know which majorities count. Real rivals cover that.
-    if (hold.ownerHash === undefined || (members > 0 && members < servers.length)) return;
+    if (hold.ownerHash === undefined || hold.untilMs <= kernel.nowMs || wasForced(this.#world, hold.key))
+      return false;
 
-    const check = async (): Promise<void> => {
-      if (hold.untilMs <= kernel.nowMs || wasForced(this.#world, hold.key)) return;
-      const refusesMs = await Promise.all(servers.map(({ index }) => this.#refusesForMs(index, hold)));
-      const leftMs = hold.untilMs - kernel.nowMs;
-      const willing = servers.filter(({ index }) => (refusesMs[index] ?? 0) + ROUNDING_MS < leftMs);
-      if (willing.length < majority(servers.length))
-        return void kernel.plan(kernel.nowMs + INTERVAL_MS, check);
+    const refusesMs = await Promise.all(servers.map(({ index }) => this.#refusesForMs(index, hold)));
+    const leftMs = hold.untilMs - kernel.nowMs;
+    const willing = servers.filter(({ index }) => (refusesMs[index] ?? 0) + ROUNDING_MS < leftMs);
+    if (willing.length < majority(servers.length)) return true;
 
-      const freeAtMs = kernel.nowMs + Math.max(...willing.map(({ index }) => refusesMs[index] ?? 0));
-      const names = willing.map(({ name }) => name).join(" and ");
-      history.unprotected.push(
-        `${holdText(hold)} is valid until ${timeText(hold.untilMs)}, but ${names} would grant its key from ${timeText(freeAtMs)}`,
-      );
-    };
-    void check();
+    const freeAtMs = kernel.nowMs + Math.max(...willing.map(({ index }) => refusesMs[index] ?? 0));
+    const names = willing.map(({ name }) => name).join(" and ");
+    history.unprotected.push(
+      `${holdText(hold)} is valid until ${timeText(hold.untilMs)}, but ${names} would grant its key from ${timeText(freeAtMs)}`,
+    );
+    return false;
   }
 
   /** Soon after `atMs`, no running host may have locks on the servers that it doesn't want. */

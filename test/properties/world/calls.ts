@@ -10,7 +10,7 @@ import {
 } from "../../../src/index.js";
 import { START_MS } from "../../simulation/process.js";
 import { holdText, type Attempt, type CallRecord, type Hold } from "../history.js";
-import { PERIOD_MS, PERMITS, type Step } from "../scenario.js";
+import { PERIOD_MS, PERMITS, type LeaseCall, type Step } from "../scenario.js";
 import type { Audit } from "./audit.js";
 import type { Faults } from "./faults.js";
 import type { Resource } from "./resource.js";
@@ -25,6 +25,8 @@ const CAMPAIGN_MS = 40_000;
 /** A holder reads `remainingMs` this often. */
 const GLANCE_MS = 400;
 const MAX_VALIDITY_MS = 30_000;
+/** The rest is the allowance for clock drift. */
+const RELIABLE_SHARE_OF_TTL = 0.98;
 const JOB_ERROR = new Error("the job failed");
 
 export interface Surroundings {
@@ -44,6 +46,11 @@ export class RunningCall {
   readonly #around: Surroundings;
   readonly #world: World;
   readonly #host: Host;
+  /** For the "abort" of a {@link LeaseCall}. */
+  readonly #caller = new AbortController();
+  /** The call only ends once these have, so one that hangs is noticed. */
+  #leaseCalls: Promise<void> | undefined;
+  #hasReleased = false;
 
   constructor(around: Surroundings, host: Host, step: Step, { isProbe = false } = {}) {
     this.#around = around;
@@ -63,7 +70,7 @@ export class RunningCall {
     await this.#sleep(0);
 
     try {
-      await this.#call(record.step);
+      await this.#call(record.step).finally(() => this.#leaseCalls);
       record.outcome = "ok";
     } catch (error) {
       if (error instanceof QuorumLockError) record.outcome = error.code;
@@ -126,21 +133,26 @@ export class RunningCall {
     }
   }
 
-  async #acquire({ keys, ttlMs, waitMs, workMs = 0, extendToMs, ending }: StepOf<"acquire">): Promise<void> {
+  async #acquire({
+    keys,
+    ttlMs,
+    waitMs,
+    workMs = 0,
+    extendToMs,
+    ending,
+    meanwhile,
+  }: StepOf<"acquire">): Promise<void> {
     const { locker } = this.#host;
     // The overloads for one key and for several differ only in their types.
     const key = (keys.length === 1 ? keys[0] : keys) as string;
     const lease = await (waitMs === 0
       ? locker.tryAcquire(key, { ttlMs })
-      : locker.acquire(key, { ttlMs, waitMs }));
+      : locker.acquire(key, { ttlMs, waitMs, signal: meanwhile && this.#caller.signal }));
     if (lease === undefined) return this.#log("finds the lock held");
 
     const holds = this.#hold(lease);
     await this.#work(holds, workMs, async () => {
-      if (extendToMs === undefined) return;
-      const outcome = await lease.extend({ ttlMs: extendToMs }).then(() => "ok", codeOf);
-      this.#glance(lease, holds);
-      this.#log(`extends to ${extendToMs} ms: ${outcome}`);
+      if (extendToMs !== undefined) await this.#extend(lease, holds, extendToMs);
     });
 
     // A lease without a TTL would be renewed forever.
@@ -168,7 +180,7 @@ export class RunningCall {
     // Nobody restores it, so its TTL is only a promise if no data is lost.
     const mayLoseData = JSON.stringify(world.history.scenario).includes("data loss");
     if (ttlMs > MAX_VALIDITY_MS && !mayLoseData)
-      hold.untilMs = Math.max(hold.untilMs, this.record.atMs + 0.98 * ttlMs);
+      hold.untilMs = Math.max(hold.untilMs, this.record.atMs + RELIABLE_SHARE_OF_TTL * ttlMs);
 
     const other = world.host("queue");
     this.record.continuesOn = other;
@@ -188,7 +200,7 @@ export class RunningCall {
     const more = {
       reentrant: twist === "reenters" && keys.length === 1,
       timeoutMs: twist === "times out" ? Math.ceil(workMs / 2) + 1 : undefined,
-      signal: twist === "aborts the wait" ? this.#abortsAfter(workMs) : undefined,
+      signal: twist === "aborts the wait" ? this.#abortsAfter(workMs) : step.meanwhile && this.#caller.signal,
     };
 
     return this.#scoped(step, ({ ttlMs, waitMs }, work) => {
@@ -339,7 +351,7 @@ export class RunningCall {
     for (const hold of holds) {
       if (!this.record.isProbe)
         this.#log(`holds ${hold.key}${hold.token === undefined ? "" : ` with token ${hold.token}`}`);
-      this.#around.audit.watch(hold);
+      void this.#around.audit.watch(hold);
     }
 
     const keepGlancing = async (): Promise<void> => {
@@ -347,7 +359,72 @@ export class RunningCall {
       while (this.#glance(lease, holds));
     };
     void keepGlancing();
+
+    const { step } = this.record;
+    if ("meanwhile" in step && "extend" in lease)
+      this.#leaseCalls = this.#overlap(lease, holds, step.meanwhile);
     return holds;
+  }
+
+  async #overlap(
+    lease: Lease | MultiLease,
+    holds: readonly Hold[],
+    calls: readonly LeaseCall[] = [],
+  ): Promise<void> {
+    const running: Promise<void>[] = [];
+    for (const each of calls) {
+      await this.#sleep(each.afterMs ?? 0);
+      if (each.fault !== undefined) this.#around.faults.strike(each.fault, this.#host);
+      await this.#sleep(0);
+      running.push(this.#callOn(lease, holds, each));
+    }
+    await Promise.all(running);
+  }
+
+  async #callOn(
+    lease: Lease | MultiLease,
+    holds: readonly Hold[],
+    { call, ttlMs }: LeaseCall,
+  ): Promise<void> {
+    this.#log(call === "extend" ? `extends to ${ttlMs ?? "its TTL"}` : `${call}s`);
+    switch (call) {
+      case "abort":
+        return this.#caller.abort(JOB_ERROR);
+      case "extend":
+        return this.#extend(lease, holds, ttlMs);
+      case "release": {
+        this.#letGo(holds);
+        const released = lease.release();
+        this.#hasReleased = true;
+        this.#expectEndIfReleased(lease, holds);
+        await released;
+      }
+    }
+  }
+
+  /** The servers are audited at once, because the next extension could cover up a promise that they don't keep. */
+  async #extend(lease: Lease | MultiLease, holds: readonly Hold[], ttlMs: number | undefined): Promise<void> {
+    const calledAtMs = this.#world.nowMs;
+    const outcome = await lease.extend({ ttlMs }).catch(codeOf);
+    this.#log(`has extended to ${ttlMs ?? "its TTL"}: ${outcome}`);
+    this.#expectEndIfReleased(lease, holds);
+    if (!this.#glance(lease, holds) || typeof outcome === "string") return;
+
+    // A holder may also go by the result, or by the TTL that it has asked for.
+    const byResultMs = this.#world.nowMs + this.#inTrueTime(outcome);
+    const byTtlMs = calledAtMs + RELIABLE_SHARE_OF_TTL * (ttlMs ?? 0);
+    for (const hold of holds) hold.untilMs = Math.max(hold.untilMs, byResultMs, byTtlMs);
+    await Promise.all(holds.map((hold) => this.#around.audit.check(hold)));
+  }
+
+  #expectEndIfReleased(lease: AnyLease, [first]: readonly Hold[]): void {
+    if (this.#hasReleased && lease.remainingMs > 0)
+      this.#world.history.unprotected.push(`${holdText(first as Hold)} is valid after its release`);
+  }
+
+  #inTrueTime(ownMs: number): number {
+    const [{ nowMs }, { process }] = [this.#world, this.#host];
+    return ownMs / (process.probe(nowMs + 1) - process.probe(nowMs));
   }
 
   /** Notes what the lease promises now. Returns false once it has ended. */
@@ -360,7 +437,7 @@ export class RunningCall {
 
     // Reading `remainingMs` makes the lease notice its own expiry, so the signal is read first.
     const wasTold = lease.signal.aborted;
-    const leftMs = lease.remainingMs / (process.probe(nowMs + 1) - process.probe(nowMs));
+    const leftMs = this.#inTrueTime(lease.remainingMs);
     for (const hold of holds) hold.untilMs = Math.max(hold.untilMs, leftMs > 0 ? nowMs + leftMs : 0);
     if (leftMs > 0) return true;
 

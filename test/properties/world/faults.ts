@@ -65,7 +65,7 @@ export class Faults {
     const aimed = (fault: Fault): Fault =>
       fault.isAimed === true ? { ...fault, key, servers: [server] } : fault;
 
-    if (!this.#isOver && ++history.requests === atRequest?.number) this.#strike(aimed(atRequest.fault), host);
+    if (!this.#isOver && ++history.requests === atRequest?.number) this.strike(aimed(atRequest.fault), host);
     for (const fuse of this.#fuses) {
       if (fuse.host !== host || --fuse.left > 0) continue;
       this.#fuses.delete(fuse);
@@ -88,11 +88,11 @@ export class Faults {
 
   #strikeAfter(delayMs: number, fault: Fault, host: Host): void {
     const { kernel } = this.#world;
-    if (delayMs === 0) this.#strike(fault, host);
-    else kernel.plan(kernel.nowMs + delayMs, () => this.#strike(fault, host));
+    if (delayMs === 0) this.strike(fault, host);
+    else kernel.plan(kernel.nowMs + delayMs, () => this.strike(fault, host));
   }
 
-  #strike(planned: Fault, host: Host): void {
+  strike(planned: Fault, host: Host): void {
     const world = this.#world;
     if (this.#isOver || host.process.hasCrashed()) return;
 
@@ -136,6 +136,10 @@ export class Faults {
         return;
       case "partition":
         return paths.forEach((path) => path.cut("both", forMs));
+      case "late requests":
+        return paths.forEach((path) => path.cut("requests", forMs));
+      case "late replies":
+        return paths.forEach((path) => path.cut("replies", forMs));
       case "silence":
         return paths.forEach((path) => path.halfOpen(forMs));
       case "pause":
