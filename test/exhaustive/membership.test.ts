@@ -4,7 +4,7 @@ import { hasTwoHolders, itKeepsThePromises } from "./promises.js";
 import { search } from "./search.js";
 
 itKeepsThePromises([
-  { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 2 },
+  { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 2, ignoresList: true },
   { servers: "AB", lists: ["AB", "ab"], q: "service", restarts: 2, steps: 5 },
   { servers: "ABC", lists: ["ABC", "abc"], q: "cron", restarts: 1, steps: 4 },
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 1, swaps: 1, interruptions: 1, steps: 4 },
@@ -25,3 +25,19 @@ describe("assumption A6 is needed", () => {
     ]);
   });
 });
+
+test.for([false, true])(
+  "the majority of the list is needed if a holder misses the pause; ignored: %s",
+  (ignoresList) => {
+    const bounds = {
+      servers: "AB",
+      lists: ["AB", "AB"],
+      q: "cron",
+      restarts: 1,
+      steps: 8,
+      isHostile: true,
+    } as const;
+    const { history } = search({ ...bounds, ignoresList }, hasTwoHolders);
+    expect(history !== undefined).toBe(ignoresList);
+  },
+);

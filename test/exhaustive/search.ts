@@ -30,6 +30,8 @@ export interface Bounds {
   readonly interruptions?: number;
   /** Restarts show in the uptime, but holders may miss the pause, spares restart too, and any swap is allowed. */
   readonly isHostile?: boolean;
+  /** A quorum is enough for a lock. The majority of the list would hide bugs in the rules that protect other lists. */
+  readonly ignoresList?: boolean;
   /** The longest history. Default: any length, so that the search visits all states. */
   readonly steps?: number;
 }
@@ -51,9 +53,10 @@ type Step = readonly [description: string, next: World];
 export function search(bounds: Bounds, isLookedFor: (world: World) => boolean): Result {
   const [p, q] = bounds.lists;
   const servers = bounds.servers.split("").map((name) => newServer(name));
-  const { isHostile = false } = bounds;
+  const { isHostile = false, ignoresList = false } = bounds;
   const start = {
     isHostile,
+    ignoresList,
     swaps: 0,
     interruptions: 0,
     servers,

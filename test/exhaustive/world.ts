@@ -38,8 +38,9 @@ export interface Client {
 }
 
 export interface World {
-  /** See `Bounds.isHostile`. */
+  /** See `Bounds`. */
   readonly isHostile: boolean;
+  readonly ignoresList: boolean;
   /** How many swaps and interrupted bootstraps there have been. */
   readonly swaps: number;
   readonly interruptions: number;
@@ -233,7 +234,8 @@ export class Turn {
   #areEnough(locked: readonly number[]): boolean {
     const voters = this.#voters();
     const isSpare = this.#positions.map((each) => !voters.includes(each));
-    const rule = { quorum: this.#quorum(), listMajority: majority(isSpare.length), isSpare };
+    const listMajority = this.#before.ignoresList ? 0 : majority(isSpare.length);
+    const rule = { quorum: this.#quorum(), listMajority, isSpare };
     return isEnough(rule, this.#positions, (each) => locked.includes(each));
   }
 

@@ -124,7 +124,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a lock on a member that another deployment has taken is remembered",
-    edits: [edit(SPLIT_BRAIN_CHECK, "view.isMember(index)", "false")],
+    edits: [edit(SPLIT_BRAIN_CHECK, "isMember: view.isMember(index)", "isMember: false")],
     history: "a new client respects a stale client's lock that it has seen long before its quorum",
   },
   {
@@ -203,6 +203,16 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     without: "all servers end with the same names after two bootstraps at once",
     edits: [edit(MEMBERSHIP_RULES, "return isFirst || (", "return (")],
     history: "by two names at once has one holder, and each server is known by one name afterwards",
+  },
+  {
+    without: "spares don't count towards the quorum",
+    edits: [edit("src/protocol/quorum", "members - rule.quorum", "members + spares - rule.quorum")],
+    history: "the spares alone neither grant nor extend a lock",
+  },
+  {
+    without: "the renewal worker needs a majority of the whole list",
+    edits: [edit("src/locker/membership/view", "this.#listMajority = listMajority;", "")],
+    history: "a worker that can open three of five backends needs all three: 1 failed",
   },
   {
     without: "a twin has no vote",

@@ -912,7 +912,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "one refusal makes a key count as held, without a quorum of replies",
     file: ATTEMPT,
-    find: 'states.includes("held") && replies >= quorum',
+    find: 'states.includes("held") && hasQuorum(tally, hasVoted)',
     put: 'states.includes("held")',
     seenBy: ["refusals"],
     profile: "strict",
@@ -1022,7 +1022,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "deferred backends that an extension locked get no release",
     file: "src/locker/vote/extend",
-    find: "footprint.untouched = difference(footprint.untouched, due);",
+    find: "this.#request.footprint.untouched = NO_ENDPOINTS;",
     put: "",
     seenBy: ["leaks"],
     profile: "deferred",

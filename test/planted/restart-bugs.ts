@@ -90,6 +90,31 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
     history: "the only member keeps crashing beside spares, and its holder comes back in between",
   },
   {
+    without: "a grant needs a majority of the list",
+    edits: [
+      {
+        file: "src/locker/vote/attempt",
+        find: "startTally(this.#quorumConfig,",
+        put: "startTally({ ...this.#quorumConfig, listMajority: 1 },",
+      },
+    ],
+    history: "a client asks the only member, while a forced deployment with the same list has the spares",
+  },
+  {
+    without: "an extension needs a majority of the list",
+    edits: [
+      { file: "src/locker/vote/extend", find: "listMajority, isSpare }", put: "listMajority: 1, isSpare }" },
+    ],
+    history: "an operator forces the spares to go on, while a holder with the same list reaches the member",
+  },
+  {
+    without: "the locks in a known spare's snapshot are not suspect",
+    edits: [
+      { file: "src/locker/vote/split-brain-check", find: "this.#isSpare[index] === true", put: "false" },
+    ],
+    history: "a spare restarts from a snapshot with a released lock",
+  },
+  {
     without: "an empty spare shows earlier use",
     edits: [{ file: "src/protocol/earlier-use", find: 'return phase === "quarantine"', put: "return true" }],
     history: "a hook runs init after the members have restarted beside listed spares",

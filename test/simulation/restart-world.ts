@@ -89,12 +89,20 @@ export const INCIDENTS = {
   },
 
   async "the only member keeps crashing beside spares, and its holder comes back in between"(world) {
-    const { listed, holder } = await restartBesideSpares(world, { size: 1 });
-    const rival = world.newHost(listed);
+    // The holder lists five servers, and its rival three, so their majorities need not overlap.
+    const listed = await deployWithSpares(world, { size: 1, spares: 4 });
+    const host = await world.joinedHost(listed);
+    for (const link of host.links.slice(1, 3)) link.kill();
+    const holder = await world.hold(listed, { host });
+    for (const link of holder.links) link.kill();
+    listed[0]?.restart();
+    const rival = world.newHost(listed.slice(0, 3));
     await world.nudge(rival, 1);
 
     listed[0]?.restart();
     for (const link of holder.links) link.revive();
+    await world.time.advance(2_000);
+    for (const link of holder.links.slice(1, 3)) link.kill();
     await world.time.advance(10_000 + world.upTo(5_000));
     // Whether the holder keeps its lease doesn't matter, as long as nobody else gets it too.
     await world.until(holder.lease.extend().catch(() => undefined));
@@ -102,6 +110,55 @@ export const INCIDENTS = {
 
     rival.links[0]?.kill();
     await world.contend(rival, RECOVERY_MS);
+  },
+
+  async "the only member restarts beside a spare that was tried alone"(world) {
+    const listed = await deployWithSpares(world, { size: 1, spares: 1 });
+    const holder = await world.hold(listed, { host: await world.joinedHost(listed) });
+    await world.nudge(world.newHost(listed.slice(1)), 1);
+
+    await world.silence(holder);
+    listed[0]?.restart();
+    await world.contend(listed, RECOVERY_MS);
+  },
+
+  async "an operator forces the spares to go on, while a holder with the same list reaches the member"(
+    world,
+  ) {
+    const listed = await deployWithSpares(world, { size: 1, spares: 2 });
+    const holder = await world.hold(listed);
+    for (const link of holder.links.slice(1)) link.kill();
+
+    const rival = world.newHost(listed);
+    rival.links[0]?.kill();
+    await world.until(rival.locker.admin.bootstrap({ force: true }));
+    await world.time.advance(10_000 + world.upTo(10_000));
+    // The extension must fail, or the lease would outlast the quarantine of the spares.
+    await world.until(holder.lease.extend().catch(() => undefined));
+    await world.contend(rival, RECOVERY_MS);
+  },
+
+  async "a client asks the only member, while a forced deployment with the same list has the spares"(world) {
+    const listed = await deployWithSpares(world, { size: 1, spares: 2 });
+    const [first, forced] = [await world.joinedHost(listed), world.newHost(listed)];
+    for (const link of [forced.links[0], ...first.links.slice(1)]) link?.kill();
+    await world.until(forced.locker.admin.bootstrap({ force: true }));
+
+    await world.hold(listed, { host: forced });
+    // This call must fail. If it gets the lock, `hold` reports two holders.
+    await world.hold(listed, { host: first }).catch(() => undefined);
+  },
+
+  async "a spare restarts from a snapshot with a released lock"(world) {
+    const listed = await deployWithSpares(world, { size: 3, spares: 2 });
+    const spare = world.pick(listed.slice(3));
+    const holder = await world.hold(listed);
+    const snapshot = await spare.snapshot();
+    await world.until(holder.lease.release());
+    await world.time.advance(100 + world.upTo(5_000));
+
+    await spare.restartFrom(snapshot);
+    await world.contend(holder, 1_000);
   },
 
   async "a hook runs init after the members have restarted beside listed spares"(world) {
@@ -213,24 +270,27 @@ export async function runRestartWorld(incident: Incident, seed: number): Promise
   return [...world.wrong];
 }
 
-/** Clients list more spares than members, and nobody has changed the membership yet. */
-async function restartBesideSpares(
+/** Resolves to the members, followed by spares that a client has listed for some time. */
+async function deployWithSpares(
   world: World,
-  { size = world.pick([1, 1, 2]), listedForMs = RECOVERY_MS } = {},
-) {
-  const members = await world.deploy(size);
-  const spares = Array.from({ length: size + 1 }, () => world.newServer());
-
-  // A host's first lock goes to the spares too, and would protect its key there.
-  const listed = [...members, ...spares];
-  const host = world.newHost(listed);
-  await world.nudge(host, 1);
+  { size, spares, listedForMs = RECOVERY_MS }: { size: number; spares: number; listedForMs?: number },
+): Promise<readonly VolatileServer[]> {
+  const listed = [...(await world.deploy(size)), ...Array.from({ length: spares }, () => world.newServer())];
+  await world.nudge(world.newHost(listed), 1);
   await world.time.advance(listedForMs);
+  return listed;
+}
 
-  const holder = await world.hold(listed, { host });
+/** During a rollout, new clients list more spares than members. The holder doesn't list them yet, so they lack its lock. */
+async function restartBesideSpares(world: World, { listedForMs = RECOVERY_MS } = {}) {
+  const size = world.pick([1, 1, 2]);
+  const listed = await deployWithSpares(world, { size, spares: size + 1, listedForMs });
+  const members = listed.slice(0, size);
+
+  const holder = await world.hold(members);
   for (const link of holder.links) link.kill();
   for (const member of members) member.restart();
-  return { listed, spares, holder };
+  return { listed, spares: listed.slice(size) };
 }
 
 async function initUnderHealthyHolder(world: World, restartGuard: RestartGuard): Promise<void> {
@@ -377,6 +437,13 @@ class World {
       if (code === "INTERNAL_ERROR" || code === "SECOND_HOLDER") this.wrong.add(message);
     });
     return { locker, system, links };
+  }
+
+  /** A host that has heard from all of its servers. */
+  async joinedHost(servers: readonly VolatileServer[]): Promise<Host> {
+    const host = this.newHost(servers);
+    await this.nudge(host, 1);
+    return host;
   }
 
   upTo(limit: number): number {

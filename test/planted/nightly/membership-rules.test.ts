@@ -14,6 +14,8 @@ const FILES = [
   "endpoint-lists.test.ts",
   "membership/addresses.test.ts",
   "membership-view.test.ts",
+  "list-majority.test.ts",
+  "hold/renewal-worker.test.ts",
 ];
 
 test.each(MEMBERSHIP_BUGS)("without the rule that $without, a history fails", async ({ edits, history }) => {

@@ -9,7 +9,14 @@ import { findLocks, locksStatus } from "../../../../src/summary/lock-summary.js"
 import { diagnose } from "../../../../src/summary/diagnose.js";
 import { conditionsOf, outageOf } from "../../../../src/summary/outage.js";
 import type { FaultyBackend } from "../../../../src/testing/index.js";
-import { ANY_DEPLOYMENT, createStage, startedClient, startedStage, type Stage } from "../stage.js";
+import {
+  ANY_DEPLOYMENT,
+  createStage,
+  startedClient,
+  warmSpares,
+  startedStage,
+  type Stage,
+} from "../stage.js";
 
 const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
 const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
@@ -167,6 +174,7 @@ test.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly strin
 test("status() doesn't call a listed server of another deployment a voter", async () => {
   const stage = createStage({ n: 2 });
   await startedClient(stage, { of: [0] });
+  await warmSpares(stage, {});
   const { locker } = await startedClient(stage);
   await stage.time.advance(5_000);
   await startedClient(stage, { of: [1] });

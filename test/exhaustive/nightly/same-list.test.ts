@@ -1,7 +1,7 @@
 /** Clients with the same list, with none of the exceptions that `membership.test.ts` makes. */
 import { expect, test } from "vitest";
-import { hasTwoHolders } from "./promises.js";
-import { search, type Bounds } from "./search.js";
+import { hasTwoHolders } from "../promises.js";
+import { search, type Bounds } from "../search.js";
 
 test.for<Bounds>([
   { servers: "AB", lists: ["AB", "AB"], q: "cron", restarts: 2, steps: 8 },
