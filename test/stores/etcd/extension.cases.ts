@@ -49,6 +49,19 @@ export async function describeExtensions(name: EtcdName): Promise<void> {
       expect(Number(grantedTTL)).toBeLessThan(3_600);
     });
 
+    test("by a short TTL takes nothing off a long lock", async ({ server, inService }) => {
+      const session = await inService(await server(name));
+      const owner = ALICE.replace(/^\w+/, "$&~3600000");
+      const endsAtMs = performance.now() + 3_600_000;
+      const token = await grant(session, "k", { owner, ttlMs: 3_600_000 });
+      for (let i = 0; i < 10; i++)
+        await session.extend({ key: "k", owner, token, ttlMs: 5_000, mayHeal: false });
+
+      // etcd rounds down to seconds.
+      const { lock } = await session.inspect("k");
+      expect(lock?.remainingMs).toBeGreaterThan(endsAtMs - performance.now() - 1_000);
+    });
+
     test("of many long locks shares etcd leases, which neither grow nor end under the last lock", async ({
       server,
       client,
