@@ -49,7 +49,7 @@ export interface KeyStatus {
   readonly token: bigint | undefined;
   /** For a held key, the time until fewer than a quorum have its lock. Otherwise, until the last lock expires. */
   readonly remainingMs: number | undefined;
-  /** The highest counter of any backend; 0 when there is none. */
+  /** The highest counter of any member; 0 when there is none. */
   readonly counter: bigint;
   /** One role for each backend; undefined where no lock was seen. */
   readonly roles: readonly (LockRole | undefined)[];
@@ -81,12 +81,12 @@ export function keyStatus(seen: readonly KeySighting[], rule: QuorumRule): KeySt
   };
 
   let counter = 0n;
-  for (const each of seen) if (each.kind !== "fault") counter = higherFence(counter, each.counter);
+  for (const each of members) if (each.kind !== "fault") counter = higherFence(counter, each.counter);
 
   return {
     state,
     owner: holder ?? (state === "orphan" ? owners[0] : undefined),
-    token: held && tokenOf(ownedBy(locks, holder), held, quorum),
+    token: held && tokenOf(held, quorum),
     remainingMs: nthLargest(held ?? locks, held === undefined ? 1 : quorum),
     counter,
     roles: seen.map((each) => (each.kind === "locked" ? roleOf(each.owner) : undefined)),
@@ -110,14 +110,12 @@ function locksIn(seen: readonly KeySighting[]): readonly Locked[] {
   return seen.filter((each) => each.kind === "locked");
 }
 
-function ownedBy(locks: readonly Locked[], owner: string | undefined): readonly Locked[] {
+function ownedBy(locks: readonly Locked[], owner: string): readonly Locked[] {
   return locks.filter((each) => each.owner === owner);
 }
 
-/** A spare may have granted the token, but a quorum of the members stores it. */
-function tokenOf(all: readonly Locked[], onMembers: readonly Locked[], quorum: number): bigint | undefined {
-  return all.find(({ fence }) => onMembers.filter(({ counter }) => counter === fence).length >= quorum)
-    ?.fence;
+function tokenOf(held: readonly Locked[], quorum: number): bigint | undefined {
+  return held.find(({ fence }) => held.filter(({ counter }) => counter === fence).length >= quorum)?.fence;
 }
 
 function nthLargest(locks: readonly Locked[], nth: number): number | undefined {

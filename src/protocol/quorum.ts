@@ -39,11 +39,6 @@ export function withoutSpares(n: number, quorum: number): QuorumRule {
 
 /** True if the backends that count are enough for a lock. `listed` has one entry for each backend in the list. */
 export function isEnough<T>(rule: QuorumRule, listed: readonly T[], counts: (entry: T) => boolean): boolean {
-  return surplus(rule, listed, counts) >= 0;
-}
-
-/** How many of the backends that count may fail, whichever they are. Negative if there are too few already. */
-export function surplus<T>(rule: QuorumRule, listed: readonly T[], counts: (entry: T) => boolean): number {
   let members = 0;
   let spares = 0;
   for (let i = 0; i < listed.length; i++) {
@@ -51,7 +46,7 @@ export function surplus<T>(rule: QuorumRule, listed: readonly T[], counts: (entr
     if (rule.isSpare[i] === true) spares++;
     else members++;
   }
-  return Math.min(members - rule.quorum, members + spares - rule.listMajority);
+  return members >= rule.quorum && members + spares >= rule.listMajority;
 }
 
 /** The fewest backends that can be enough for a lock. */

@@ -206,13 +206,23 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "spares don't count towards the quorum",
-    edits: [edit("src/protocol/quorum", "members - rule.quorum", "members + spares - rule.quorum")],
+    edits: [edit("src/protocol/quorum", "members >= rule.quorum", "members + spares >= rule.quorum")],
     history: "the spares alone neither grant nor extend a lock",
   },
   {
     without: "the renewal worker needs a majority of the whole list",
     edits: [edit("src/locker/membership/view", "this.#listMajority = listMajority;", "")],
     history: "a worker that can open three of five backends needs all three: 1 failed",
+  },
+  {
+    without: "only members set the token",
+    edits: [edit("src/protocol/tally", 'isSpareGrant ? "locked"', 'false ? "locked"')],
+    history: "a spare stores the lock, but its counter doesn't set the token",
+  },
+  {
+    without: "an extension waits for members that may revoke the lease",
+    edits: [edit("src/protocol/extension", "return areMembersUndecided", "return false")],
+    history: "a forced release revokes the lease, even if the spares deny it first",
   },
   {
     without: "a twin has no vote",

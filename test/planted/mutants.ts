@@ -361,8 +361,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "no raise",
     file: ATTEMPT,
-    find: ": stateAfter(vote, token)",
-    put: ': vote.kind === "granted" ? "known" : vote.kind',
+    find: "stateAfter(votes[i] as Vote, token)",
+    put: '"known"',
     seenBy: ["tokens"],
     profile: "clocks",
     worlds: 500,
@@ -662,8 +662,8 @@ const PLANTED: readonly Planted[] = [
       { file: ATTEMPT, find: "token = higherFence(token, vote.fence);", put: "token = vote.fence;" },
       {
         file: ATTEMPT,
-        find: ": stateAfter(vote, token)",
-        put: ': vote.kind !== "granted" ? vote.kind : vote.fence === token ? "known" : "behind"',
+        find: "stateAfter(votes[i] as Vote, token)",
+        put: '(votes[i].fence === token ? "known" : "behind")',
       },
     ],
     seenBy: ["tokens"],

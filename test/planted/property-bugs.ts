@@ -74,8 +74,8 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
   },
   "an attempt needs one vote more than a quorum": {
     file: "src/protocol/quorum",
-    find: "surplus(rule, listed, counts) >= 0",
-    put: "surplus(rule, listed, counts) > 0",
+    find: "members >= rule.quorum",
+    put: "members > rule.quorum",
     violates: "a majority is enough to make progress",
     foundBy: ["slow/each-request", "acquire and release"],
   },

@@ -13,7 +13,7 @@ export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
     put: '"behind"',
     seenIn: "tally",
   },
-  { file: "src/protocol/quorum", find: "spares - rule.listMajority", put: "spares", seenIn: "isEnough" },
+  { file: "src/protocol/quorum", find: ">= rule.listMajority", put: ">= 0", seenIn: "isEnough" },
   { file: "src/jobs/rules/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   {
     file: "src/protocol/reconfiguration",

@@ -1,7 +1,8 @@
 /** `quorum-lock quarantine`: temporarily stops a backend from voting, for example after a restore. */
 import { nearest } from "../../config/nearest.js";
 import { formatValue } from "../../errors/errors.js";
-import type { BackendHealth } from "../../admin/check-health.js";
+import { marginOf, type Counts } from "../../locker/query/counts.js";
+import { diagnose, type CheckReport } from "../../summary/diagnose.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { formatMs } from "../../config/duration.js";
@@ -41,12 +42,12 @@ export async function quarantine(args: Arguments): Promise<number> {
       ? `${name} has other clients' settings, which will be replaced with this command's (max validity ` +
         `${formatMs(deployment.maxValidityMs)}). Stop all clients with the old settings first. `
       : "";
-    const others = votingWithout(examined, name);
-    const keepsQuorum = others >= deployment.quorum;
+    const others = countsWithout(diagnose(examined, deployment, new Map()), name);
+    const keepsQuorum = marginOf(others) >= 0;
     const isSpare = !isForeign && examined.some(({ backend, isMember }) => backend === name && !isMember);
     const effect = isSpare
-      ? `${name} is not a member, so this only affects clients that list it.`
-      : `Without ${name}, ${others} of ${examined.length} backends are voting, ${deployment.quorum} needed: ` +
+      ? `${name} is not a member, so this only affects clients that list it. Their locks need ${others.listMajority} of the other backends meanwhile.`
+      : `Without ${name}, ${others.votes} of ${others.size} backends are voting, ${others.quorum} needed: ` +
         (keepsQuorum
           ? "locks are granted and renewed as usual."
           : "no lock can be granted during the quarantine, and held locks may be lost.");
@@ -66,10 +67,8 @@ export async function quarantine(args: Arguments): Promise<number> {
   });
 }
 
-/** The number of other backends that are voting. */
-function votingWithout(examined: readonly BackendHealth[], name: string): number {
-  return examined.filter(
-    ({ backend, status }) =>
-      backend !== name && status.kind === "reply" && status.reply.kind === "in-service",
-  ).length;
+/** The counts once this member has stopped voting. */
+function countsWithout(report: CheckReport, name: string): Counts {
+  const isVoting = report.backends.some(({ backend, state }) => backend === name && state === "voting");
+  return isVoting ? { ...report, votes: report.votes - 1, ready: report.ready - 1 } : report;
 }

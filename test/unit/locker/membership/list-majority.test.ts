@@ -74,16 +74,53 @@ test("a release only resolves once the next holder can get a majority", async ()
   expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
 });
 
-test("a token from a spare is stored on the member, where inspect and clients with the old list find it", async () => {
-  const { stage, locker, old } = await withSpares();
+test("a spare stores the lock, but its counter doesn't set the token", async () => {
+  const { stage, locker } = await withSpares();
   for (const index of [1, 2]) await stage.session(index).raiseCounter("key", 2n ** 52n);
   const lease = await stage.wait(locker.acquire("key"));
+  expect(lease.token).toBeLessThan(2 ** 52);
 
   const { token, backends } = await stage.wait(locker.admin.inspect("key"));
   expect(token).toBe(lease.token);
   expect(backends).toMatchObject([{ role: "holder" }, { role: "holder" }, { role: "holder" }]);
-  await stage.wait(lease.release());
-  expect((await stage.wait(old.locker.acquire("key"))).token).toBeGreaterThan(lease.token);
+});
+
+test("a forced release revokes the lease, even if the spares deny it first", async () => {
+  const { stage, locker, links } = await withSpares();
+  links[0]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+  const lease = await stage.wait(locker.acquire("key"));
+  await stage.wait(locker.admin.forceRelease("key"));
+  expect(await stage.error(lease.extend())).toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
+});
+
+test("a forced release that misses the spares says that the lock may remain", async () => {
+  const { stage, locker, links } = await withSpares();
+  for (const link of links.slice(1)) link.kill();
+  expect((await stage.error(locker.admin.forceRelease("key"))).code).toBe("NO_QUORUM");
+});
+
+test("a long lock that a client with the old list has released soon leaves the spares", async () => {
+  const { stage, locker, old } = await withSpares();
+  const lease = await stage.wait(locker.acquire("key", { ttlMs: 3_600_000 }));
+  await stage.time.advance(10 * ANY_DEPLOYMENT.maxValidityMs);
+  await stage.wait(old.locker.releaseDetached(await stage.wait(lease.detach())));
+
+  await stage.time.advance(ANY_DEPLOYMENT.maxValidityMs + 1);
+  expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
+});
+
+test("an attempt that can win without a hung spare waits for a slower member", async () => {
+  const stage = createStage({ n: 5 });
+  await startedClient(stage, { ...OPTIONS, of: [0, 1, 2] });
+  await warmSpares(stage, OPTIONS);
+  const { locker, links } = await startedClient(stage, OPTIONS);
+  links[2]?.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+  links[4]?.hang();
+  await stage.wait(locker.acquire("other"));
+  await stage.time.advance(300);
+
+  await stage.session(1).acquire({ key: "key", owner: "orphan", ttlMs: 60_000, proposal: 1n });
+  expect(await stage.wait(locker.tryAcquire("key"))).toBeDefined();
 });
 
 test("inspect shows a holder with the old list as the holder", async () => {
