@@ -8,6 +8,9 @@ export interface LockerStatus {
   readonly waiters: number;
   /** The number of leases held. */
   readonly leases: number;
-  /** In the order of the locker's backends. */
+  /**
+   * In the order of the locker's backends. A lock needs `servers.quorum` of them to be "voting", and more than half to be
+   * "voting" or "spare".
+   */
   readonly backends: readonly BackendStatus[];
 }
