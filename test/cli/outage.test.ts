@@ -20,13 +20,18 @@ await describeWithServer("redis-7", "with backends down", (server) => {
   const { servers, backends } = useDeployment(server);
 
   async function finish(cli: (args: readonly string[]) => RunningCli, command: string) {
-    const running = cli([...command.split(" "), ...backends, ...(command === RUN ? ["--", "true"] : [])]);
+    const running = cli([
+      ...command.split(" "),
+      ...backends,
+      ...(command.startsWith("run ") ? ["--", "true"] : []),
+    ]);
     const code = await running.exited;
     // A busy host may take over a second to connect.
     return { command, code, stderr: running.stderr().replace(/^quorum-lock: waiting to connect .*\n/gm, "") };
   }
 
   test("the operator's commands warn about one, and a skipped run stays silent", async ({ cli }) => {
+    expect((await finish(cli, "run --key other --once-per 1h")).code).toBe(0);
     const recorded = cli(["run", ...backends, "--key", "nightly", "--once-per", "1h", "--", "true"]);
     expect(await recorded.exited).toBe(0);
     await servers[2]?.kill();

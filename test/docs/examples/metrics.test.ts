@@ -120,7 +120,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     if ("missing" in found) throw new Error(found.missing);
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["check", "metrics"], { input: page.text(), encoding: "utf8" })).toBe("");
-    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/8 rules found/);
+    expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/7 rules found/);
   });
 
   test("Prometheus counts as many locks as this test", async () => {

@@ -243,9 +243,9 @@ describe("a scheduled job", () => {
     for (const backend of backends.slice(0, count)) backend.restart(memoryIs);
     await time.advance(HOUR);
     expect(runs).toEqual(["06-01T03:00", "06-01T04:00"]);
-    expect(JSON.parse(JSON.stringify(first.locker.status()))).toMatchObject({
-      jobs: [{ state: "succeeded" }],
-    });
+    expect(JSON.parse(JSON.stringify(createJobs(first.locker).status()))).toMatchObject([
+      { state: "succeeded" },
+    ]);
   });
 
   test.each([
