@@ -45,8 +45,7 @@ const CACHES: readonly Cache[] = [
 ];
 
 /** The choice that breaks the cache comes last, and each has its price. */
-const CHOICES =
-  /\(1\) move .*SQL database.*\(2\) .*restartGuard: "off".*two holders.*\(3\) .*noeviction.*-M.*rejects writes/;
+const CHOICES = /\(1\) move .*SQL database.*\(2\) .*noeviction.*-M.*rejects writes/;
 const NAMED = /evicted keys.*move the locks to a server that isn't a cache, or run quorum-lock check/;
 
 const resultOf = (locker: Locker): Promise<string> =>
@@ -105,7 +104,10 @@ for (const { server, args, add, flush, deleteMetadata } of CACHES) {
       expect(/What to do\n(.*)/.exec(check.stdout())?.[1]).toMatch(CHOICES);
     });
 
-    test.concurrent("grants locks with the second choice, and check only warns", async ({ started, cli }) => {
+    test.concurrent("grants locks with the restart guard off, and check only warns", async ({
+      started,
+      cli,
+    }) => {
       const { port, url } = await started(server, { args });
       expect(await cli(["init", "--backend", url]).exited).toBe(0);
       await deleteMetadata(port);

@@ -199,7 +199,7 @@ const REFUSALS: readonly AcquireFailure[] = [
   {
     name: "an interrupted bootstrap whose other servers are stopped",
     arrange: cutOff,
-    says: "If some are permanently gone, run quorum-lock init --force",
+    says: "and no running client can reach them, run quorum-lock init --force",
     follow: init,
   },
   {
