@@ -68,6 +68,8 @@ export class ExpiryJudge {
   readonly #rewrites = new Map<string, number>();
   readonly #jobsUntilMs = new Map<string, number>();
   #asked: { readonly monotonicMs: number; readonly wallMs: number };
+  /** The time between the last two requests. */
+  #gapMs = 0;
   #lastReplyMs = 0;
   #slowestReplyMs = 0;
 
@@ -85,6 +87,7 @@ export class ExpiryJudge {
   /** Resolves to the reply, and to how long it took. */
   async timed<Reply>(ask: () => Promise<Reply>): Promise<readonly [Reply, number]> {
     const askedMs = this.#context.nowMs();
+    this.#gapMs = askedMs - this.#asked.monotonicMs;
     this.#asked = { monotonicMs: askedMs, wallMs: Date.now() };
     const reply = await ask();
     this.#lastReplyMs = this.#context.nowMs() - askedMs;
@@ -101,7 +104,9 @@ export class ExpiryJudge {
 
     const { key, remainingMs, counterLeftMs } = should;
     if (key === undefined || counterLeftMs === undefined) return true;
-    this.#longestLocksMs.set(key, Math.max(this.#longestLocksMs.get(key) ?? 0, remainingMs ?? 0));
+    // The request before this `inspect` set the lock, which has aged since.
+    const lockMs = remainingMs === undefined ? 0 : remainingMs + this.#gapMs;
+    this.#longestLocksMs.set(key, Math.max(this.#longestLocksMs.get(key) ?? 0, lockMs));
     this.#rewrites.set(key, remainingMs === undefined ? 0 : (this.#rewrites.get(key) ?? 0) + 1);
     this.#countersUntilMs.set(key, this.#asked.monotonicMs + counterLeftMs);
     this.hidesCounterTimes = is.counterLeftMs === undefined;
