@@ -20,8 +20,15 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     file: "src/recipes/leader",
     find: "const [outcome] = await",
     put: 'signal?.addEventListener("abort", () => void lease.release()); const [outcome] = await',
-    violates: "a lock has one holder",
+    violates: "a lease never outlasts its locks",
     foundBy: ["slow/each-request", "a leader is asked to stop"],
+  },
+  "a semaphore has one permit too many": {
+    file: "src/recipes/semaphore",
+    find: 'unit: "permit", count }',
+    put: 'unit: "permit", count: count + 1 }',
+    violates: "a lock has one holder",
+    foundBy: ["recipes"],
   },
   "an extension counts from its reply if another is queued": {
     file: "src/locker/hold/held-lease",
