@@ -172,7 +172,8 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
     without: "an empty server proves nothing before its pause has ended",
     edits: [edit(VIEW, "reply.askedAt < reply.pauseEndsAt", "false")],
-    history: "there is one holder when the server in use restarts beside a tried one; the rival is new: true",
+    history:
+      "a refused client gets no lock when the server in use restarts, and only the tried ones keep their data",
   },
   {
     without: "servers that were unused are asked again before a client joins",
