@@ -137,7 +137,8 @@ async function charge(id, cents, period) {
 }
 
 /** Throws STALE_TOKEN, and changes nothing, if a later attempt has written. */
-async function guarded(lease, sql, values) {
-  const { rows } = await guardPostgresTransaction(pool, lease, (tx) => tx.query(sql, values));
+async function guarded({ key, token }, sql, values) {
+  // With the whole lease, a shutdown would roll back the invoice of a charge that has been made.
+  const { rows } = await guardPostgresTransaction(pool, { key, token }, (tx) => tx.query(sql, values));
   return rows;
 }

@@ -3,11 +3,29 @@ import {
   InvalidOptionError,
   NoTransactionError,
   OutcomeUnknownError,
+  QuorumLockError,
   RolledBackError,
   StaleTokenError,
 } from "../errors/errors.js";
 import { notAFunctionError, checkInteger, optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import { checkLease, MAX_WAIT_MS, readSqlOptions, type CheckedLease, type GuardedLease } from "./lease.js";
+import { inTurn } from "./in-turn.js";
+import {
+  checkLeases,
+  MAX_WAIT_MS,
+  readSqlOptions,
+  stopOf,
+  type CheckedLease,
+  type CheckedLeases,
+  type GuardedLease,
+  type GuardedMultiLease,
+} from "./lease.js";
+import {
+  callInside,
+  outerFailure,
+  outerTransactions,
+  refuseNesting,
+  type OuterTransaction,
+} from "./nesting.js";
 import { NoReplyError } from "./server-error.js";
 import { realTime } from "../real-time.js";
 
@@ -21,7 +39,7 @@ export interface GuardedTransactionOptions {
    */
   readonly idleTimeoutMs?: number | undefined;
   /**
-   * How long the guard waits for another holder's transaction before it throws `GUARD_BLOCKED`, in milliseconds. The default is
+   * How long the guard waits for another transaction on the key before it throws `GUARD_BLOCKED`, in milliseconds. The default is
    * `idleTimeoutMs` plus 5,000, which outlasts a frozen holder. A shorter lock timeout of the session takes precedence. MySQL and
    * MariaDB round it up to whole seconds, and also apply it to the row locks of your own statements.
    */
@@ -32,7 +50,9 @@ export interface GuardedTransactionOptions {
 export interface TransactionPlan {
   /** The public function's name, for messages. */
   readonly call: string;
-  readonly lease: CheckedLease;
+  /** The caller's own object, which tells when the work has to stop. */
+  readonly lease: object;
+  readonly leases: CheckedLeases;
   readonly guardOptions: { readonly table: string | undefined; readonly waitMs: number };
   readonly idleTimeoutMs: number;
 }
@@ -47,14 +67,25 @@ export interface TransactionPlan {
  */
 export type TransactionState = "open" | "failed" | "rolled-back" | "ended";
 
+/** The caller's pool. @internal */
+export interface TransactionPool {
+  /** The same object for all wrappers of one pool. */
+  readonly identity: object;
+  connect(): Promise<TransactionConnection>;
+}
+
 /** A connection that is checked out of a pool. @internal */
 export interface TransactionConnection {
   /** Matches the start of a statement that would end the transaction. */
   readonly endingStatement: RegExp;
   /** Matches a statement that may commit and start another transaction. A later rollback would look like that of the guarded transaction. */
   readonly hiddenCommit: RegExp;
-  /** Begins the transaction, and runs the guard. */
-  begin(): Promise<void>;
+  /** Emits "error" if the session ends. */
+  readonly events: ConnectionEvents;
+  /** Begins the transaction, and guards its first key. */
+  begin(lease: CheckedLease): Promise<unknown>;
+  /** Guards a further key. */
+  guard(lease: CheckedLease): Promise<unknown>;
   /** True if a statement's result suggests that the statement has ended the transaction. */
   mayHaveEnded(result: unknown): boolean;
   /** Asks the server after such a statement, or after one that has failed with `error`. */
@@ -65,9 +96,16 @@ export interface TransactionConnection {
   /** True if this error of {@link commit} proves that nothing was committed. */
   isRefusedCommit(error: unknown): boolean;
   rollback(): Promise<unknown>;
-  /** Restores the session's settings, and returns the connection to its pool. */
-  release(): Promise<void>;
+  /** Undoes the settings that outlive the transaction. */
+  restore?(): Promise<unknown>;
+  release(): void;
   destroy(): void;
+}
+
+/** @internal */
+export interface ConnectionEvents {
+  on(event: "error", listener: (error: unknown) => void): unknown;
+  off(event: "error", listener: (error: unknown) => void): unknown;
 }
 
 type DriverMethod = (...args: unknown[]) => Promise<unknown>;
@@ -80,18 +118,18 @@ const MAX_IDLE_TIMEOUT_MS = 86_400_000;
 /** How much longer than a timeout on the server we wait for its effect. */
 const MARGIN_MS = 5_000;
 
-const CONNECTION_LOST = "its connection failed, or was idle for longer than idleTimeoutMs";
-const STATEMENT_FAILED = "one of its statements failed";
+const CONNECTION_LOST = { why: "its connection failed, or was idle for longer than idleTimeoutMs" };
+const STATEMENT_FAILED = { why: "one of its statements failed" };
 const LEADING_COMMENTS = /^(?:[\s;]|\/\*.*?\*\/|(?:--|#)[^\n]*)*/s;
 
 /** Throws `INVALID_KEY` or `INVALID_OPTION`. @internal */
 export function planTransaction(
   call: string,
-  lease: GuardedLease,
+  lease: GuardedLease | GuardedMultiLease,
   callback: unknown,
   options: GuardedTransactionOptions,
 ): TransactionPlan {
-  const checked = checkLease(lease);
+  const leases = checkLeases(lease);
   if (typeof callback !== "function") throw notAFunctionError(`${call}(callback)`, callback);
 
   rejectUnknownOptions(options, OPTIONS, `the options of ${call}()`);
@@ -102,37 +140,50 @@ export function planTransaction(
     { table, waitMs: options.waitMs ?? idleTimeoutMs + MARGIN_MS },
     OPTIONS,
   );
-  return { call, lease: checked, guardOptions: { table, waitMs }, idleTimeoutMs };
+  return { call, lease, leases, guardOptions: { table, waitMs }, idleTimeoutMs };
 }
 
 /** Resolves only after the commit. Any rejection but `OUTCOME_UNKNOWN` means that nothing was committed. @internal */
 export async function runTransaction<T>(
-  connection: TransactionConnection,
+  pool: TransactionPool,
   plan: TransactionPlan,
   work: (confine: Confine) => T | PromiseLike<T>,
 ): Promise<T> {
-  const transaction = new Transaction(connection, plan);
-  try {
-    await transaction.begin();
-    const result = await transaction.run(work);
-    await transaction.commit();
-    return result;
-  } catch (error) {
-    await transaction.rollback();
-    throw error;
-  } finally {
-    await transaction.release();
-  }
+  const { call, leases, guardOptions } = plan;
+  refuseNesting(call, leases, pool.identity);
+  const outers = outerTransactions(leases);
+
+  return inTurn({ pool: pool.identity, leases, waitMs: guardOptions.waitMs }, async () => {
+    const transaction = new Transaction(await pool.connect(), plan, { pool: pool.identity, outers });
+    try {
+      await transaction.begin();
+      const result = await transaction.run(work);
+      await transaction.commit();
+      return result;
+    } catch (error) {
+      await transaction.rollback();
+      throw transaction.outcomeOf(error);
+    } finally {
+      await transaction.release();
+    }
+  });
 }
 
-class Transaction {
+class Transaction implements OuterTransaction {
+  readonly pool: object;
+  readonly leases: CheckedLeases;
+  /** The key that errors name. */
+  readonly #key: string;
   readonly #connection: TransactionConnection;
   readonly #plan: TransactionPlan;
+  readonly #outers: readonly OuterTransaction[];
   /** Resolves when the caller's statements so far have finished. */
   #queue: Promise<unknown> = Promise.resolve();
   #pendingStatements = 0;
   #isCallbackDone = false;
+  #hasCallbackThrown = false;
   #mayHaveHiddenCommit = false;
+  #hasInnerCommit = false;
   #isConnectionUsable = true;
   #needsRollback = true;
   /** The error of the statement that has left the transaction in the state "failed". */
@@ -140,14 +191,41 @@ class Transaction {
   /** Why the transaction can no longer commit. From then on, none of the caller's statements is sent. */
   #fatalError: Error | undefined;
 
-  constructor(connection: TransactionConnection, plan: TransactionPlan) {
+  constructor(
+    connection: TransactionConnection,
+    plan: TransactionPlan,
+    { pool, outers }: { readonly pool: object; readonly outers: readonly OuterTransaction[] },
+  ) {
+    this.pool = pool;
+    this.leases = plan.leases;
+    this.#key = plan.leases[0].key;
     this.#connection = connection;
     this.#plan = plan;
+    this.#outers = outers;
+    connection.events.on("error", this.#loseConnection);
+  }
+
+  get isCallbackDone(): boolean {
+    return this.#isCallbackDone;
+  }
+
+  get hasFailed(): boolean {
+    return this.#hasCallbackThrown || this.#fatalError !== undefined;
+  }
+
+  fail(error: Error): void {
+    this.#fatalError ??= error;
+  }
+
+  noteInnerCommit(): void {
+    this.#hasInnerCommit = true;
   }
 
   async begin(): Promise<void> {
+    const [first, ...others] = this.leases;
     try {
-      await this.#inTime(this.#connection.begin());
+      await this.#inTime(this.#connection.begin(first));
+      for (const lease of others) await this.#inTime(this.#connection.guard(lease));
     } catch (error) {
       // Drops the guard's advice to roll back.
       if (error instanceof StaleTokenError) throw new StaleTokenError(error.key, error);
@@ -156,16 +234,22 @@ class Transaction {
     }
   }
 
-  /** Runs the callback, and resolves to its result if the transaction can commit. */
+  /** Runs the callback, and resolves to its result once its statements have finished. */
   async run<T>(work: (confine: Confine) => T | PromiseLike<T>): Promise<T> {
+    // This comes after the guard, so that a stale holder learns that it is stale.
+    this.#assertCanCommit();
+
+    const confine: Confine =
+      (method) =>
+      (...args) => {
+        this.#refuseCursor(args);
+        return this.#enqueue(method, args);
+      };
     let result: T;
     try {
-      result = await work(
-        (method) =>
-          (...args) =>
-            this.#enqueue(method, args),
-      );
+      result = await callInside(this, () => work(confine));
     } catch (error) {
+      this.#hasCallbackThrown = true;
       await this.#finishStatements();
       // The callback's own error would say that nothing was committed.
       throw this.#fatalError instanceof OutcomeUnknownError ? this.#endedError(error) : error;
@@ -174,18 +258,26 @@ class Transaction {
     // With `forEach(async …)`, a commit would keep the debit and lose the credit that was to follow it.
     const hasReturnedEarly = this.#pendingStatements > 0;
     await this.#finishStatements();
-    if (this.#fatalError !== undefined) throw this.#fatalError;
-    if (hasReturnedEarly) throw this.#lateStatementError();
+    if (hasReturnedEarly) this.fail(this.#lateStatementError());
     return result;
   }
 
   async commit(): Promise<void> {
+    this.#assertCanCommit();
+    for (const outer of this.#outers) outer.noteInnerCommit();
     try {
       await this.#inTime(this.#connection.commit());
     } catch (error) {
       if (this.#connection.isRefusedCommit(error)) throw error;
-      throw new OutcomeUnknownError(this.#plan.lease.key, "the database didn't confirm the commit", error);
+      throw new OutcomeUnknownError(this.#key, "the database didn't confirm the commit", error);
     }
+  }
+
+  /** Callers repeat the whole callback after codes such as `ROLLED_BACK` and `LOCK_HELD`, which would repeat an inner commit. */
+  outcomeOf(error: unknown): unknown {
+    if (!this.#hasInnerCommit || !(error instanceof QuorumLockError)) return error;
+    const why = "it failed after a transaction inside its callback had committed separately";
+    return new OutcomeUnknownError(this.#key, why, error);
   }
 
   async rollback(): Promise<void> {
@@ -195,8 +287,44 @@ class Transaction {
   }
 
   async release(): Promise<void> {
-    await this.#cleanUp(() => this.#connection.release());
-    if (!this.#isConnectionUsable) this.#connection.destroy();
+    await this.#cleanUp(async () => this.#connection.restore?.());
+    // A destroyed connection keeps our listener, because another error would crash the process.
+    if (!this.#isConnectionUsable) return;
+    this.#connection.events.off("error", this.#loseConnection);
+    this.#connection.release();
+  }
+
+  /** Frees the connection's place in the pool at once, because the callback may be waiting for that place. */
+  readonly #loseConnection = (cause: unknown): void => {
+    if (!this.#isConnectionUsable) return;
+    this.#isConnectionUsable = false;
+    this.fail(this.#rolledBackError(CONNECTION_LOST, cause));
+    this.#connection.destroy();
+  };
+
+  /** A payout with `if (signal.aborted) return` between its debit and its credits returns as if it were complete. */
+  #assertCanCommit(): void {
+    const stop = stopOf(this.#plan.lease);
+    if (stop !== undefined) {
+      const todo = "If the work is still due, acquire the lock again";
+      this.fail(this.#rolledBackError({ why: stop.why, todo }, stop.cause));
+    }
+    this.#fatalError ??= outerFailure(this.#key, this.#outers);
+    if (this.#fatalError !== undefined) throw this.#fatalError;
+  }
+
+  /**
+   * We wouldn't learn when a cursor, a stream or a statement with a callback has finished, or whether it has failed. This throws
+   * synchronously, because the caller expects no promise and wouldn't handle a rejection.
+   */
+  #refuseCursor(args: readonly unknown[]): void {
+    const { submit, callback } = Object(args[0]) as Record<string, unknown>;
+    if (![...args, submit, callback].some((each) => typeof each === "function")) return;
+
+    const rule = "a statement that returns a promise";
+    const error = new InvalidOptionError("tx.query(statement)", rule, "a callback, a cursor or a stream");
+    this.fail(error);
+    throw error;
   }
 
   /**
@@ -220,8 +348,8 @@ class Transaction {
   }
 
   async #send(method: DriverMethod, args: unknown[]): Promise<unknown> {
-    this.#fatalError ??= this.#refusalOf(args);
-    if (this.#fatalError !== undefined) throw this.#fatalError;
+    this.#fatalError ??= this.#refusalOf(args[0]);
+    this.#assertCanCommit();
 
     this.#mayHaveHiddenCommit ||= this.#connection.hiddenCommit.test(sqlOf(args[0]));
 
@@ -243,23 +371,11 @@ class Transaction {
   }
 
   /** Catches the usual mistakes before they do harm. A commit inside a procedure or a list of statements only shows in the server's state. */
-  #refusalOf(args: readonly unknown[]): Error | undefined {
-    const { call } = this.#plan;
-    const [statement] = args;
-    const { submit, callback } = Object(statement) as Record<string, unknown>;
-    // We wouldn't learn when such a statement has finished, or whether it has failed.
-    if ([...args, submit, callback].some((each) => typeof each === "function")) {
-      return new InvalidOptionError(
-        "tx.query(statement)",
-        "a statement that returns a promise",
-        "a callback, a cursor or a stream",
-      );
-    }
-
+  #refusalOf(statement: unknown): Error | undefined {
     const [keyword] = this.#connection.endingStatement.exec(sqlOf(statement)) ?? [];
     if (keyword === undefined) return undefined;
     return new NoTransactionError(
-      call,
+      this.#plan.call,
       `${keyword.toUpperCase()}, which can't run inside its transaction. Return from the callback to commit, and throw to roll back`,
     );
   }
@@ -273,7 +389,7 @@ class Transaction {
     try {
       await this.#inTime(this.#queue);
     } catch (error) {
-      this.#fatalError ??= this.#rolledBackError(CONNECTION_LOST, error);
+      this.#loseConnection(error);
     }
     if (this.#fatalError !== undefined) return;
 
@@ -289,8 +405,7 @@ class Transaction {
       if (state === "ended") this.#fatalError = this.#endedError(this.#failure);
       return state;
     } catch (error) {
-      this.#isConnectionUsable = false;
-      this.#fatalError = this.#rolledBackError(CONNECTION_LOST, error);
+      this.#loseConnection(error);
       return "rolled-back";
     }
   }
@@ -298,9 +413,9 @@ class Transaction {
   async #cleanUp(step: () => Promise<unknown>): Promise<void> {
     try {
       if (this.#isConnectionUsable) await this.#inTime(step());
-    } catch {
+    } catch (error) {
       // This doesn't change the outcome. The connection is destroyed instead, which ends its session.
-      this.#isConnectionUsable = false;
+      this.#loseConnection(error);
     }
   }
 
@@ -310,8 +425,9 @@ class Transaction {
     const limitMs = Math.min(guardOptions.waitMs + idleTimeoutMs + MARGIN_MS, MAX_WAIT_MS);
     return new Promise((resolve, reject) => {
       const timer = realTime.setTimeout(() => {
-        this.#isConnectionUsable = false;
-        reject(new NoReplyError(`the database didn't reply within ${limitMs} ms`));
+        const error = new NoReplyError(`the database didn't reply within ${limitMs} ms`);
+        reject(error);
+        this.#loseConnection(error);
       }, limitMs);
       step.finally(() => realTime.clearTimeout(timer)).then(resolve, reject);
     });
@@ -324,17 +440,14 @@ class Transaction {
     );
   }
 
-  #rolledBackError(why: string, cause: unknown): Error {
+  #rolledBackError(reason: { readonly why: string; readonly todo?: string }, cause: unknown): Error {
     if (this.#mayHaveHiddenCommit) return this.#endedError(cause);
-    return new RolledBackError(this.#plan.lease.key, why, cause);
+    return new RolledBackError(this.#key, reason, cause);
   }
 
   #endedError(cause?: unknown): Error {
-    return new OutcomeUnknownError(
-      this.#plan.lease.key,
-      "one of the callback's statements may have committed the transaction",
-      cause,
-    );
+    const why = "one of the callback's statements may have committed the transaction";
+    return new OutcomeUnknownError(this.#key, why, cause);
   }
 }
 

@@ -1075,8 +1075,8 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["guard/postgres", "a newer holder waits for the transaction of the older one, and then"],
     },
     "it runs outside a transaction": {
-      find: 'if (on === "transaction") await resultOf(',
-      put: "if (false) await resultOf(",
+      find: 'await resultOf("guardPostgres", tx, `LOCK',
+      put: "String(`LOCK",
       needs: ["guard/postgres", "refuses outside of a transaction, and changes nothing"],
     },
   }),
@@ -1103,8 +1103,8 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["guard/mysql", "refuses outside of a transaction"],
     },
     "it runs outside an ORM's transaction": {
-      find: "await keepsSavepoint(tx)",
-      put: "keepsSavepoint(tx)",
+      find: "await isInTransaction(tx)",
+      put: "isInTransaction(tx)",
       needs: ["guard/mysql", "refuses outside of a transaction if an ORM hides the server's status"],
     },
     "keys are compared by a collation": {
@@ -1129,6 +1129,26 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       find: "this.#connection.mayHaveEnded(result)",
       put: "false",
       needs: ["guard/postgres", "commits nothing more after a hidden COMMIT"],
+    },
+    "work that was told to stop commits": {
+      find: "this.#assertCanCommit(); for (const outer",
+      put: "if (this.#fatalError) throw this.#fatalError; for (const outer",
+      needs: ["guard/postgres", "random programs store what their outcomes say"],
+    },
+    "only the first key is guarded": {
+      find: "for (const lease of others)",
+      put: "for (const lease of [])",
+      needs: ["guard/postgres", "random programs store what their outcomes say"],
+    },
+    "a nested call isn't refused": {
+      find: "refuseNesting(call, leases, pool.identity);",
+      put: "",
+      needs: ["guard/postgres", "refuses a nested call"],
+    },
+    "an inner transaction outlasts the outer one": {
+      find: "outerFailure(this.#key, this.#outers)",
+      put: "undefined",
+      needs: ["guard/postgres", "through a second pool that has outlasted"],
     },
     "a lost commit counts as rolled back": {
       find: "this.#connection.isRefusedCommit(error)",

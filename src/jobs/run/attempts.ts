@@ -149,7 +149,7 @@ async function attemptOnce<T>(
   const askToStop = (): void => {
     if (!isResumable()) return;
     stop = new ShutdownError(lease.key);
-    scope.abort(stop);
+    scope.abortOnceRead(stop);
   };
   // A job that never looks at its signal can't have stopped for it. If it finishes within the drain, it needn't be repeated.
   const mayHaveStopped = (): boolean => stop !== undefined && scope.isSignalRead;

@@ -8,6 +8,7 @@
 import { currentContext } from "../../async-context.js";
 import { formatValue, TimeoutError } from "../../errors/errors.js";
 import type { ReturnedCallback } from "../../errors/messages.js";
+import { PEEK_SIGNAL } from "../../peek-signal.js";
 import { calendarOf } from "../time/system.js";
 import { createCallbackController } from "../time/interruption.js";
 import type { HeldLease } from "./held-lease.js";
@@ -39,6 +40,7 @@ export class CallbackScope<Held extends CallbackLease> {
   #timeout: TimeoutError | undefined;
   #hasSettled = false;
   #isSignalRead = false;
+  #deferredAbort: Error | undefined;
 
   constructor(lease: Held, options: ScopeOptions) {
     this.#lease = lease;
@@ -77,6 +79,12 @@ export class CallbackScope<Held extends CallbackLease> {
   /** Aborts when the lease is lost, or when the callback fails or times out. A success leaves it alone. */
   get signal(): AbortSignal {
     this.#isSignalRead = true;
+    if (this.#deferredAbort !== undefined) this.abort(this.#deferredAbort);
+    return this.peekSignal();
+  }
+
+  /** The signal, for code other than the callback's own. */
+  peekSignal(): AbortSignal {
     return this.#ensureController().signal;
   }
 
@@ -88,6 +96,12 @@ export class CallbackScope<Held extends CallbackLease> {
   /** Only the first reason counts. */
   abort(reason?: unknown): void {
     this.#ensureController().abort(reason);
+  }
+
+  /** Aborts as soon as the callback has asked for its signal. One that never does can finish, including its guarded transactions. */
+  abortOnceRead(reason: Error): void {
+    if (this.#isSignalRead) this.abort(reason);
+    else this.#deferredAbort ??= reason;
   }
 
   #ensureController(): AbortController {
@@ -128,10 +142,11 @@ export class CallbackScope<Held extends CallbackLease> {
 }
 
 /** The lease as a callback sees it. A proxy covers every kind of lease, whatever other members it has. */
-function withSignalOf<Held extends object>(scope: { readonly signal: AbortSignal }, lease: Held): Held {
+function withSignalOf<Held extends CallbackLease>(scope: CallbackScope<Held>, lease: Held): Held {
   return new Proxy(lease, {
     get(target, name): unknown {
       if (name === "signal") return scope.signal;
+      if (name === PEEK_SIGNAL) return scope.peekSignal();
       const value: unknown = Reflect.get(target, name);
       // Private fields can't be reached through a proxy.
       return typeof value === "function" && name !== "constructor" ? value.bind(target) : value;

@@ -50,8 +50,8 @@ const MADE = [
   ),
   new theirErrors.MarkCorruptError("k", "marks"),
   new theirErrors.DocumentMissingError("k", "accounts"),
-  new theirErrors.GuardBlockedError("k", { todo: "wait" }, CAUSE),
-  new theirErrors.RolledBackError("k", "a statement failed", CAUSE),
+  new theirErrors.GuardBlockedError("k", "Wait", CAUSE),
+  new theirErrors.RolledBackError("k", { why: "a statement failed" }, CAUSE),
   new theirErrors.OutcomeUnknownError("k", "the reply was lost"),
 ];
 

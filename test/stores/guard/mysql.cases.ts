@@ -89,16 +89,22 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       expect(await markOf("outside")).toBe(1);
     });
 
-    test("refuses outside of a transaction if an ORM hides the server's status", async () => {
-      const connection = await connect();
-      const orm = { query: (sql: string) => connection.query(sql).then(onlyRows) };
-      await expect(guardMysql(orm, { key: "hidden", token: 1 })).rejects.toThrow(NoTransactionError);
+    test.for(["query", "execute"] as const)(
+      "refuses outside of a transaction if an ORM hides the server's status, and uses %s",
+      async (method) => {
+        const connection = await connect();
+        const orm = {
+          query: (sql: string) =>
+            (method === "query" ? connection.query(sql) : connection.execute(sql)).then(onlyRows),
+        };
+        await expect(guardMysql(orm, { key: method, token: 1 })).rejects.toThrow(NoTransactionError);
 
-      await connection.query("START TRANSACTION");
-      await guardMysql(orm, { key: "hidden", token: 2 });
-      await connection.query("COMMIT");
-      expect(await markOf("hidden")).toBe(2);
-    });
+        await connection.query("START TRANSACTION");
+        await guardMysql(orm, { key: method, token: 2 });
+        await connection.query("COMMIT");
+        expect(await markOf(method)).toBe(2);
+      },
+    );
 
     test("doesn't take a lost connection for an open transaction", async () => {
       const connection = await connect();
@@ -180,7 +186,7 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       },
     );
 
-    test("a suspended holder blocks newer ones for a bounded time, and is named", async () => {
+    test("a suspended holder blocks newer ones for a bounded time, and the error's query finds it", async () => {
       const [suspended, newer] = [await connect(), await connect()];
       await suspended.query("START TRANSACTION");
       await guardMysql(suspended, { key: "locked", token: 1 });
@@ -190,15 +196,20 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
       await newer.query("START TRANSACTION");
       const guarded = (): Promise<unknown> =>
         settled(guardMysql(newer, { key: "locked", token: 2 }, { waitMs: 1000 }));
-      const connection = `${suspended.threadId}`;
       const error = await guarded();
-      expect(error).toMatchObject({ code: "GUARD_BLOCKED", connection });
-      expect(String(error)).toContain(`KILL ${connection}`);
+      expect(error).toMatchObject({ code: "GUARD_BLOCKED" });
       const [own] = await newer.query("SELECT @@innodb_lock_wait_timeout AS own");
       expect(own).toEqual([{ own: ownSeconds }]);
       await newer.query("SET SESSION innodb_lock_wait_timeout = 0");
-      expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED", connection });
+      expect(await guarded()).toMatchObject({ code: "GUARD_BLOCKED" });
+
+      await newer.query("SET SESSION innodb_lock_wait_timeout = 50");
+      const retry = guardMysql(newer, { key: "locked", token: 2 }, { waitMs: 50_000 });
+      await waiting(1);
+      const [waits] = await pool.query(/SELECT .*/.exec(String(error))?.[0] ?? "");
+      expect(waits).toMatchObject([{ blocking_pid: suspended.threadId }]);
       await suspended.query("ROLLBACK");
+      await retry;
     });
 
     /** The server updates this table only after 100 ms without a query. */

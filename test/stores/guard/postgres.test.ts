@@ -14,6 +14,7 @@ import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";
 import { planOf, runHolders } from "./holders.js";
+import { testRandomPrograms } from "./programs.cases.js";
 import { DATA_TABLES, settled, testSqlGuard } from "./sql.js";
 import { postgresDriver, testGuardedTransaction } from "./transaction.cases.js";
 
@@ -77,6 +78,8 @@ await describeWithServer("postgres", "guardPostgres", () => {
   });
 
   describe("a guarded transaction", () => testGuardedTransaction(postgresDriver(pg), () => server.url));
+
+  testRandomPrograms(postgresDriver(pg), () => server.url, 100);
 
   test("guards with the oldest pg", async () => {
     const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
@@ -144,7 +147,7 @@ await describeWithServer("postgres", "guardPostgres", () => {
     });
   });
 
-  test("a suspended holder blocks newer ones for a bounded time, and is named", async () => {
+  test("a suspended holder blocks newer ones for a bounded time, and the error's query finds it", async () => {
     const newer = await connect();
     await inTransaction({ key: "second write", token: 1 });
     for (const key of ["second write", "first write"]) {
@@ -153,19 +156,22 @@ await describeWithServer("postgres", "guardPostgres", () => {
       await guardPostgres(suspended, { key, token: 2 });
       await newer.query("BEGIN; CREATE TABLE left_over (id int)");
       const { processID } = suspended as unknown as { processID: number };
-      const blocked = { code: "GUARD_BLOCKED", key, connection: `${processID}` };
+      const blocked = { code: "GUARD_BLOCKED", key };
       const options = { waitMs: 50 };
       const error = await settled(guardPostgres(newer, { key, token: 3 }, options));
       expect(error).toMatchObject(blocked);
-      const [, advice = ""] =
-        /idle in transaction for \d+ s.* run (SELECT .*\)), then/.exec(String(error)) ?? [];
       // The transaction stays aborted, so a caller who ignores the error writes nothing.
       await expect(newer.query("SELECT 1")).rejects.toMatchObject({ code: IN_FAILED_TRANSACTION });
       await newer.query("COMMIT");
       expect((await newer.query("SELECT to_regclass('left_over') AS t")).rows).toEqual([{ t: null }]);
       await expect(postgresMarks(pool, options).advance({ key, token: 3 })).rejects.toMatchObject(blocked);
-      await pool.query(advice);
-      await inTransaction({ key, token: 3 });
+
+      const retry = inTransaction({ key, token: 3 }, newer);
+      await waiting(newer);
+      const { rows } = await pool.query(/SELECT .*/.exec(String(error))?.[0] ?? "");
+      expect(rows).toMatchObject([{ pg_blocking_pids: [processID] }]);
+      await suspended.query("ROLLBACK");
+      await retry;
     }
   });
 
@@ -174,16 +180,6 @@ await describeWithServer("postgres", "guardPostgres", () => {
     await expect(inTransaction({ key: "too high", token: 1 })).rejects.toMatchObject({
       code: "MARK_CORRUPT",
     });
-  });
-
-  test("says how to find a blocker that it can't name", async () => {
-    const [suspended, newer] = [await connect(), await connect()];
-    await suspended.query("BEGIN; LOCK TABLE quorum_lock_marks IN SHARE MODE");
-    await newer.query("SET lock_timeout = 50");
-    const error = await settled(Promise.resolve(postgresMarks(newer).advance({ key: "unnamed", token: 1 })));
-    await suspended.query("ROLLBACK");
-    expect(error).toMatchObject({ code: "GUARD_BLOCKED", connection: undefined });
-    expect(String(error)).toContain("pg_stat_activity");
   });
 
   test("the time limit of the guard ends with the guard", async () => {

@@ -230,6 +230,15 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       await expect(write()).rejects.toMatchObject({ name: "ReplyError" });
     });
 
+    test("a read, and a write that was never sent, are known to have written nothing", async () => {
+      const closed = client.duplicate();
+      await closed.quit();
+      const lease = { key: "unsent", token: 1 };
+      const rolledBack = { code: "ROLLED_BACK", key: "unsent" };
+      await expect(guardRedisGet(closed, lease, { key: "data" })).rejects.toMatchObject(rolledBack);
+      await expect(guardRedis(closed, lease, { key: "data", value: "v" })).rejects.toMatchObject(rolledBack);
+    });
+
     test("a later write removes the nonce of one that never arrived", async () => {
       await client.zadd(`${redisMarkKey("littered")}:nonces`, Date.now() - 2 * 86_400_000, "old");
       await guardRedis(client, { key: "littered", token: 1 }, { key: "data", value: "v" });

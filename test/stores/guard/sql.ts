@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { MarkTableMissingError, StaleTokenError } from "../../../src/errors/errors.js";
 import { MAX_KEY_BYTES } from "../../../src/keys.js";
-import type { CheckedLease, postgresMarks } from "../../../src/guard/postgres.js";
+import type { CheckedLease, GuardedMultiLease, postgresMarks } from "../../../src/guard/postgres.js";
 import { LIMITS } from "../../../src/options/limits.js";
 import { figure } from "../../tools/kit.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
@@ -20,7 +20,11 @@ export interface SqlGuard<Client extends Connection> {
   readonly name: string;
   readonly levels: readonly string[];
   readonly holderWrites: number;
-  guard(client: Client, lease: CheckedLease, options?: { table?: string; waitMs?: number }): Promise<void>;
+  guard(
+    client: Client,
+    lease: CheckedLease | GuardedMultiLease,
+    options?: { table?: string; waitMs?: number },
+  ): Promise<void>;
   marks(): ReturnType<typeof postgresMarks>;
   connect(): Promise<Client>;
   /** Connections with other character sets and other rules for quotes. */
@@ -62,7 +66,7 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     await client.query(`INSERT INTO history SELECT id, n, token FROM data WHERE id = ${id}`);
   }
 
-  async function inTransaction(lease: CheckedLease, client?: Client): Promise<void> {
+  async function inTransaction(lease: CheckedLease | GuardedMultiLease, client?: Client): Promise<void> {
     const tx = client ?? (await db.connect());
     await tx.query("START TRANSACTION");
     try {
@@ -306,6 +310,13 @@ export function testSqlGuard<Client extends Connection>(db: SqlGuard<Client>) {
     await expect(inTransaction({ key: "empty", token: 33 }, wrapper)).rejects.toThrow(
       /is stale|doesn't confirm/,
     );
+  });
+
+  test("a lease on several keys advances all of their marks, or none", async () => {
+    const both = (to: number, from: number) => ({ tokens: new Map(Object.entries({ to, from })) });
+    await inTransaction(both(34, 7));
+    await expect(inTransaction(both(33, 8))).rejects.toMatchObject({ code: "STALE_TOKEN", key: "to" });
+    expect([await markOf("to"), await markOf("from")]).toEqual([34, 7]);
   });
 
   test("a client that dies in its transaction leaves neither mark nor write", async () => {

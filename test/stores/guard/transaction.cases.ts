@@ -1,38 +1,50 @@
 /** The guarded transactions on real servers. No pool here has an error listener, so an unhandled "error" event fails the run. */
+import { AsyncResource } from "node:async_hooks";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import type mysql from "mysql2";
 import type pg from "pg";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-import { guardMysqlTransaction, mysqlMarksSchema } from "../../../src/guard/mysql.js";
+import { memory } from "../../../src/backends/memory.js";
+import { guardMysql, guardMysqlTransaction, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import {
+  guardPostgres,
   guardPostgresTransaction,
   postgresMarksSchema,
   type GuardedLease,
+  type GuardedMultiLease,
   type GuardedTransactionOptions,
 } from "../../../src/guard/postgres.js";
+import { createLocker } from "../../../src/index.js";
 import { eventually } from "../../tools/kit.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { settled } from "./sql.js";
 
-type Tx = { query(sql: string, values?: unknown[]): Promise<unknown> };
+export type Tx = { query(sql: string, values?: unknown[]): Promise<unknown> };
 type Callback = (tx: Tx) => unknown;
 
-/** A pool of one connection, so that the next call hangs if a transaction keeps it. */
-interface Pool {
-  transaction(lease: GuardedLease, callback: Callback, options?: GuardedTransactionOptions): Promise<unknown>;
+/** By default a pool of one connection, so that the next call hangs if a transaction keeps it. */
+export interface Pool {
+  transaction(
+    lease: GuardedLease | GuardedMultiLease,
+    callback: Callback,
+    options?: GuardedTransactionOptions,
+  ): Promise<unknown>;
   rows(sql: string): Promise<unknown>;
+  /** The number of connections that are checked out. */
+  inUse(): number;
   ignoreIdleErrors(): void;
   end(): Promise<void>;
 }
 
-interface Driver {
+export interface Driver {
   readonly kind: "postgres" | "mysql";
   readonly schema: string;
   /** Selects the session's id, and the settings that a transaction changes. */
   readonly session: string;
-  open(url: string): Pool;
+  open(url: string, size?: number): Pool;
 }
 
 export function postgresDriver({ Pool }: typeof pg): Driver {
@@ -41,11 +53,12 @@ export function postgresDriver({ Pool }: typeof pg): Driver {
     schema: postgresMarksSchema(),
     session:
       "SELECT pg_backend_pid(), current_setting('idle_in_transaction_session_timeout') AS idle, current_setting('lock_timeout')",
-    open(connectionString) {
-      const pool = new Pool({ connectionString, max: 1 });
+    open(connectionString, max = 1) {
+      const pool = new Pool({ connectionString, max });
       return {
         transaction: (lease, callback, options) => guardPostgresTransaction(pool, lease, callback, options),
         rows: async (sql) => (await pool.query(sql)).rows,
+        inUse: () => pool.totalCount - pool.idleCount,
         ignoreIdleErrors: () => void pool.on("error", () => undefined),
         end: () => pool.end(),
       };
@@ -59,14 +72,17 @@ export function mysqlDriver({ createPool }: typeof mysql, api: "callbacks" | "pr
     schema: mysqlMarksSchema(),
     session:
       "SELECT CONNECTION_ID(), @@wait_timeout, @@net_write_timeout, @@innodb_lock_wait_timeout /*M! , @@idle_write_transaction_timeout */",
-    open(uri) {
-      const pool = createPool({ uri, connectionLimit: 1, multipleStatements: true });
+    open(uri, connectionLimit = 1) {
+      const pool = createPool({ uri, connectionLimit, multipleStatements: true });
+      const inUse = new Set<unknown>();
+      pool.on("acquire", (each) => inUse.add(each)).on("release", (each) => inUse.delete(each));
       return {
         transaction: (lease, callback, options) =>
           api === "callbacks"
             ? guardMysqlTransaction(pool, lease, (tx) => callback(tx), options)
             : guardMysqlTransaction(pool.promise(), lease, (tx) => callback(tx), options),
         rows: async (sql) => (await pool.promise().query(sql))[0],
+        inUse: () => inUse.size,
         ignoreIdleErrors: () => undefined,
         end: () => pool.promise().end(),
       };
@@ -89,11 +105,11 @@ export function testGuardedTransaction(
     await pool.end();
   });
 
-  async function setUp() {
+  async function setUp({ poolSize = 1 } = {}) {
     const url = new URL(urlOf());
     const proxy = await startTcpProxy({ targetPort: Number(url.port) });
     url.port = String(proxy.port);
-    const [pool, other] = [driver.open(url.href), driver.open(urlOf())];
+    const [pool, other] = [driver.open(url.href, poolSize), driver.open(urlOf())];
     onTestFinished(async () => {
       pool.ignoreIdleErrors();
       await Promise.all([pool.end(), other.end()]);
@@ -245,7 +261,160 @@ export function testGuardedTransaction(
     }
   });
 
+  test("refuses a cursor synchronously, since nobody would await the refusal", async () => {
+    const { run, pay, paid } = await setUp();
+    const outcome = run(async (tx) => {
+      await tx.query(pay(1));
+      expect(() => void tx.query({ submit() {} } as never)).toThrow("a cursor");
+    });
+    await expect(outcome).rejects.toMatchObject({ code: "INVALID_OPTION" });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("gives back the place of a session that has ended, while the callback waits for it", async () => {
+    const { proxy, run, paid } = await setUp();
+    const outcome = run(async () => {
+      let isServed = false;
+      void paid().then(() => (isServed = true));
+      proxy.drop();
+      await eventually("the pool has served the callback", async () => isServed);
+    });
+    await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+  });
+
+  test("refuses a nested call, and commits neither half even if the error is swallowed", async () => {
+    const { run, pay, paid } = await setUp({ poolSize: 2 });
+    const outcome = run(async (tx) => {
+      await tx.query(pay(-5));
+      await settled(run((inner) => inner.query(pay(5))));
+    });
+    await expect(outcome).rejects.toMatchObject({
+      code: "NO_TRANSACTION",
+      message: expect.stringContaining("pass tx"),
+    });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("allows a call that only inherits the context of a finished transaction", async () => {
+    const { run, pay, paid } = await setUp();
+    const context = (await run(() => new AsyncResource("timer"))) as AsyncResource;
+    let later: unknown;
+    await run(() => void (later = context.runInAsyncScope(() => run((tx) => tx.query(pay(1))))));
+    await later;
+    expect(await paid()).toEqual([1]);
+  });
+
+  test("doesn't start a nested call that has lost its context, even after the outer session has ended", async () => {
+    const { proxy, run, pay, paid } = await setUp({ poolSize: 2 });
+    const credit = AsyncResource.bind(() => run((tx) => tx.query(pay(5)), { waitMs: 100 }));
+    const outcome = run((tx) => tx.query(pay(-5)).then(proxy.drop).then(credit));
+    await expect(outcome).rejects.toMatchObject({ code: "GUARD_BLOCKED" });
+    expect(await paid()).toEqual([]);
+  });
+
+  test.for(["a second pool", "an ORM"])(
+    "doesn't commit a call through %s that has outlasted the transaction around it",
+    async (way) => {
+      const { key, proxy, other, run, pay, paid } = await setUp();
+      const lease = { key, token: 33 };
+      const guard = driver.kind === "mysql" ? guardMysql : guardPostgres;
+      async function credit(): Promise<unknown> {
+        if (way === "a second pool") return other.transaction(lease, (tx) => tx.query(pay(5)));
+        await other.rows("BEGIN");
+        await guard({ query: other.rows }, lease);
+        return other.rows(`${pay(5)}; COMMIT`);
+      }
+      const outcome = run((tx) => tx.query(pay(-5)).then(proxy.drop).then(credit));
+      await expect(outcome).rejects.toMatchObject({ code: "ROLLED_BACK" });
+      expect(await paid()).toEqual([]);
+    },
+  );
+
+  test("doesn't invite a retry after a nested transaction on another key has committed", async () => {
+    const { key, proxy, pool, other, run, pay, paid } = await setUp({ poolSize: 2 });
+    pool.ignoreIdleErrors();
+    const outcome = run(async (tx) => {
+      await tx.query(pay(-5));
+      await pool.transaction({ key: `${key}:2`, token: 1 }, (inner) => inner.query(pay(5)));
+      proxy.drop();
+    });
+    await expect(outcome).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(await paid(other)).toEqual([5]);
+  });
+
+  test("doesn't commit a nested transaction on another key after the outer callback has thrown", async () => {
+    const { key, other, run, pay, paid } = await setUp();
+    let credit: unknown;
+    await settled(
+      run(() => {
+        credit = settled(other.transaction({ key: `${key}:2`, token: 1 }, (tx) => tx.query(pay(5))));
+        throw new Error("declined");
+      }),
+    );
+    expect(await credit).toMatchObject({ code: "ROLLED_BACK" });
+    expect(await paid()).toEqual([]);
+  });
+
+  test("runs the parallel transactions of a lease in order, on one connection", async () => {
+    const { proxy, run } = await setUp({ poolSize: 5 });
+    const order: number[] = [];
+    await Promise.all([1, 2, 3, 4, 5].map((each) => run(() => order.push(each))));
+    expect([order, proxy.dials]).toEqual([[1, 2, 3, 4, 5], 1]);
+  });
+
+  test("rolls back work that stops for its timeout, and still tells a stale holder so", async () => {
+    const { key, pool, pay, paid } = await setUp();
+    const locker = createLocker({ backends: [memory()] });
+    locker.on("warning", () => undefined);
+    onTestFinished(async () => void (await locker.close()));
+
+    const outcome = locker.withLock(key, { timeoutMs: 100 }, (lease) =>
+      pool.transaction(lease, (tx) => Promise.all([tx.query(pay(1)), once(lease.signal, "abort")])),
+    );
+    await expect(outcome).rejects.toMatchObject({ code: "TIMEOUT", cause: { code: "ROLLED_BACK" } });
+
+    const ended = await locker.withLock(key, (lease) => lease);
+    await expect(pool.transaction(ended, () => expect.fail("the callback ran"))).rejects.toMatchObject({
+      code: "ROLLED_BACK",
+    });
+    await pool.transaction({ key, token: ended.token }, (tx) => tx.query(pay(2)));
+    await locker.withLock(key, (lease) => pool.transaction(lease, () => undefined));
+    await expect(pool.transaction(ended, () => undefined)).rejects.toMatchObject({ code: "STALE_TOKEN" });
+    expect(await paid()).toEqual([2]);
+  });
+
+  test("the guide's statement prunes old marks in batches, and neither waits for a guard nor blocks one", async () => {
+    const { pool, other } = await setUp();
+    const table = `marks_${randomUUID().slice(0, 8)}`;
+    const prune = pruningStatement(driver)
+      .replaceAll("quorum_lock_marks", table)
+      .replace("LIMIT 10000", "LIMIT 2");
+    const write = (key: string, ageDays: number, callback: Callback = () => undefined) =>
+      pool.transaction({ key, token: (Date.now() - ageDays * 86_400_000) * 1_000 }, callback, { table });
+    await other.rows(driver.schema.replace("quorum_lock_marks", table));
+    for (const key of ["busy", "old 1", "old 2", "old 3"]) await write(key, 8);
+    await write("young", 6);
+
+    await write("busy", 0, () => other.rows(prune));
+    expect(await other.rows(`SELECT token FROM ${table}`)).toHaveLength(3);
+    // The open transaction stands for a slow scan.
+    await other.rows(`BEGIN; ${prune}`);
+    for (const key of ["busy", "new"]) await write(key, 0);
+    await other.rows("COMMIT");
+
+    await expect(write("young", 9)).rejects.toMatchObject({ code: "STALE_TOKEN" });
+    for (const key of ["old 1", "old 2", "old 3"]) await write(key, 9);
+  });
+
   if (driver.kind === "postgres") {
+    test("takes five round trips for a read and a write", async () => {
+      const { proxy, run, pay, paid } = await setUp();
+      await paid();
+      const before = proxy.requests;
+      await run((tx) => tx.query("SELECT 1").then(() => tx.query(pay(1))));
+      expect(proxy.requests - before).toBe(5);
+    });
+
     test("doesn't report success if the callback swallows an error", async () => {
       const { run, pay, paid } = await setUp();
       const outcome = run((tx) => Promise.allSettled([1, 1, 2].map((amount) => tx.query(pay(amount)))));
@@ -343,4 +512,11 @@ export function testGuardedTransaction(
     proxy.heal();
     expect(await paid()).toEqual([1]);
   });
+}
+
+function pruningStatement({ kind }: Driver): string {
+  const page = readFileSync(new URL("../../../docs/locking/fencing.md", import.meta.url), "utf8");
+  const [, section = ""] = page.split("## Prune old marks");
+  const [forPostgres = "", forMysql = ""] = section.match(/(?<=```sql\n)[^`]*/g) ?? [];
+  return kind === "postgres" ? forPostgres : forMysql;
 }

@@ -8,6 +8,7 @@ import { describeWithAllServers, describeWithServers } from "../../../tools/serv
 import type { RunningServer } from "../../../tools/servers/running-server.js";
 import { startPgbouncer, type RunningPooler } from "../../../tools/servers/start-pgbouncer.js";
 import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
+import { testRandomPrograms } from "../programs.cases.js";
 import { mysqlDriver, postgresDriver, testGuardedTransaction } from "../transaction.cases.js";
 
 const oldestPg = createRequire(import.meta.url)("pg-8.9") as typeof pg;
@@ -29,6 +30,8 @@ await describeWithAllServers(["postgres", "pgbouncer"], "guardPostgresTransactio
     ["with the oldest pg", oldestPg, () => server.url],
     ["behind PgBouncer", pg, () => pooler.url],
   ])("%s", (_, driver, urlOf) => testGuardedTransaction(postgresDriver(driver), urlOf, { isThorough: true }));
+
+  testRandomPrograms(postgresDriver(pg), () => server.url, 1_000);
 });
 
 await describeWithServers(["mariadb", "mysql-8.4"], "guardMysqlTransaction", (name) => {
@@ -42,4 +45,6 @@ await describeWithServers(["mariadb", "mysql-8.4"], "guardMysqlTransaction", (na
   ])("with %s", (_, driver) =>
     testGuardedTransaction(mysqlDriver(driver, "callbacks"), () => server.url, { isThorough: true }),
   );
+
+  testRandomPrograms(mysqlDriver(mysql, "promises"), () => server.url, 500);
 });
