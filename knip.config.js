@@ -17,7 +17,7 @@ export default {
     "test/chaos/{main,client,clusters/main}.ts",
     "test/simulation/main.ts",
     "test/cli/schedulers/clock.mjs",
-    "test/stores/guard/nightly/{orm-writes,prisma-stand-in}.mjs",
+    "test/stores/guard/nightly/orm-writes.mjs",
     "test/stores/nightly/network/{application,host}.mjs",
     // Imported by the name of their command or store.
     "src/cli/commands/{change-servers,check,config,inspect,jobs,list}.ts",

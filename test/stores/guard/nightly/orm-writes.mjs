@@ -48,8 +48,10 @@ const OPENED = {
     return [db, (text) => db.executeQuery(CompiledQuery.raw(text))];
   },
   async prisma() {
-    const { PrismaClient } = await import("./generated/prisma/client.js");
-    const db = new PrismaClient(url);
+    const { PrismaClient } = await import(`./generated/${isPostgres ? "prisma" : "prisma-mysql"}/client.js`);
+    const { PrismaPg, PrismaMariaDb } = await import(`@prisma/adapter-${isPostgres ? "pg" : "mariadb"}`);
+    const adapter = isPostgres ? new PrismaPg({ connectionString: url }) : new PrismaMariaDb(url);
+    const db = new PrismaClient({ adapter });
     return [db, (text) => db.$queryRawUnsafe(text)];
   },
 };

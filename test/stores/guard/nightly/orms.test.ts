@@ -1,10 +1,10 @@
 /** The examples of docs/locking/fencing.md for SQL, on real servers. */
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createConnection } from "mysql2/promise";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { install, root, type Installed } from "../../../docs/package/installed.js";
+import { linkPackages, npmInstall, root, type Installed } from "../../../docs/package/installed.js";
 import { describeWithServer, describeWithServers } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
 import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
@@ -12,19 +12,32 @@ import { startMysql, startPostgres } from "../../../tools/servers/start-sql.js";
 const PACKAGES =
   "typescript @types/node undici-types pg @types/pg mysql2 knex drizzle-orm sequelize typeorm reflect-metadata kysely";
 const ORMS = ["knex", "drizzle", "sequelize", "typeorm", "kysely"] as const;
-/** The stand-in for Prisma supports only PostgreSQL. */
 const ON_POSTGRES = ["postgresql", ...ORMS, "prisma"] as const;
-const ON_MYSQL = ["mysql", ...ORMS] as const;
+const ON_MYSQL = ["mysql", ...ORMS, "prisma"] as const;
 
-/** The types of a generated client. */
-const PRISMA_TYPES = `export interface Queries {
-  $queryRawUnsafe(text: string): Promise<unknown>;
-  accounts: { update(how: { where: { id: string }; data: { balance: number } }): Promise<unknown> };
+/** Prisma is large, so only this test installs it. */
+const PRISMA = ["prisma", "@prisma/client", "@prisma/adapter-pg", "@prisma/adapter-mariadb"];
+const PRISMA_VERSION = "7.10.1";
+
+async function generatePrismaClient(provider: string, folder: string): Promise<void> {
+  const schema = `
+    generator client {
+      provider = "prisma-client"
+      output = "./generated/${folder}"
+      importFileExtension = "js"
+    }
+    datasource db {
+      provider = "${provider}"
+    }
+    model accounts {
+      id String @id
+      balance Int
+    }`;
+  await project.write("schema.prisma", schema);
+  // Prisma would download its schema engine from outside npm, although it generates a client without it.
+  const env = { PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: "1" };
+  await project.run("node_modules/.bin/prisma", ["generate"], env);
 }
-export interface PrismaClient extends Queries {
-  $transaction<T>(work: (tx: Queries) => Promise<T>): Promise<T>;
-}
-`;
 
 /** The example under the heading that begins with the name of the ORM or server. */
 function exampleOf(orm: string): string {
@@ -40,22 +53,23 @@ function onMysql(example: string): string {
   return example
     .replaceAll("guardPostgres", "guardMysql")
     .replace("guard/postgres", "guard/mysql")
+    .replace("generated/prisma", "generated/prisma-mysql")
     .replace("= $1 WHERE id = $2", "= ? WHERE id = ?");
 }
 
 let project: Installed;
 beforeAll(async () => {
-  project = await install(PACKAGES.split(" "));
+  project = await npmInstall(Object.fromEntries(PRISMA.map((name) => [name, PRISMA_VERSION])));
+  const isMissing = (name: string): boolean => !existsSync(join(project.dir, "node_modules", name));
+  await linkPackages(project.dir, PACKAGES.split(" ").filter(isMissing));
   const files: string[] = [];
   const write = async (file: string, text: string): Promise<void> => {
     files.push(file);
     await project.write(file, text);
   };
-  const generated = join(project.dir, "generated/prisma");
-  mkdirSync(generated, { recursive: true });
   writeFileSync(join(project.dir, "package.json"), `{ "type": "module" }`);
-  writeFileSync(join(generated, "client.d.ts"), PRISMA_TYPES);
-  cpSync(join(root, "test/stores/guard/nightly/prisma-stand-in.mjs"), join(generated, "client.js"));
+  await generatePrismaClient("postgresql", "prisma");
+  await generatePrismaClient("mysql", "prisma-mysql");
   cpSync(join(root, "test/stores/guard/nightly/orm-writes.mjs"), join(project.dir, "orm-writes.mjs"));
   for (const orm of ON_POSTGRES) await write(`${orm}-postgres.mts`, exampleOf(orm));
   for (const orm of ON_MYSQL) await write(`${orm}-mysql.mts`, onMysql(exampleOf(orm)));
