@@ -15,7 +15,7 @@ import { root } from "../package/installed.js";
 const WORK_MS = 8_000;
 const [, ofJobs] = readFileSync(`${root}docs/jobs/failures.md`, "utf8").split(/^(?=## Returning early)/m);
 const page = readFileSync(`${root}docs/locking/common-mistakes.md`, "utf8").replace(
-  /^(?=## Other silent)/m,
+  /^(?=## Spelling a key)/m,
   ofJobs ?? "",
 );
 const mistakes = [

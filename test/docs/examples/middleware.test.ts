@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { finished, PassThrough } from "node:stream";
 import { compileFunction } from "node:vm";
 import express from "express";
 import fastify from "fastify";
@@ -22,10 +23,13 @@ function blockUnder(heading: string, page: string): string {
   return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no example "${heading}"`);
 }
 
-function lockedFor(framework: Framework, waitMs: number): unknown {
-  const code = blockUnder(framework, "docs/locking/recipes.md").replace("5_000", String(waitMs));
+function recipe(heading: string, waitMs: number): object {
+  const code = blockUnder(heading, "docs/locking/recipes.md").replace("5_000", String(waitMs));
   const compiled = ts.transpile(code, { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 });
-  return compileFunction(`${compiled}; return locked;`, ["exports", "require"])({}, () => library);
+  return compileFunction(`${compiled}; return exports;`, ["exports", "require"])({}, () => ({
+    ...library,
+    finished,
+  }));
 }
 
 function mistake(heading: string): { readonly wrong: string; readonly right: string } {
@@ -49,7 +53,14 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
     if (headers["x-slow"] !== undefined) await once(response, "close");
   };
   const addRoute = (app: object, updateCart: unknown): void => {
-    const names = { app, updateCart, locker, locked: lockedFor(framework, waitMs) };
+    const names = {
+      app,
+      updateCart,
+      locker,
+      PassThrough,
+      ...recipe(framework, waitMs),
+      ...recipe("One key for one row", waitMs),
+    };
     compileFunction(route, Object.keys(names))(...Object.values(names));
   };
 
@@ -63,7 +74,7 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
     addRoute(app, (_: unknown, response: express.Response) => work().then(() => response.send("saved")));
     app.use((error: unknown, _: unknown, response: express.Response, _next: unknown) => {
       errors.push(error);
-      response.sendStatus(500);
+      response.sendStatus(Reflect.get(Object(error), "statusCode") ?? 500);
     });
     server.on("request", app);
   } else {
@@ -80,7 +91,7 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
   });
 
   /** Resolves once the server has the request. */
-  async function post(headers: object = {}) {
+  async function post(headers: object = {}, path = "/cart") {
     const { port } = server.address() as AddressInfo;
     const options = {
       method: "POST",
@@ -88,7 +99,7 @@ async function startShop(framework: Framework, route: string, { waitMs = 60_000 
       headers: { "content-type": "application/json", ...headers },
     };
     const index = responses.length;
-    const sent = request(`http://127.0.0.1:${port}/cart`, options).end("{}");
+    const sent = request(`http://127.0.0.1:${port}${path}`, options).end("{}");
     const status = new Promise((resolve) => {
       sent.on("response", (response) => resolve(response.resume().statusCode)).on("error", resolve);
     });
@@ -163,6 +174,33 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
     shop.handlers[0]?.fail(new Error("out of stock"));
     expect(await first.status).toBe(500);
   });
+
+  test("accepts one spelling of an id", async () => {
+    const [shownRoute = ""] = /app\.post.*/.exec(blockUnder(framework, "docs/locking/recipes.md")) ?? [];
+    const shop = await startShop(framework, shownRoute);
+    await shop.post({}, "/carts/7");
+    await shop.started(1);
+    await shop.post({}, "/carts/%37");
+    await shop.waiting(1);
+    for (const id of ["07", "+7", "7.0", "7%20", "7%0A", "0_7", "7abc"]) {
+      const { status } = await shop.post({}, `/carts/${id}`);
+      await until(() => shop.errors.pop());
+      expect(await status).toBe(400);
+    }
+  });
+});
+
+test("the wrapper for Fastify releases the lock when a client leaves a stream", async () => {
+  const route = `app.post("/cart", locked(locker, () => "cart", async (request, reply) => {
+    const stream = new PassThrough();
+    stream.write("word");
+    return reply.send(stream);
+  }))`;
+  const shop = await startShop("Fastify", route);
+  const reader = await shop.post();
+  expect([await reader.status, shop.holders()]).toEqual([200, 1]);
+  await reader.leave();
+  await until(() => shop.holders() === 0);
 });
 
 describe("the obvious middlewares", () => {

@@ -55,7 +55,18 @@ const commands = {
     const { deposit } = await import(file);
     const { default: knex } = await import("knex");
     const db = knex({ client: "pg", connection: process.env.QUORUM_LOCK_BACKENDS });
-    await times(count, () => deposit(locker, db, "7", 10));
+    await times(count, () => deposit(locker, db, 7, 10));
+  },
+
+  async transfer(transfers) {
+    const { transfer } = await import("./transfer.mjs");
+    const { default: pg } = await import("pg");
+    const db = new pg.Pool({ connectionString: process.env.QUORUM_LOCK_BACKENDS });
+    return Promise.all(transfers.map((each) => outcomeOf(transfer(locker, db, each))));
+  },
+
+  async close() {
+    await locker.close({ drainMs: 1 });
   },
 
   async accessToken(callers) {

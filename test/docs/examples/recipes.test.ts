@@ -24,6 +24,7 @@ beforeAll(async () => {
   const files = {
     "deposit.mts": deposit,
     "unguarded-deposit.mts": deposit.replace(/await guardPostgres.*/, ""),
+    "transfer.mts": recipe("Transfers and helpers", "docs/locking/fencing.md"),
     "oauth.mts": recipe("Refresh an OAuth token"),
     "bullmq.mts": recipe("Prevent overlapping BullMQ").replace(
       "{ connection }",
@@ -61,6 +62,27 @@ await describeWithServer("postgres", "two processes", () => {
     const hosts = await Promise.all([startHost(server), startHost(server)]);
     await Promise.all(hosts.map((ask) => ask("deposit", { file, count: 10 })));
     expect((await pool.query("SELECT balance FROM accounts")).rows).toEqual([{ balance: 200 }]);
+  });
+
+  test("transfer in both directions, and commit no half of a failed transfer", async () => {
+    const pool = new pg.Pool({ connectionString: server.url });
+    onTestFinished(() => pool.end());
+    await pool.query(postgresMarksSchema());
+    await pool.query(
+      "DROP TABLE IF EXISTS accounts; CREATE TABLE accounts (id, balance) AS VALUES (1, 50), (2, 50)",
+    );
+
+    const [a, b] = await Promise.all([startHost(server), startHost(server)]);
+    const outcomes = await Promise.all([
+      a(
+        "transfer",
+        [2, 3].map((to) => ({ from: 1, to, amount: 10 })),
+      ),
+      b("transfer", [{ from: 2, to: 1, amount: 3 }]),
+    ]);
+    expect(outcomes.flat()).toEqual(["done", expect.stringContaining("account 3"), "done"]);
+    const { rows } = await pool.query("SELECT balance FROM accounts ORDER BY id");
+    expect(rows).toEqual([{ balance: 43 }, { balance: 57 }]);
   });
 
   test.each([
@@ -120,7 +142,7 @@ await describeWithServer("postgres", "two processes", () => {
 });
 
 await describeWithServer("redis-7", "two BullMQ workers", () => {
-  test("encode a video once, even if its job stalls", async () => {
+  async function queueWithVideo() {
     const server = await startRedis();
     onTestFinished(() => server.stop());
     await initServers([server]);
@@ -128,7 +150,22 @@ await describeWithServer("redis-7", "two BullMQ workers", () => {
     const queue = new Queue("videos", { connection });
     onTestFinished(() => queue.close());
     await queue.add("encode", { id: "7" }, { jobId: "job" });
+    return { server, connection, queue };
+  }
 
+  test("put a job back if a deployment interrupts it", async () => {
+    const { server, connection, queue } = await queueWithVideo();
+    const encode = (): Promise<unknown> =>
+      ask("close", undefined).then(() => Promise.reject(new Error("aborted")));
+    const ask = await startHost(server, { encode, isEncoded: async () => false });
+    await ask("encodeVideos", connection);
+
+    await vi.waitUntil(() => queue.getJobCountByTypes("delayed", "failed"), DEADLINE_MS);
+    expect(await queue.getFailedCount()).toBe(0);
+  });
+
+  test("encode a video once, even if its job stalls", async () => {
+    const { server, connection, queue } = await queueWithVideo();
     let isEncoded = false;
     const encode = vi.fn(async () => undefined);
     encode.mockImplementationOnce(async () => {
@@ -311,7 +348,7 @@ test("a throttle and a cooldown last for an hour, without a request or a warning
 
 /** The first block of code under the heading that starts with these words. */
 function recipe(heading: string, page = "docs/locking/recipes.md"): string {
-  const [, section = ""] = readFileSync(join(root, page), "utf8").split(`\n## ${heading}`);
+  const [, section = ""] = readFileSync(join(root, page), "utf8").split(`## ${heading}`);
   return /^```\w+\n(.*?)^```$/ms.exec(section)?.[1] ?? expect.fail(`${page} has no recipe "${heading}"`);
 }
 
