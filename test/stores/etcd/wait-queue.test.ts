@@ -186,6 +186,16 @@ await describeWithServer("etcd-3.5", "waiters on etcd", () => {
     expect((await lookups()) - before).toBeLessThanOrEqual(1);
   });
 
+  test("don't look up an etcd lease that they have granted", async ({ inService }) => {
+    const session = await inService(server);
+    const token = await grant(session, "own", { ttlMs: 15_000 });
+    const lookups = (): Promise<number> => metric('grpc_server_started_total{grpc_method="LeaseTimeToLive"');
+
+    const before = await lookups();
+    await session.extend({ key: "own", owner: ALICE, token, ttlMs: 18_000, mayHeal: false });
+    expect(await lookups()).toBe(before);
+  });
+
   test("write nothing while they wait, for longer than their etcd lease", async ({ world }) => {
     const [holder, waiter] = [await world.host(), await world.host()];
     const lease = await holder.acquire("k", { keepAlive: true });
