@@ -147,7 +147,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "the renewal worker uses a different clock",
-    file: EXTENDER,
+    file: "src/locker/hold/lease-clock",
     find: "return after(at, aheadMs);",
     put: "return after(at, aheadMs + 300);",
     profile: "blocking",
