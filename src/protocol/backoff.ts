@@ -1,9 +1,9 @@
 /**
  * The delays between the attempts of a waiting call. All durations are in milliseconds.
  *
- * Retries use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).
+ * Retries after a collision or a fault use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).
  */
-import { freeInMs, type Tally } from "./tally.js";
+import { failureReason, freeInMs, type Tally } from "./tally.js";
 
 /** The bounds of the delay between two attempts. */
 export interface RetryBounds {
@@ -18,6 +18,8 @@ export interface BackoffBounds extends RetryBounds {
 
 export interface WaitState {
   readonly attempts: number;
+  /** How long the latest attempt took. */
+  readonly attemptMs: number;
   readonly expectsWakeUp: boolean;
   /** How long the call has seen the same holder. */
   readonly holderAgeMs: number;
@@ -39,6 +41,8 @@ const COURTESY_FRACTION = 1 / 20;
 const JITTER = 0.4;
 /** Other waiters have already spread out while they polled quickly. */
 const SLOW_POLL_JITTER = 0.1;
+/** A waiter may sleep this many times as long as its attempt took. A fleet whose polls slow the server down then polls less. */
+const SLEEP_PER_ATTEMPT = 20;
 /** The lifetime of a ticket, as a multiple of the longest delay. A waiter that hasn't retried by then is presumed dead. */
 const TICKET_LIFETIME = 1.2;
 /** A candidate that has seen the same leader for this long expects a long wait. */
@@ -52,7 +56,10 @@ export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, r
   const slowMs = Math.min(slowPollMs(wait), retry.maxSlowPollMs);
   const isSlow = wait.expectsWakeUp || slowMs > retry.maxDelayMs;
   const jitter = wait.expectsWakeUp ? JITTER : SLOW_POLL_JITTER;
-  const usualMs = isSlow ? slowMs * (1 - jitter * random) : retryDelayMs(wait.attempts, retry, random);
+  // A held key is no collision. If its waiters backed off, it would stand idle after a release, or go to a newcomer.
+  const heldMs = Math.min(Math.max(slowMs, SLEEP_PER_ATTEMPT * wait.attemptMs), retry.maxDelayMs);
+  const bounds = failureReason(tally) === "held" ? { ...retry, maxDelayMs: heldMs } : retry;
+  const usualMs = isSlow ? slowMs * (1 - jitter * random) : retryDelayMs(wait.attempts, bounds, random);
 
   // If the holder's lock expires soon, don't sleep much past that.
   const freeMs = freeInMs(tally);

@@ -1,5 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { retryDelayMs } from "../../../src/protocol/backoff.js";
+import { backoffMs, retryDelayMs } from "../../../src/protocol/backoff.js";
+import { withoutSpares } from "../../../src/protocol/quorum.js";
+import { countVote, startTally } from "../../../src/protocol/tally.js";
+import { instant } from "../../../src/protocol/time.js";
 
 const BOUNDS = { minDelayMs: 10, maxDelayMs: 250 };
 
@@ -18,4 +21,26 @@ describe("the pause before a retry", () => {
   test("is fixed when the bounds are equal", () => {
     expect(retryDelayMs(7, { minDelayMs: 30, maxDelayMs: 30 }, 0.9)).toBe(30);
   });
+});
+
+test.for([
+  ["stays short after many attempts", {}, 50],
+  ["grows as the server slows down", { attemptMs: 8 }, 160],
+  ["keeps to the maximum on a slow server", { attemptMs: 500 }, 250],
+  ["grows with the holder's age", { holderAgeMs: 60_000 }, 882],
+  ["grows sooner for a standby", { holderAgeMs: 1_000, isStandby: true }, 882],
+] as const)("the pause before polling a held key %s", ([, given, expectedMs]) => {
+  const tally = countVote(startTally(withoutSpares(1, 1), instant(0)), 0, {
+    kind: "held",
+    remainingMs: 10_000,
+  });
+  const wait = {
+    attempts: 30,
+    attemptMs: 1,
+    expectsWakeUp: false,
+    holderAgeMs: 0,
+    isStandby: false,
+    ...given,
+  };
+  expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
 });
