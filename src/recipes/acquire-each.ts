@@ -10,7 +10,7 @@
  */
 import { LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
-import { seemsHeld } from "../locker/query/holders.js";
+import { isSeenFree } from "../locker/query/holders.js";
 import { refusalOf } from "../locker/report/acquire-failure.js";
 import { either, sleep, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
@@ -27,12 +27,8 @@ interface Missing {
 /** How long a call whose wait is over still gives its rivals to release their keys. */
 const YIELD_ROUND_TRIPS = 10;
 const YIELD_MS = { min: 10, max: 1_000 };
-/** A poller never gets a key that has a queue, so it polls for at most `forMs`, and keeps as long for queuing. */
-const POLL = { minCalls: 3, everyMs: 50, forMs: 2_500 };
-/** The least time that a member gets to say which keys are held. */
-const LOOK_MS = 400;
-/** If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
-const ROUNDS_BEFORE_INSISTING = 5;
+/** How long a call waits empty-handed. If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
+const GIVE_WAY = { rounds: 5, shareOfWait: 1 / 3 };
 /** A call insists on a key for this multiple of its wait so far. The key may be held for hours. */
 const PATIENCE = 2;
 /** After waiting this long for one key, a call releases those that it has never seen anybody else use. */
@@ -55,8 +51,6 @@ export async function acquireEach(
     // The caller may ask for one of the keys next. In an outage, waiting would only delay its error.
     if (error instanceof LockHeldError) await awaitReleases(context.core, options, releases);
     throw error;
-  } finally {
-    context.waitingForKeys.delete(wait);
   }
 }
 
@@ -108,20 +102,15 @@ class Acquisition {
   }
 
   async #takeAll(): Promise<void> {
-    let rounds = 0;
-    while (this.#wait.leftMs() > 0) {
-      const busyKey =
-        rounds < ROUNDS_BEFORE_INSISTING
-          ? await this.#lookAndTry()
-          : this.#keyToWaitFor(await this.#insist());
+    for (let rounds = 0; this.#wait.leftMs() > 0; rounds++) {
+      const busyKey = this.#mayGiveWay(rounds)
+        ? ((await this.#findBusyKey()) ?? this.#keyToWaitFor(await this.#tryRest()))
+        : this.#keyToWaitFor(await this.#insist());
       if (busyKey === undefined) return;
       if (this.#wait.leftMs() === 0) break;
 
       this.#missed.add(busyKey);
       this.#release(this.#keys);
-      if (await this.#pollUntilFree(busyKey)) continue;
-
-      rounds++;
       // The key's holder may be a rival that is giving way too. If all waits ended now, nobody would run.
       const brief = this.#briefWait();
       const refused = await this.#take(busyKey, brief.limitMs > this.#wait.leftMs() ? brief : this.#wait);
@@ -130,6 +119,12 @@ class Acquisition {
 
     const missing = await this.#tryLastTime();
     if (missing !== undefined) throw missing.error;
+  }
+
+  /** Where turns are slow to come, the wait would be over before the call had given all of its rounds away. */
+  #mayGiveWay(rounds: number): boolean {
+    const { limitMs } = this.#wait;
+    return rounds < GIVE_WAY.rounds && this.#wait.waitedMs() < GIVE_WAY.shareOfWait * limitMs;
   }
 
   /** Throws if asking again can't help. */
@@ -141,47 +136,22 @@ class Acquisition {
 
   /**
    * A try that fails has locked the other keys for nothing. That makes other calls fail in turn, and on a slow store they
-   * never catch up. So a call that has already had to wait looks first. Resolves to the key to wait for.
+   * never catch up. So a call that has already had to wait looks first.
    */
-  async #lookAndTry(): Promise<string | undefined> {
-    return (await this.#findBusyKey(this.#lacking())) ?? this.#keyToWaitFor(await this.#tryRest());
-  }
-
-  async #findBusyKey(keys: readonly string[]): Promise<string | undefined> {
+  async #findBusyKey(): Promise<string | undefined> {
     const { core, heldKeys } = this.#context;
-    const heldHere = heldKeys();
-    const busyHere = keys.find((key) => heldHere.has(key));
+    const [lacking, heldHere] = [this.#lacking(), heldKeys()];
+    const busyHere = lacking.find((key) => heldHere.has(key));
     if (busyHere !== undefined || this.#missed.size === 0) return busyHere;
 
-    const reads = Promise.all(keys.slice(0, KEYS_AT_ONCE).map((key) => seemsHeld(core, key)));
-    // The member that is asked may have begun to hang, and the others can grant the keys.
-    const limitMs = Math.min(Math.max(LOOK_MS, this.#briefWait().limitMs), this.#wait.leftMs() / 2);
-    const areHeld = await within(core.system, limitMs, either(core.closing, this.#options.signal), reads);
-    return keys.find((_, i) => areHeld?.[i] === true);
-  }
-
-  /**
-   * A call that queues for a key often releases it unused, because another key is busy by then. Each such turn costs
-   * several writes on every member, which overloaded a quorum with etcd at 29 calls a second. So if several calls of a
-   * locker are waiting, the oldest queues, and the others poll for a while. Resolves to false when it is time to queue.
-   */
-  async #pollUntilFree(key: string): Promise<boolean> {
-    const { core, waitingForKeys } = this.#context;
-    const interruption = either(core.closing, this.#options.signal);
-    const untilMs = Math.min(POLL.forMs, this.#wait.limitMs - POLL.forMs);
-
-    waitingForKeys.add(this.#wait);
-    for (;;) {
-      const [oldest = this.#wait] = waitingForKeys;
-      // A locker's calls poll in step, so that their reads share a request.
-      const delayMs = Math.ceil(POLL.everyMs - (oldest.waitedMs() % POLL.everyMs));
-      const mayQueue = oldest === this.#wait || waitingForKeys.size < POLL.minCalls;
-      if (mayQueue || this.#wait.waitedMs() + delayMs > untilMs) return false;
-
-      await sleep(core.system, delayMs, interruption);
-      if (interruption.interrupted()) return false;
-      if ((await this.#findBusyKey([key])) === undefined) return true;
-    }
+    const reads = Promise.all(lacking.slice(0, KEYS_AT_ONCE).map((key) => isSeenFree(core, key)));
+    const areFree = await within(
+      core.system,
+      this.#wait.leftMs(),
+      either(core.closing, this.#options.signal),
+      reads,
+    );
+    return lacking.find((_, i) => areFree?.[i] === false);
   }
 
   /** Suppose two calls want a and b, and each gets one. If both gave up, neither would run. So the one with a waits briefly. */

@@ -46,7 +46,7 @@ export async function expectToKeepUp(
   );
 }
 
-async function play(
+export async function play(
   workload: Workload,
   calls: readonly Call[],
   network: Network,
@@ -72,14 +72,19 @@ async function play(
     const { locker } = hosts[Math.floor(time.random() * hosts.length)] as Client;
     const calledAtMs = time.trueMs();
     try {
-      await workload.lock(locker, call, async ({ remainingMs }) => {
-        if (remainingMs === 0 || !fits(workload, call, [...inside]))
-          expect.fail("the lock's limit was exceeded");
-        waits.set(call, time.trueMs() - calledAtMs);
-        inside.add(call);
-        await time.sleep(call.holdMs);
-        inside.delete(call);
-      });
+      await workload.lock(
+        locker,
+        call,
+        async ({ remainingMs }) => {
+          if (remainingMs === 0 || !fits(workload, call, [...inside]))
+            expect.fail("the lock's limit was exceeded");
+          waits.set(call, time.trueMs() - calledAtMs);
+          inside.add(call);
+          await time.sleep(call.holdMs);
+          inside.delete(call);
+        },
+        time,
+      );
     } catch (error) {
       if (!(error instanceof LockHeldError)) throw error;
     }
@@ -91,7 +96,7 @@ async function play(
 }
 
 /** In the percentiles, a refusal counts as the whole wait. */
-function figuresOf(calls: readonly Call[], waits: Waits, waitMs: number) {
+export function figuresOf(calls: readonly Call[], waits: Waits, waitMs: number) {
   const sorted = calls.map((call) => waits.get(call) ?? waitMs).sort((a, b) => a - b);
   const percentile = (fraction: number): number => sorted[Math.floor(fraction * sorted.length)] as number;
   return { refused: 1 - waits.size / calls.length, medianMs: percentile(0.5), p99Ms: percentile(0.99) };

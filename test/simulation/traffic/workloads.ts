@@ -1,6 +1,7 @@
 /** The calls that applications make to each kind of lock. */
 import type { Locker } from "../../../src/index.js";
 import { seededRandom } from "../../../src/testing/random.js";
+import type { VirtualTime } from "../../../src/testing/virtual-time.js";
 
 export interface Demand {
   readonly keys: readonly string[];
@@ -30,6 +31,7 @@ export interface Workload {
     locker: Locker,
     demand: Demand,
     job: (lease: { readonly remainingMs: number }) => Promise<void>,
+    time: VirtualTime,
   ): Promise<void>;
 }
 
@@ -83,6 +85,10 @@ export const WORKLOADS = {
   "5 permits that are left of 50": semaphore(50, 45),
   "50 permits without a wait": { ...semaphore(50), waitMs: 0 },
   "the same 2 keys": locks(1, () => ({ keys: ["a", "b"] })),
+  "transfers from one account": {
+    ...locks(1, (_, i) => ({ keys: ["payer", `employee:${i}`] })),
+    maxRequests: 15,
+  },
   "3 of 100 keys": { ...locks(23.5, (random) => someOf100(3, random)), calls: 300, maxRequests: 60 },
   "5 of 100 keys": { ...locks(9.7, (random) => someOf100(5, random)), maxRequests: 100 },
   "20 keys among calls for one": {
