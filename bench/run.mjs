@@ -11,24 +11,13 @@ import { parseArgs } from "node:util";
 import { format } from "oxfmt";
 import { clusters } from "./cases/clusters.mjs";
 import { faults } from "./cases/faults.mjs";
-import {
-  fleetCleanup,
-  fleetContention,
-  fleetLeaders,
-  fleetOverload,
-  fleetTick,
-  fleetTurns,
-} from "./cases/fleet.mjs";
+import { fleetContention, fleetTurns } from "./cases/fleet.mjs";
 import { guards } from "./cases/guards.mjs";
-import { jobs } from "./cases/jobs.mjs";
 import { latency, startup } from "./cases/latency.mjs";
 import { leases } from "./cases/leases.mjs";
-import { manyJobs } from "./cases/many-jobs.mjs";
 import { mixedOperations, mixedQuorum } from "./cases/mixed.mjs";
 import { operations } from "./cases/operations.mjs";
-import { overload } from "./cases/overload.mjs";
-import { protocol } from "./cases/protocol.mjs";
-import { stores, storesOverNetwork } from "./cases/stores.mjs";
+import { stores } from "./cases/stores.mjs";
 import { traffic } from "./cases/traffic.mjs";
 import { weather } from "./cases/weather.mjs";
 import { createTools } from "./tools.mjs";
@@ -39,24 +28,15 @@ const CASES = {
   traffic,
   faults,
   stores,
-  storesOverNetwork,
   mixedOperations,
   mixedQuorum,
-  overload,
   weather,
   clusters,
   operations,
   leases,
-  jobs,
-  manyJobs,
   fleetContention,
   fleetTurns,
-  fleetLeaders,
-  fleetTick,
-  fleetOverload,
-  fleetCleanup,
   guards,
-  protocol,
 };
 /** More than twice what the slowest case takes on an idle machine. */
 const MAX_CASE_MS = 720_000;

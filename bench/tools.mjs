@@ -1,6 +1,5 @@
 /** Starts servers and processes for a case, and stops them when it ends. */
 import { fork } from "node:child_process";
-import { once } from "node:events";
 import { compile } from "../scripts/compile.mjs";
 import { versionOf, LIBRARIES } from "./libraries.mjs";
 
@@ -10,9 +9,6 @@ import { versionOf, LIBRARIES } from "./libraries.mjs";
  */
 
 /** @typedef {Awaited<ReturnType<typeof createTools>>} Tools */
-
-/** About the round trip between two hosts in one data center. */
-const NETWORK_MS = 0.5;
 
 /** @param {{ quick: boolean }} options `quick`: only show that it works */
 export async function createTools({ quick }) {
@@ -59,14 +55,6 @@ export async function createTools({ quick }) {
       const proxy = await startTcpProxy({ targetPort: port, delayMs: delayMs / 2 });
       closes.push(() => proxy.close());
       return proxy;
-    },
-
-    /** Resolves to ports that reach these servers with {@link NETWORK_MS} more for each round trip. */
-    async startNetwork(servers) {
-      const args = [NETWORK_MS, ...servers.map(({ port }) => port)].map(String);
-      const child = fork(new URL("network.mjs", import.meta.url), args);
-      closes.push(() => child.kill("SIGKILL"));
-      return (await once(child, "message"))[0];
     },
 
     /** A process that runs lock libraries. See its program for the calls that it accepts. */

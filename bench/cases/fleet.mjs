@@ -1,7 +1,6 @@
 /** Many hosts on the same servers. Each host has its own client and connections, but they share two processes. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { OURS, PERMITS, POLLING } from "../fleet/hosts.mjs";
-import { startThrottle } from "../fleet/throttle.mjs";
 
 /** @typedef {(tools: import("../tools.mjs").Tools) => Promise<import("../tools.mjs").Table>} Case */
 
@@ -72,90 +71,6 @@ export async function fleetTurns(tools) {
   return tableOf(CONTENTION_COLUMNS, [...(await rowsOf(10, 5, 4_000)), ...(await rowsOf(30, 500, 15_000))]);
 }
 
-/** Idle candidates for one leadership. @type {Case} */
-export async function fleetLeaders(tools) {
-  const peers = {
-    PostgreSQL: ["advisory lock"],
-    MariaDB: ["GET_LOCK"],
-    "3 × Redis": [],
-    etcd: ["etcd3's election"],
-  };
-  const rows = await rowsFor(tools, { peers }, async (fleet) => {
-    await fleet.call("lead", { key: "leader" });
-    await fleet.during(20_000);
-    const { seconds, requests, connections } = await fleet.during(10_000);
-    return [requests / seconds / fleet.hosts, connections];
-  });
-  return tableOf(["requests/s per candidate and server", "connections per server"], rows);
-}
-
-/** Every host has the same 50 jobs, which are all due in the same second. @type {Case} */
-export async function fleetTick(tools) {
-  const rows = await rowsFor(tools, { peers: { PostgreSQL: [], MariaDB: [] } }, async (fleet) => {
-    const due = new Date(1_000 * Math.ceil(Date.now() / 1_000) + (tools.quick ? 5_000 : 35_000));
-    const cron = `${due.getUTCSeconds()} ${due.getUTCMinutes()} * * * *`;
-    await fleet.call("schedule", { jobs: 50, cron, holdMs: 1_500 });
-    await sleep(due - Date.now() - 500);
-    // A spare connection would stay open for ten seconds.
-    const { waitsMs, connections } = await fleet.during(10_000);
-    // On a small machine, a hundred hosts can take longer than that.
-    for (let second = 10; second < 60 && waitsMs.length < 50; second++) {
-      await sleep(1_000);
-      waitsMs.push(...(await fleet.call("report")).flatMap((report) => report.waitsMs));
-    }
-    return [waitsMs.length, Math.max(...waitsMs) / 1_000, connections];
-  });
-  return tableOf(["runs started, of 50", "latest start, s", "connections"], rows);
-}
-
-/** Ten hosts make 200 calls a second on free keys, while their servers slow down and recover. @type {Case} */
-export async function fleetOverload(tools) {
-  const phases = { healthy: 0, "at 5 ms per request": 5, "at 20 ms": 20, recovered: 0 };
-  const peers = {
-    PostgreSQL: [],
-    MariaDB: [],
-    "3 × Redis": ["redis-semaphore", "redis-semaphore, pipelined"],
-  };
-  const rows = await rowsFor(tools, { peers, hosts: 10, isThrottled: true }, async (fleet) => {
-    await fleet.call("arrive", { perHostAndSecond: 20 });
-    const rates = [];
-    for (const costMs of Object.values(phases)) {
-      for (const throttle of fleet.servers) throttle.costMs = costMs;
-      // A collapse only begins once a backlog has built up.
-      await fleet.during(6_000);
-      const { waitsMs, seconds } = await fleet.during(6_000);
-      rates.push(waitsMs.length / seconds);
-    }
-    return rates;
-  });
-  return tableOf(
-    Object.keys(phases).map((phase) => `locks/s, ${phase}`),
-    rows,
-  );
-}
-
-/** Two hosts lock 1,000 new keys a second, in a table in which half of the rows have passed their retention. @type {Case} */
-export async function fleetCleanup(tools) {
-  const { default: pg } = await import("pg");
-  const table = "quorum_lock.quorum_lock";
-  const rows = await rowsFor(tools, { peers: { PostgreSQL: [] }, hosts: 2 }, async (fleet) => {
-    const client = new pg.Client(fleet.servers[0].url);
-    await client.connect();
-    tools.after(() => client.end());
-    await client.query(`INSERT INTO ${table} (key, counter, expires_at, retain_until)
-      SELECT ('order-' || md5(i::text))::bytea, 1, 'epoch', now() + (i % 2 * 2 - 1) * interval '1 hour'
-      FROM generate_series(1, ${tools.quick ? 10_000 : 1_000_000}) AS i ORDER BY 1`);
-    const expired = async () =>
-      (await client.query(`SELECT count(*)::int FROM ${table} WHERE retain_until < now()`)).rows[0].count;
-
-    const before = await expired();
-    await fleet.call("arrive", { perHostAndSecond: 500 });
-    const { waitsMs, seconds } = await fleet.during(10_000);
-    return [waitsMs.length / seconds, (before - (await expired())) / seconds];
-  });
-  return tableOf(["new keys/s", "rows purged/s"], rows);
-}
-
 function tableOf(columns, rows) {
   return { columns: ["servers", "library", ...columns], rows };
 }
@@ -175,16 +90,13 @@ async function rowsFor(tools, { peers, ...options }, measure) {
   return rows;
 }
 
-async function startFleet(tools, { setup, library, hosts = tools.quick ? 4 : 100, isThrottled = false }) {
-  const started = await SETUPS[setup](tools);
-  const servers = isThrottled
-    ? await Promise.all(started.map((each) => startThrottle(each, tools)))
-    : started;
+async function startFleet(tools, { setup, library, hosts = tools.quick ? 4 : 100 }) {
+  const servers = await SETUPS[setup](tools);
   const workers = Array.from({ length: PROCESSES }, () => tools.startWorker(WORKER));
   const call = (name, argument) => Promise.all(workers.map((worker) => worker.ask(name, argument)));
   await call("openHosts", { library, urls: servers.map(({ url }) => url), count: hosts / PROCESSES });
 
-  // HTTP/2 bypasses the sockets' methods, so the workers can't count etcd's requests or connections.
+  // HTTP/2 bypasses the sockets' methods, so the workers can't count etcd's requests.
   const etcdRequests = () => (setup === "etcd" ? messagesReceivedBy(servers[0]) : 0);
 
   /** Resolves to what has happened in that time. Counts are per server. */
@@ -200,10 +112,9 @@ async function startFleet(tools, { setup, library, hosts = tools.quick ? 4 : 100
       unfinishedMs: all("unfinishedMs"),
       failures: sum(all("failures")),
       requests: sum(all("requests")) / servers.length + (await etcdRequests()) - before,
-      connections: setup === "etcd" ? null : sum(all("connections")) / servers.length,
     };
   }
-  return { hosts, servers, call, during };
+  return { call, during };
 }
 
 async function messagesReceivedBy({ port }) {

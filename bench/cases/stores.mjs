@@ -24,7 +24,7 @@ const RATE_COLUMNS = AT_ONCE.flatMap((n) => [`locks/s, ${n} at a time`, `ours ÷
 
 const server = (name) => (tools) => tools.startServer(name);
 
-export const STORES = {
+const STORES = {
   Redis: { start: async (tools) => (await tools.startRedises(1))[0], open: alternatives.redisLocks },
   PostgreSQL: { start: server("postgres"), open: alternatives.postgresLocks },
   MySQL: { start: server("mysql-8.4"), open: alternatives.mysqlLocks },
@@ -50,23 +50,6 @@ export async function stores(tools) {
     columns: ["store", "lock", "round trips, known key", "round trips, new key", ...RATE_COLUMNS],
     rows,
   };
-}
-
-/** The rates again, behind a network. @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function storesOverNetwork(tools) {
-  const rows = [];
-  for (const [name, { start, open }] of Object.entries(STORES)) {
-    if (start === sqliteFile) continue;
-    const rates = await tools.scope(async () => {
-      const started = await start(tools);
-      const url = new URL(started.url);
-      [url.port] = await tools.startNetwork([started]);
-      return measureRates({ url: url.href }, open, tools);
-    });
-    rows.push(...rates[0].names.map((lock) => [name, lock, ...ratesOf(lock, rates)]));
-    tools.progress(name);
-  }
-  return { columns: ["store", "lock", ...RATE_COLUMNS], rows };
 }
 
 function ratesOf(name, comparisons) {
@@ -131,20 +114,15 @@ async function measureRoundTrips(started, open, tools) {
   return trips;
 }
 
+/** Our cycle with default settings, on a backend that has already granted a lock. */
 async function openOurs(url, after) {
-  const locker = await openLocker(url, after);
-  return async (key) => (await locker.acquire(key)).release();
-}
-
-/** A locker with default settings, on a backend that has already granted a lock. */
-export async function openLocker(url, after) {
   const config = await loadConfig({ file: false, env: {}, backends: [url.href] });
   after(() => config.close());
   const locker = createLocker(config.options);
   after(() => locker.close());
   await initIfNew(locker);
   await locker.withLock("first", () => undefined);
-  return locker;
+  return async (key) => (await locker.acquire(key)).release();
 }
 
 /** @param {Tools} tools */

@@ -1,10 +1,8 @@
 /**
- * One host of a fleet, for each library. `lock` and `permit` run a job under that kind of lock, and `lead` campaigns
- * until the process ends. A host lacks the methods that its library has no equivalent for.
+ * One host of a fleet, for each library. `lock` and `permit` run a job under that kind of lock.
+ * A host lacks the methods that its library has no equivalent for.
  */
-import { once } from "node:events";
 import { openLocker } from "../../dist/lib/config/index.js";
-import { createJobs } from "../../dist/lib/jobs/index.js";
 import { initIfNew } from "../init-if-new.mjs";
 
 export const OURS = "quorum-lock";
@@ -25,8 +23,6 @@ export const HOSTS = {
     return {
       lock: (key, job) => locker.withLock(key, job),
       permit: (key, job) => (semaphore ??= locker.semaphore(key, { permits: PERMITS })).withPermit(job),
-      lead: (key) => locker.runAsLeader(key, {}, ({ signal }) => once(signal, "abort")),
-      schedule: (name, cron, job) => createJobs(locker).schedule(name, { cron, timeZone: "UTC" }, job),
     };
   },
 
@@ -59,25 +55,22 @@ export const HOSTS = {
         call("lock", key)
           .then(job)
           .then(() => call("unlock", key)),
-      lead: (key) => call("lock", key),
     };
   },
 
   async GET_LOCK([url]) {
     const { createConnection } = await import("mysql2/promise");
     const client = await createConnection(url);
-    const lead = (key) => client.execute("SELECT GET_LOCK(?, 3600)", [key]);
     return {
-      lead,
       lock: (key, job) =>
-        lead(key)
+        client
+          .execute("SELECT GET_LOCK(?, 3600)", [key])
           .then(job)
           .then(() => client.execute("SELECT RELEASE_LOCK(?)", [key])),
     };
   },
 
-  "redis-semaphore": (urls) => redisSemaphore(urls, { enableAutoPipelining: false }),
-  "redis-semaphore, pipelined": (urls) => redisSemaphore(urls, { enableAutoPipelining: true }),
+  "redis-semaphore": redisSemaphore,
 
   /** etcd3's lock doesn't wait, so its election stands in. */
   async "etcd3's election"([url], label) {
@@ -85,14 +78,14 @@ export const HOSTS = {
     const client = new Etcd3({ hosts: url.replace("etcd:", "http:") });
     await client.get(label);
     const lead = (key) => client.election(key, 10).campaign(label).wait();
-    return { lead, lock: (key, job) => lead(key).then((campaign) => job().then(() => campaign.resign())) };
+    return { lock: (key, job) => lead(key).then((campaign) => job().then(() => campaign.resign())) };
   },
 };
 
-async function redisSemaphore(urls, settings) {
+async function redisSemaphore(urls) {
   const { Redis } = await import("ioredis");
   const { RedlockMutex, RedlockSemaphore } = await import("redis-semaphore");
-  const clients = urls.map((url) => new Redis(url, settings));
+  const clients = urls.map((url) => new Redis(url));
   await Promise.all(clients.map((client) => client.ping()));
   const options = { acquireTimeout: WAIT_MS };
   const under = (lock, job) =>

@@ -4,7 +4,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { HOSTS } from "./hosts.mjs";
 
 const hosts = [];
-const sockets = new Set();
 /** The calls that have neither got their lock nor failed yet. */
 const waiting = new Set();
 let tally = newTally();
@@ -17,10 +16,7 @@ function newTally() {
 for (const method of ["_write", "_writev"]) {
   const write = Socket.prototype[method];
   Socket.prototype[method] = function (...args) {
-    if (this.remotePort !== undefined) {
-      tally.requests++;
-      sockets.add(this);
-    }
+    if (this.remotePort !== undefined) tally.requests++;
     return write.apply(this, args);
   };
 }
@@ -55,32 +51,9 @@ const CALLS = {
     for (const host of hosts) void callForever(host, plan);
   },
 
-  /** Calls on free keys, which arrive whether or not the earlier ones have ended. */
-  arrive({ perHostAndSecond }) {
-    const since = performance.now();
-    let calls = 0;
-    setInterval(() => {
-      const due = (perHostAndSecond * hosts.length * (performance.now() - since)) / 1_000;
-      for (; calls < due; calls++)
-        void callOnce(hosts[calls % hosts.length], { key: `order-${process.pid}-${calls}` });
-    }, 5);
-  },
-
-  lead({ key }) {
-    for (const host of hosts) void host.lead(key);
-  },
-
-  async schedule({ jobs, cron, holdMs }) {
-    const job = async ({ scheduledAt }) => {
-      tally.waitsMs.push(Date.now() - scheduledAt);
-      await sleep(holdMs);
-    };
-    for (const host of hosts) for (let i = 0; i < jobs; i++) await host.schedule(`job-${i}`, cron, job);
-  },
-
   /** What has happened since the last report. */
   report() {
-    const report = { ...tally, connections: [...sockets].filter(({ destroyed }) => !destroyed).length };
+    const report = tally;
     for (const { since } of waiting) report.unfinishedMs.push(performance.now() - since);
     tally = newTally();
     return report;

@@ -1,7 +1,7 @@
 /** Hosts keep asking for more locks than a real server can grant. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import { startThrottle } from "../../../bench/fleet/throttle.mjs";
+import { startThrottle } from "../../tools/servers/throttle.mjs";
 import { initBackends } from "../../tools/init-servers.js";
 import { figure, test } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";
