@@ -19,7 +19,8 @@ export default {
     "test/cli/schedulers/clock.mjs",
     "test/stores/guard/nightly/{orm-writes,prisma-stand-in}.mjs",
     "test/stores/nightly/network/{application,host}.mjs",
-    // Imported by the name of their command or store.
+    // Imported by the name of their command, case or store.
+    "bench/cases/*.mjs",
     "src/cli/commands/{change-servers,check,config,inspect,jobs,list}.ts",
     "test/stores/{kinds,format}/*.ts",
   ],

@@ -84,3 +84,8 @@ export function quantile(values, share) {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
 }
+
+/** Rounds to three significant digits, which is already more than a second run would reproduce. */
+export function rounded(figure) {
+  return Number(figure.toPrecision(3));
+}

@@ -13,14 +13,24 @@ const ROUNDS = 5;
 const WARM_UP = { callers: 32, workMs: 2, ms: 1_500 };
 const STARTS = 3;
 const LONG_JOB_MS = 5_000;
+const LATENCY_COLUMNS = [
+  "callers",
+  "lock",
+  "added, ms",
+  "p95, ms",
+  "CPU time, ms",
+  "requests",
+  "ours ÷ theirs",
+];
 
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function latency(tools) {
-  const figures = ["added, ms", "p95, ms", "CPU time, ms", "requests", "ours ÷ theirs"];
-  return {
-    columns: ["servers", "callers", "lock", ...figures],
-    rows: await onEverySetup(measureLatency, tools),
-  };
+  return { columns: ["servers", ...LATENCY_COLUMNS], rows: await onEverySetup(measureLatency, tools) };
+}
+
+/** The part of {@link latency} that only needs Redis, for a run without arguments. @param {Tools} tools */
+export async function comparison(tools) {
+  return { columns: LATENCY_COLUMNS, rows: await onSetup("three Redis", measureLatency, tools) };
 }
 
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -31,17 +41,21 @@ export async function startup(tools) {
 
 async function onEverySetup(measureSetup, tools) {
   const rows = [];
-  for (const [name, setup] of Object.entries(SETUPS)) {
-    const ofSetup = await tools.scope(async () =>
-      measureSetup({ ...setup, ...(await startSetup(name, tools)) }, tools),
-    );
+  for (const name of Object.keys(SETUPS)) {
+    const ofSetup = await onSetup(name, measureSetup, tools);
     rows.push(...ofSetup.map((row) => [name, ...row]));
     tools.progress(name);
   }
   return rows;
 }
 
-async function measureLatency({ kinds, locks, running, variantsOf, startApplication }, { quick }) {
+function onSetup(name, measureSetup, tools) {
+  return tools.scope(async () =>
+    measureSetup({ ...SETUPS[name], ...(await startSetup(name, tools)) }, tools),
+  );
+}
+
+async function measureLatency({ kinds, locks, running, variantsOf, startApplication }, { quick, progress }) {
   const nameOf = ({ library, pipelining }) => (pipelining ? `${library}, pipelined` : library);
   const applications = new Map();
   for (const variant of locks.flatMap(variantsOf))
@@ -57,6 +71,7 @@ async function measureLatency({ kinds, locks, running, variantsOf, startApplicat
 
   const rows = [];
   for (const callers of CALLERS) {
+    progress(`${callers} at a time`);
     // V8 optimizes a busy process within seconds. With a single caller that takes minutes, so it is measured first.
     if (callers === WARM_UP.callers && !quick) {
       for (const { ask } of applications.values()) await ask("runCallers", WARM_UP);

@@ -1,0 +1,125 @@
+/** Benchmarks the user's own servers, which may be in production. */
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { printError } from "../../dist/cli/output/terminal.js";
+import { openLocker } from "../../dist/lib/config/index.js";
+import { rounded } from "../measure.mjs";
+import { applyLoad } from "./apply-load.mjs";
+import { Durations, Recorder } from "./recorder.mjs";
+import { planText, reportText } from "./report-text.mjs";
+import { requireDeployment } from "./require-deployment.mjs";
+
+/** A locker queues its own callers of a key. With only one, the servers would never have to keep two holders apart. */
+const LOCKERS = 4;
+const SAMPLE_EVERY_MS = 20;
+
+/** Prints the report, and sets the exit code. */
+export async function measureDeployment({ backends, plan, json, svg }) {
+  // npm runs scripts in the package's folder, but quorum-lock.yaml and other paths are relative to the user's.
+  process.chdir(process.env["INIT_CWD"] ?? ".");
+  const report = await withLockers(backends, (lockers) => measure(lockers, plan));
+
+  console.log(json ? JSON.stringify(report, undefined, 2) : reportText(report));
+  process.exitCode = exitCodeOf(report);
+  if (svg !== undefined) {
+    const { waitChart } = await import("../../scripts/charts/wait-chart.mjs");
+    writeFileSync(svg, waitChart(report, planText(plan)));
+  }
+}
+
+async function withLockers(backends, use) {
+  const lockers = [];
+  try {
+    console.error("Checking the servers");
+    while (lockers.length < LOCKERS) lockers.push(await openLocker({ backends }));
+    printWarnings(lockers);
+    // This also opens every connection, so that the first calls don't wait for that.
+    const [faults] = await Promise.all(lockers.map(requireDeployment));
+    for (const fault of faults) printError(`${fault}; continuing with the other members`);
+    return await use(lockers);
+  } finally {
+    await Promise.all(lockers.map((locker) => locker.close()));
+  }
+}
+
+/** Prints each kind of warning once for each backend, rather than once for each locker. */
+function printWarnings(lockers) {
+  const printed = new Set();
+  function printOnce({ code, backend, message }) {
+    if (!printed.has(`${code} ${backend}`)) printError(message);
+    printed.add(`${code} ${backend}`);
+  }
+  for (const locker of lockers) locker.on("warning", printOnce);
+}
+
+async function measure(lockers, plan) {
+  const interrupted = interruption();
+  const keyPrefix = `quorum-lock-bench:${randomBytes(4).toString("hex")}:`;
+  console.error(`${planText(plan)}\nKeys start with ${keyPrefix}`);
+
+  const recorder = new Recorder();
+  const servers = serverSampler(lockers);
+  const startedAt = performance.now();
+  const seconds = () => (performance.now() - startedAt) / 1_000;
+  const printProgress = () =>
+    console.error(`  ${Math.round(seconds())}s: ${recorder.granted} granted, ${recorder.refused} refused`);
+
+  const timers = [setInterval(printProgress, 1_000), setInterval(servers.sample, SAMPLE_EVERY_MS)];
+  await applyLoad(plan, { lockers, keyPrefix, recorder, interrupted });
+  timers.forEach(clearInterval);
+
+  const { granted, refused, refusals, lost, overlaps, staleTokens, waits } = recorder;
+  return {
+    plan,
+    keyPrefix,
+    interrupted: interrupted.aborted,
+    seconds: rounded(seconds()),
+    granted,
+    locksPerSecond: rounded(granted / seconds()),
+    waitMs: waits.percentiles(),
+    refused,
+    refusals,
+    lost,
+    overlaps,
+    staleTokens,
+    servers: servers.report(),
+  };
+}
+
+/** The handlers stay, because Ctrl-C can arrive twice: from the terminal, and again from npm. */
+function interruption() {
+  const controller = new AbortController();
+  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(name, () => controller.abort());
+  return controller.signal;
+}
+
+/** Samples the round trips that the lockers measure. A lock's votes wouldn't do: they omit replies after the quorum's. */
+function serverSampler(lockers) {
+  const read = () => lockers.map((locker) => locker.status().backends);
+  let latest = read();
+  const trips = latest[0].map(() => new Durations());
+  return {
+    sample() {
+      const previous = latest;
+      latest = read();
+      for (const [locker, backends] of latest.entries()) {
+        for (const [i, { latencyMs }] of backends.entries()) {
+          if (latencyMs !== undefined && latencyMs !== previous[locker][i].latencyMs) trips[i].add(latencyMs);
+        }
+      }
+    },
+    report: () =>
+      latest[0].map(({ backend, state }, i) => ({
+        backend,
+        state,
+        samples: trips[i].count,
+        latencyMs: trips[i].percentiles(),
+      })),
+  };
+}
+
+function exitCodeOf({ overlaps, staleTokens, interrupted, granted }) {
+  if (overlaps > 0 || staleTokens > 0) return 1;
+  if (interrupted) return 130;
+  return granted === 0 ? 1 : 0;
+}

@@ -1,0 +1,47 @@
+/** The report of a run, for people. */
+import { table } from "../../dist/cli/output/table.js";
+import { formatMs } from "../../dist/config/duration.js";
+
+export function reportText(report) {
+  const { granted, seconds, locksPerSecond, refused, waitMs } = report;
+  const reasons = Object.entries(report.refusals).map(([code, count]) => `${count} ${code}`);
+  const verdict = (violations) => {
+    if (granted === 0) return "not checked, because no lock was granted";
+    return violations === 0 ? "passed" : `FAILED for ${violations} of ${granted} locks`;
+  };
+
+  const totals = [
+    [
+      "Rate",
+      `${locksPerSecond} locks/s (${granted} in ${seconds}s${report.interrupted ? ", interrupted" : ""})`,
+    ],
+    ["Refused calls", refused === 0 ? "0" : `${refused} (${reasons.join(", ")})`],
+    ["Lost leases", `${report.lost}`],
+  ];
+  const times = [
+    ["Milliseconds", ...Object.keys(waitMs), "samples"],
+    rowOf("wait for a granted lock", waitMs, granted),
+    ...report.servers.map(({ backend, state, latencyMs, samples }) =>
+      rowOf(`round trip to ${backend}${state === "voting" ? "" : ` (${state})`}`, latencyMs, samples),
+    ),
+  ];
+  const checks = [
+    ["No holders overlapped", verdict(report.overlaps)],
+    ["Fencing tokens rose", verdict(report.staleTokens)],
+  ];
+  return `\n${[totals, times, checks].map(table).join("\n\n")}`;
+}
+
+/** @param {import("./apply-load.mjs").Plan} plan */
+export function planText({ durationMs, rate, callers, keys, holdMs }) {
+  const load = callers === undefined ? `${counted(rate, "call")}/s` : counted(callers, "caller");
+  return `${load} for ${formatMs(durationMs)} on ${counted(keys, "key")}, holding each lock for ${formatMs(holdMs)}`;
+}
+
+function rowOf(name, percentiles, samples) {
+  return [name, ...Object.values(percentiles), samples].map((cell) => String(cell ?? "–"));
+}
+
+function counted(count, noun) {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,181 @@
+/** `npm run bench`, as a process against real servers. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { expect } from "vitest";
+import { backendsOf, test as cliTest, type RunningCli } from "../../test/cli/running-cli.js";
+import { initServers } from "../../test/tools/init-servers.js";
+import { eventually } from "../../test/tools/kit.js";
+import { freePort } from "../../test/tools/servers/free-port.js";
+import { describeWithServer } from "../../test/tools/servers/needs.js";
+import type { RunningRedis } from "../../test/tools/servers/redis-server.js";
+
+const main = fileURLToPath(new URL("../run.mjs", import.meta.url));
+const PASSWORD = "s3cr3t-Zq";
+
+type Three = [RunningRedis, RunningRedis, RunningRedis];
+interface Fixtures {
+  /** `options` are separated by spaces. */
+  bench: (servers: readonly RunningRedis[], options: string, env?: Record<string, string>) => RunningCli;
+  members: Three;
+}
+
+const test = cliTest.extend<Fixtures>({
+  bench: async ({ cli }, use) => {
+    const runs: RunningCli[] = [];
+    await use((servers, options, env = {}) => {
+      const run = cli([...backendsOf(servers), ...options.split(" ")], { main, env });
+      runs.push(run);
+      return run;
+    });
+    for (const run of runs) expect(run.stdout() + run.stderr()).not.toContain(PASSWORD);
+  },
+  members: async ({ redises }, use) => {
+    const servers = await redises(3, { password: PASSWORD });
+    await initServers(servers);
+    await use(servers as Three);
+  },
+});
+
+async function reportOf(run: RunningCli, exitCode = 0) {
+  expect(await run.exited, run.stderr()).toBe(exitCode);
+  return JSON.parse(run.stdout());
+}
+
+async function expectError(run: RunningCli, text: string): Promise<void> {
+  expect(await run.exited, run.stderr()).toBe(2);
+  expect(run.stderr()).toContain(text);
+}
+
+async function keysOn(servers: readonly RunningRedis[], pattern = "*"): Promise<string[]> {
+  return (await Promise.all(servers.map((server) => server.cli("KEYS", pattern)))).flat() as string[];
+}
+
+function untilGranted(run: RunningCli, count = 1): Promise<number> {
+  return eventually(`${count} locks`, async () => grantedBy(run) >= count);
+}
+
+function grantedBy(run: RunningCli): number {
+  return Number([...run.stderr().matchAll(/(\d+) granted/g)].at(-1)?.[1] ?? 0);
+}
+
+test.for([
+  ["--rate 0", "--rate must be an integer from 1"],
+  ["--duration 10", "with a unit"],
+  ["--duration 1h", "to 10m"],
+  ["--rate 5 --callers 5", "omitted with --callers"],
+  ["--rate 5 --save", "--save must be omitted"],
+  ["latency --quick --save", "without --quick"],
+  ["--json", "used with --backend"],
+  ["--backend memory:", "no server to measure"],
+  [`--bakend=redis://:${PASSWORD}@a`, "--bakend"],
+  [`--backend redis://a user:${PASSWORD}@b`, "its own --backend"],
+  [`--backend rdis://:${PASSWORD}@a`, "INVALID_CONFIG"],
+] as const)("rejects %s", ([options, text], { bench }) => expectError(bench([], options), text));
+
+await describeWithServer("redis-7", "on Redis", () => {
+  test("measures the servers in the environment, on keys of its own", async ({ bench, members, folder }) => {
+    const before = await keysOn(members);
+    const env = {
+      QUORUM_LOCK_BACKENDS: members.map(({ url }) => url).join(),
+      QUORUM_LOCK_FAN_OUT: "all",
+      INIT_CWD: folder,
+    };
+    const report = await reportOf(bench([], "--callers 8 --keys 2 --duration 1s --json --svg wait.svg", env));
+
+    expect(report).toMatchObject({ refused: 0, lost: 0, overlaps: 0, staleTokens: 0 });
+    expect(report.servers).toHaveLength(3);
+    for (const { latencyMs } of report.servers) expect(latencyMs.p50).toBeGreaterThan(0);
+    expect(readFileSync(join(folder, "wait.svg"), "utf8")).toContain(`>${report.waitMs.p50}<`);
+    expect((await keysOn(members)).filter((key) => !key.includes(report.keyPrefix))).toEqual(before);
+  });
+
+  test("counts waits from the schedule, even if the harness stalls", async ({ bench, members }) => {
+    const run = bench(members, "--rate 100 --keys 100000 --duration 4s --json");
+    await untilGranted(run);
+    run.signal("SIGSTOP");
+    await sleep(3_000);
+    run.signal("SIGCONT");
+    expect((await reportOf(run)).waitMs.p90).toBeGreaterThan(2_000);
+  });
+
+  test("keeps calls arriving up to a limit, and leaves no lock after Ctrl-C", async ({ bench, members }) => {
+    const run = bench(members, "--rate 1000 --keys 5 --hold 10s --duration 1m --json");
+    await eventually("a refusal", async () => /[1-9]\d* refused/.test(run.stderr()));
+    expect(await keysOn(members, "*:l")).not.toEqual([]);
+    run.signal("SIGINT");
+    expect(Object.keys((await reportOf(run, 130)).refusals)).toEqual(["SKIPPED"]);
+    expect(await keysOn(members, "*:l")).toEqual([]);
+  });
+
+  test("writes nothing to empty servers", async ({ bench, redises, members }) => {
+    const empty = await redises(1);
+    await expectError(bench(empty, "--duration 1s"), "never sets up servers");
+    await expectError(bench([...members.slice(1), ...empty], "--duration 1s"), `${empty[0]?.port}`);
+    expect(await keysOn(empty)).toEqual([]);
+  });
+
+  test("takes no lock with a partial list, a wrong port or a wrong password", async ({ bench, members }) => {
+    const [{ port }, ...others] = members;
+    const wrongPort = await freePort();
+    await expectError(bench(others, "--duration 1s"), "size of 3, but you listed 2");
+    await expectError(bench(others, `--backend redis://:${PASSWORD}@127.0.0.1:${wrongPort}`), `${wrongPort}`);
+    await expectError(bench(others, `--backend redis://:${PASSWORD}x@127.0.0.1:${port}`), `${port}`);
+    expect(await keysOn(members, "*bench*")).toEqual([]);
+  });
+
+  test("runs without one member, and counts refusals once a second one dies", async ({ bench, members }) => {
+    await members[0].kill();
+    const run = bench(members, "--duration 1m --json", { QUORUM_LOCK_WAIT: "0" });
+    await untilGranted(run);
+    await members[1].kill();
+    await eventually("100 refusals", async () => /\d{3} refused/.test(run.stderr()));
+    run.signal("SIGINT");
+
+    const report = await reportOf(run, 130);
+    expect(run.stderr()).toContain("continuing with the other members");
+    expect(report.refusals).toHaveProperty("NO_QUORUM");
+    expect(report.servers[0]).toMatchObject({ samples: 0, latencyMs: { p50: null } });
+    await expectError(bench(members, "--duration 1s"), "aren't ready");
+  });
+
+  test("fails if the servers drop a lock that is held", async ({ bench, members }) => {
+    const run = bench(members, "--callers 2 --keys 1 --hold 10s --duration 1m");
+    await untilGranted(run);
+    const locks = await keysOn(members, "*:l");
+    await eventually("a second holder", async () => {
+      await Promise.all(members.map((server) => server.cli("DEL", ...locks)));
+      return grantedBy(run) > 1;
+    });
+    run.signal("SIGINT");
+    expect(await run.exited).toBe(1);
+    expect(run.stdout()).toMatch(/No holders overlapped +FAILED/);
+  });
+
+  test("fails if the servers set a counter back", async ({ bench, members }) => {
+    const run = bench(members, "--callers 4 --keys 1 --duration 1m");
+    await untilGranted(run);
+    const [counter = ""] = await keysOn(members, "*:f");
+    // Tokens follow the clock, in microseconds, unless the counter is ahead of it.
+    for (const value of [(Date.now() + 3_600_000) * 1_000, 1]) {
+      const printed = run.stderr();
+      await eventually("further progress", async () => {
+        await Promise.all(members.map((server) => server.cli("SET", counter, value)));
+        return run.stderr() !== printed;
+      });
+    }
+    run.signal("SIGINT");
+    expect(await run.exited).toBe(1);
+    expect(run.stdout()).toMatch(/No holders overlapped +passed\nFencing tokens rose +FAILED/);
+  });
+
+  test("saves no results without --save", async ({ bench }) => {
+    const saved = () => readFileSync(new URL("../results.json", import.meta.url), "utf8");
+    const before = saved();
+    const run = bench([], "operations --quick");
+    expect(await run.exited, run.stderr()).toBe(0);
+    expect(run.stdout()).toContain("acquire, free");
+    expect(saved()).toBe(before);
+  });
+});
