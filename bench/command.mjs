@@ -27,14 +27,19 @@ Your own servers:
   --json            print the report as JSON
   --svg FILE        also draw the percentiles of the wait
 
-  URLs, QUORUM_LOCK_* variables and quorum-lock.yaml work as they do for openLocker.
+  URLs start with redis://, etcd://, memcached://, postgres://, mysql:// and so on.
+  QUORUM_LOCK_* variables and quorum-lock.yaml apply as in your application.
   To use the servers configured there, give a load such as --rate, and no --backend.
 
     npm run -s bench -- --backend redis://a --backend redis://b --backend redis://c
     QUORUM_LOCK_BACKENDS=postgres://app@db/app npm run -s bench -- --callers 8 --keys 1
 
-  It only locks keys of its own, releases them on Ctrl-C, and refuses empty servers.
-  Set up new servers first: node dist/bin/main.js init --backend URL ...
+  A call is refused if it has no lock after QUORUM_LOCK_WAIT. The slowest server has
+  fewer samples, because a lock only needs a majority.
+
+  It only locks keys of its own, and releases them on Ctrl-C. Their token counters
+  expire like any others, by default after an hour.
+  It never sets up new servers, so first run: node dist/bin/main.js init --backend URL ...
 
   Exit codes: 0 the checks passed; 1 a check failed or no lock was granted;
   2 the benchmark couldn't run; 130 it was interrupted.

@@ -1,7 +1,9 @@
 /** Benchmarks the user's own servers, which may be in production. */
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { printError } from "../../dist/cli/output/terminal.js";
+import { InvalidOptionError } from "../../dist/errors/errors.js";
 import { openLocker } from "../../dist/lib/config/index.js";
 import { rounded } from "../measure.mjs";
 import { applyLoad } from "./apply-load.mjs";
@@ -17,6 +19,9 @@ const SAMPLE_EVERY_MS = 20;
 export async function measureDeployment({ backends, plan, json, svg }) {
   // npm runs scripts in the package's folder, but quorum-lock.yaml and other paths are relative to the user's.
   process.chdir(process.env["INIT_CWD"] ?? ".");
+  if (svg !== undefined && !existsSync(dirname(svg)))
+    throw new InvalidOptionError("--svg", "a file in a folder that exists", svg);
+
   const report = await withLockers(backends, (lockers) => measure(lockers, plan));
 
   console.log(json ? JSON.stringify(report, undefined, 2) : reportText(report));
@@ -55,14 +60,19 @@ function printWarnings(lockers) {
 async function measure(lockers, plan) {
   const interrupted = interruption();
   const keyPrefix = `quorum-lock-bench:${randomBytes(4).toString("hex")}:`;
-  console.error(`${planText(plan)}\nKeys start with ${keyPrefix}`);
+  console.error(`${planText(plan)}\nLock keys start with ${keyPrefix}`);
 
   const recorder = new Recorder();
   const servers = serverSampler(lockers);
   const startedAt = performance.now();
   const seconds = () => (performance.now() - startedAt) / 1_000;
-  const printProgress = () =>
-    console.error(`  ${Math.round(seconds())}s: ${recorder.granted} granted, ${recorder.refused} refused`);
+  function printProgress() {
+    const backlog =
+      Math.floor(seconds()) * 1_000 > plan.durationMs ? "; finishing the calls that are still pending" : "";
+    console.error(
+      `  ${Math.round(seconds())}s: ${recorder.granted} granted, ${recorder.refused} refused${backlog}`,
+    );
+  }
 
   const timers = [setInterval(printProgress, 1_000), setInterval(servers.sample, SAMPLE_EVERY_MS)];
   await applyLoad(plan, { lockers, keyPrefix, recorder, interrupted });

@@ -67,6 +67,7 @@ test.for([
   ["--rate 5 --callers 5", "omitted with --callers"],
   ["--rate 5 --save", "--save must be omitted"],
   ["latency --quick --save", "without --quick"],
+  ["--rate 5 --svg nowhere/wait.svg", "a folder that exists"],
   ["--json", "used with --backend"],
   ["--backend memory:", "no server to measure"],
   [`--bakend=redis://:${PASSWORD}@a`, "--bakend"],

@@ -1,10 +1,10 @@
 /** Draws the percentiles of the wait, for `npm run bench -- --svg`. */
 import { heading, LIGHT, renderSvg, TEXT } from "./render-svg.mjs";
 
-export function waitChart({ waitMs, locksPerSecond, refused }, load) {
+export function waitChart({ waitMs, locksPerSecond, refused, interrupted, seconds }, load) {
   return renderSvg(240, {
     title: heading(
-      "Wait for a granted lock, in milliseconds",
+      `Wait for a granted lock, in milliseconds${interrupted ? ` (interrupted after ${seconds}s)` : ""}`,
       `${load}: ${locksPerSecond} locks/s, ${refused} refused`,
     ),
     grid: { left: 56, right: 75, top: 70, bottom: 12 },
