@@ -12,7 +12,7 @@ const locker = await openLocker();
 const stopping = new AbortController();
 process.once("SIGTERM", () => stopping.abort());
 
-// Waits until this replica is elected, and rejoins the election if it loses leadership.
+// Waits until this replica is elected, and rejoins the election if it loses leadership or the function throws.
 await locker.runAsLeader("leader", { signal: stopping.signal }, async ({ signal }) => {
   console.log(`${name} leads`);
   while (!signal.aborted) {

@@ -60,7 +60,15 @@ const RUNS: Record<string, Kind> = {
 };
 
 const LEADER: Record<string, Kind> = {
-  runAsLeader: (locker, _, job) => () => locker.runAsLeader("k", {}, job),
+  // A leader's error becomes a warning. This stops at the first one, and rejects like the other kinds.
+  runAsLeader: (locker, _, job) => async () => {
+    const failed = new AbortController();
+    locker.on("warning", ({ code, error }) => {
+      if (code === "CALLBACK_FAILED") failed.abort(error);
+    });
+    await locker.runAsLeader("k", { signal: failed.signal }, job);
+    failed.signal.throwIfAborted();
+  },
 };
 
 const MANUAL: Record<

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { Lease } from "../../../src/index.js";
+import type { Lease, QuorumLockError } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 
 interface Candidate extends Client {
@@ -123,11 +123,77 @@ describe("a leader", () => {
     expect(a.terms).toHaveLength(2);
   });
 
-  test("ends when its function does, and rejects with its error", async () => {
+  test("ends when its function returns", async () => {
     const { stage, locker } = await startedStage();
     await stage.wait(locker.runAsLeader("a", {}, () => "done"));
-    const broken = locker.runAsLeader("a", {}, () => Promise.reject(new RangeError("broken")));
-    expect(await stage.error(broken)).toMatchObject({ message: "broken" });
+    expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("reports an error, lets another candidate lead, and campaigns again", async () => {
+    const { stage, locker, events } = await startedStage();
+    const error = new RangeError("broken");
+    let terms = 0;
+    const led = locker.runAsLeader("scheduler", {}, async (lease) => {
+      if (++terms > 1) return lease.release();
+      await stage.time.sleep(5_000);
+      throw error;
+    });
+    const other = await candidate(stage);
+    await stage.time.advance(5_000 + HANDOVER_MS);
+    expect(events("warning")).toMatchObject([{ code: "CALLBACK_FAILED", key: "scheduler", error }]);
+    expect([terms, other.terms.length]).toEqual([1, 1]);
+
+    other.stop.abort();
+    await stage.wait(led);
+    expect(terms).toBe(2);
+  });
+
+  test("backs off while its function keeps failing, and starts over after a long term", async () => {
+    const { stage, locker } = await startedStage();
+    const termsMs = [...Array.from({ length: 20 }, () => 0), 31_000];
+    const pausesMs: number[] = [];
+    let failedAtMs: number | undefined;
+    const led = locker.runAsLeader("a", {}, async (lease) => {
+      if (failedAtMs !== undefined) pausesMs.push(stage.time.trueMs() - failedAtMs);
+      const termMs = termsMs.shift();
+      if (termMs === undefined) return lease.release();
+      await stage.time.sleep(termMs);
+      failedAtMs = stage.time.trueMs();
+      throw new RangeError("broken");
+    });
+    await stage.wait(led);
+
+    expect(pausesMs[0]).toBeLessThan(2_100);
+    expect(Math.max(...pausesMs)).toBeGreaterThan(15_000);
+    expect(Math.max(...pausesMs)).toBeLessThan(30_100);
+    expect(pausesMs.at(-1)).toBeLessThan(2_100);
+  });
+
+  test.each([
+    ["an abort", undefined],
+    ["a close", "CLOSED"],
+  ])("ends its backoff at once on %s", async (how, code) => {
+    const { stage, locker } = await startedStage();
+    const stop = new AbortController();
+    const led = locker
+      .runAsLeader("a", { signal: stop.signal }, () => Promise.reject(new RangeError("broken")))
+      .catch((error: QuorumLockError) => error.code ?? error);
+    await stage.time.advance(100);
+
+    if (how === "an abort") stop.abort();
+    else void locker.close();
+    expect(await stage.lasting(led)).toBe(0);
+    expect(await led).toBe(code);
+  });
+
+  test("rejects with an error that is thrown after the signal has aborted", async () => {
+    const { stage, locker } = await startedStage();
+    const stop = new AbortController();
+    const led = locker.runAsLeader("a", { signal: stop.signal }, () => {
+      stop.abort();
+      throw new RangeError("broken");
+    });
+    expect(await stage.error(led)).toMatchObject({ message: "broken" });
     expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
   });
 

@@ -271,7 +271,7 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
 
   let starts = 0;
   const options = { signal: controller.signal, waitMs: LONG_MS, timeoutMs: LONG_MS, ...ending.options };
-  // A leader starts again after a loss.
+  // A leader starts again after a loss or an error.
   const job: Job = (lease) => (++starts === 1 ? ending.job?.(lease, world) : undefined);
   await world.wait(
     Promise.allSettled([call.run(locker, key, options, job).finally(() => (writes.length = 0))]),
