@@ -1,6 +1,6 @@
 /** A call may only report its key as held, or skip its job, if a quorum has replied. */
-import { describe, expect, test } from "vitest";
-import type { Locker, QuorumLockError } from "../../../../src/index.js";
+import { assert, describe, expect, test } from "vitest";
+import { QuarantinedError, type Locker, type QuorumLockError } from "../../../../src/index.js";
 import { createJobs } from "../../../../src/jobs/index.js";
 import { createStage, startedClient, type Client, type Stage } from "../stage.js";
 
@@ -106,4 +106,27 @@ test("a reader reports a writer if the reader before it only waits behind other 
   for (let i = 0; i < 2; i++) void codeOf(lock.withRead({ waitMs: 10_000 }, job));
   await stage.time.advance(100);
   expect(await stage.wait(codeOf(lock.withRead({ waitMs: 500 }, job)))).toBe("LOCK_HELD");
+});
+
+test.each([
+  ["is healthy", [1, 2]],
+  ["has restarted first", [0, 1, 2]],
+  ["has restarted second", [1, 0, 2]],
+  ["hangs", [1, 2]],
+])("a quarantine's countdown is right if the furthest server %s", async (state, restarts) => {
+  const stage = createStage();
+  const { locker, links } = await startedClient(stage, { maxValidityMs: 30_000 });
+  links[0]?.setDelay({ toMs: [3, 3], backMs: [3, 3] });
+  for (const index of restarts) {
+    await stage.time.advance(10_000);
+    stage.memoryBackends[index]?.restart("lost");
+    await stage.wait(codeOf(locker.withLock("k", { waitMs: 1_000 }, job)));
+  }
+  if (state === "hangs") links[0]?.hang();
+
+  const error = await stage.error(locker.withLock("k", { waitMs: 3_000 }, job));
+  const pauseMs = await stage.lasting(locker.withLock("k", { waitMs: 60_000 }, job));
+  assert(error instanceof QuarantinedError);
+  // The attempt that is under way when the quarantine ends may still wait for the hung server.
+  expect(Math.abs(pauseMs - Number(error.retryAfterMs))).toBeLessThan(1_000);
 });
