@@ -28,7 +28,7 @@ export interface ListPage {
 
 /** One result of a backend's health check. */
 export interface Finding {
-  /** "problem": a locking guarantee doesn't hold. "warning": it may not hold, or the application is affected. "good": nothing to do. */
+  /** "problem": a locking guarantee doesn't hold, or the server is nearly full. "warning": it may not hold, or the application is affected. "good": nothing to do. */
   readonly level: "good" | "warning" | "problem";
   readonly topic:
     | "version"

@@ -2,20 +2,19 @@
 import type { HealthCheck, Finding } from "../../store/backend.js";
 import { ALARM_OFF } from "../../errors/errors.js";
 import { COMPACTION_PRICE } from "../../errors/remedies.js";
-import { good, problem, versionFinding, warning } from "../shared/findings.js";
+import { good, NEARLY_FULL, problem, versionFinding, warning } from "../shared/findings.js";
 import type { EtcdAlarm, EtcdStatus } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
 
 const MIN_VERSION = "3.4";
-const GIB = 2 ** 30;
-/** The status that etcd3 returns doesn't include the actual quota. */
-const DEFAULT_QUOTA_BYTES = 2 * GIB;
-const WARN_FROM_BYTES = DEFAULT_QUOTA_BYTES / 2;
+const MIB = 2 ** 20;
+const DEFAULT_QUOTA_BYTES = 2_048 * MIB;
 
 export async function checkHealth(connection: EtcdConnection): Promise<HealthCheck> {
-  const [status, { alarms = [] }] = await Promise.all([
+  const [status, { alarms = [] }, quotaBytes] = await Promise.all([
     connection.call(({ maintenance }) => maintenance.status()),
     connection.call(({ maintenance }) => maintenance.alarm({ action: "Get" })),
+    connection.quotaBytes(),
   ]);
   return {
     server: `etcd ${status.version}`,
@@ -23,8 +22,7 @@ export async function checkHealth(connection: EtcdConnection): Promise<HealthChe
     findings: [
       versionFinding("etcd", status.version, MIN_VERSION),
       role(status),
-      ...alarms.map(alarm),
-      ...size(status),
+      ...(alarms.length > 0 ? alarms.map(alarm) : size(status, quotaBytes)),
     ],
   };
 }
@@ -38,13 +36,17 @@ function role({ leader, header }: EtcdStatus): Finding {
 }
 
 /** By default, etcd keeps every version of every key, so even a few jobs fill it in the end. */
-function size({ dbSize }: EtcdStatus): readonly Finding[] {
-  const bytes = Number(dbSize);
-  if (bytes < WARN_FROM_BYTES) return [];
+function size({ dbSize }: EtcdStatus, quotaBytes: number | undefined): readonly Finding[] {
+  const [bytes, limitBytes] = [Number(dbSize), quotaBytes ?? DEFAULT_QUOTA_BYTES];
+  if (bytes < NEARLY_FULL * limitBytes) return [];
 
-  const text = `its database has grown to ${(bytes / GIB).toFixed(1)} GiB, and it will grant no locks once it reaches its quota (${DEFAULT_QUOTA_BYTES / GIB} GiB by default)`;
-  const remedy = `turn on compaction with --auto-compaction-retention=1h, and run \`etcdctl defrag\` after it has compacted (${COMPACTION_PRICE})`;
-  return [warning("storage", text, remedy)];
+  const text = `its database has grown to ${Math.round(bytes / MIB)} MiB, and it will grant no locks once it reaches its quota`;
+  const limit = `${Math.round(limitBytes / MIB)} MiB`;
+  const remedy = `raise --quota-backend-bytes, or turn on compaction with --auto-compaction-retention=1h and run \`etcdctl defrag\` after it has compacted (${COMPACTION_PRICE})`;
+  // A guess must not fail the check, or a server with a larger quota would page its operator forever.
+  return quotaBytes === undefined
+    ? [warning("storage", `${text} (${limit} by default; its /metrics could not be read)`, remedy)]
+    : [problem("storage", `${text} of ${limit}`, remedy)];
 }
 
 function alarm({ alarm: kind, memberID }: EtcdAlarm): Finding {

@@ -1,6 +1,9 @@
 /** Constructors for the findings of a health check. */
 import type { Finding } from "../../store/backend.js";
 
+/** From this share of its limit, a server's storage is a problem, so that `check` fails while locks still work. */
+export const NEARLY_FULL = 0.8;
+
 export function good(topic: Finding["topic"], text: string): Finding {
   return { level: "good", topic, text };
 }

@@ -10,6 +10,7 @@ import { sqlite, type SqliteLike } from "../../../src/backends/sqlite.js";
 import { faultOf } from "../../../src/backends/sqlite/faults.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
 import { InvalidOptionError } from "../../../src/errors/errors.js";
+import { createLocker } from "../../../src/index.js";
 import {
   acquire,
   ALICE,
@@ -350,4 +351,15 @@ test("a read-only request creates neither the table nor the file", async ({ path
   await rm(path);
   expect(await opened.peek()).toEqual({ kind: "unused" });
   expect(existsSync(path)).toBe(false);
+});
+
+test("the health check notices a file that has become read-only", async ({ path, database, hooked }) => {
+  await using writer = createLocker({ backends: [sqlite(database(path))] });
+  await writer.admin.bootstrap();
+  // File permissions wouldn't stop root.
+  const readOnly = hooked(path, (_, on) => on.prepare("PRAGMA query_only = 1").run());
+  await using reader = createLocker({ backends: [sqlite(readOnly)] });
+
+  expect(await writer.admin.checkHealth()).toMatchObject([{ writeDenial: undefined }]);
+  expect(await reader.admin.checkHealth()).toMatchObject([{ writeDenial: { code: "BACKEND_READONLY" } }]);
 });

@@ -237,7 +237,8 @@ describe("checkHealth", () => {
 describe("checkHealth", () => {
   test.each([
     ["BACKEND_NO_PERMISSION", "BACKEND_NO_PERMISSION"],
-    ["BACKEND_REFUSED", undefined],
+    ["BACKEND_REFUSED", "BACKEND_REFUSED"],
+    ["BACKEND_TIMEOUT", undefined],
   ] as const)("reports a write that fails with %s as the denial %s", async (code, denial) => {
     const { stage } = await startedStage();
     const [first] = await stage.wait(

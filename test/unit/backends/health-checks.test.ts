@@ -31,7 +31,12 @@ test.for<[info: string, more: Partial<redis.Observed>, line: RegExp]>([
   [LRU, { needsInfo: true }, /problem: .*under memory pressure ->/],
   [LRU, { durable: true }, /problem: .*two holders/],
   [LRU, {}, /warning: .*two holders/],
-  ["maxmemory_policy:noeviction maxmemory:100 used_memory:100", {}, /warning: .*in use; .* is unknown/],
+  [
+    "maxmemory_policy:noeviction maxmemory:100 used_memory:100",
+    {},
+    /problem: nearly .*in use; .* is unknown/,
+  ],
+  [`${LRU} maxmemory:100 used_memory:101`, {}, /warning: .*in use/],
   ["maxmemory_policy:noeviction maxmemory:100 used_memory:101", {}, /problem: out of memory/],
   ["maxmemory:0", { usage: { counters: 9, jobs: 0, bytes: 100_000 } }, /good: .*0.1 MB for 9 counters/],
   ["aof_enabled:1", { durable: true }, /warning: .*appendfsync could not be read/],
@@ -64,16 +69,18 @@ test("Redis only mentions jobs if it has job records", () => {
   expect(linesWith(2)).toContain("scheduled jobs need +zadd +zrem +zrange +zscan +persist");
 });
 
-test.for<[reply: object, line: RegExp]>([
+test.for<[reply: object, line: RegExp, quotaBytes?: number]>([
   [{ version: "3.3.27" }, /problem: etcd 3.3.27 is too old -> upgrade to etcd 3.4/],
   [{ leader: "0" }, /problem: its cluster has no leader/],
   [{ leader: "2" }, /good: its cluster has a leader/],
-  [{ dbSize: String(2 ** 30) }, /warning: its database has grown to 1.0 GiB/],
+  [{ dbSize: String(2 ** 31) }, /warning: its database has grown to 2048 MiB/],
+  [{ dbSize: String(2 ** 31) }, /good: leader.*$/, 2 ** 33],
+  [{ dbSize: String(80 * 2 ** 20) }, /problem: .* 80 MiB.* quota of 100 MiB/, 100 * 2 ** 20],
   [
     { alarms: [{ alarm: "Corrupt", memberID: "255" }] },
     /problem: alarm CORRUPT of member ff: its data is corrupt/,
   ],
-])("etcd with %j gets %s", async ([reply, line]) => {
+])("etcd with %j gets %s", async ([reply, line, quotaBytes]) => {
   const call = async () => ({
     version: "3.5.0",
     leader: "1",
@@ -81,20 +88,23 @@ test.for<[reply: object, line: RegExp]>([
     dbSize: "0",
     ...reply,
   });
-  expect(linesOf(await etcd.checkHealth({ call } as never))).toMatch(line);
+  expect(linesOf(await etcd.checkHealth({ call, quotaBytes: async () => quotaBytes } as never))).toMatch(
+    line,
+  );
 });
 
-test.for<[state: { guard?: "off"; evicted?: string; percentUsed?: string }, line: RegExp]>([
+test.for<[state: { guard?: "off"; evictions?: "on"; evicted?: string; percentUsed?: string }, line: RegExp]>([
   [{}, /problem: memcached \? is too old/],
-  [{ guard: "off" }, /warning: .*two holders/],
+  [{ guard: "off", evictions: "on" }, /warning: .*two holders/],
   [{ evicted: "3" }, /problem: has evicted 3 /],
   [{ percentUsed: "79" }, /good: 1 of 1 MiB/],
-  [{ percentUsed: "80" }, /warning: is nearly out of memory/],
+  [{ percentUsed: "80" }, /problem: is nearly out of memory/],
+  [{ percentUsed: "99", evictions: "on" }, /warning: 1 of 1 MiB/],
   [{ percentUsed: "99" }, /problem: is out of memory/],
-])("memcached with %j gets %s", ([{ guard, evicted = "0", percentUsed = "0" }, line]) => {
+])("memcached with %j gets %s", ([{ guard, evictions = "off", evicted = "0", percentUsed = "0" }, line]) => {
   const stats = { evictions: evicted, limit_maxbytes: String(2 ** 20) };
   const slabs = { "1:total_pages": "1", "1:chunks_per_page": "100", "1:used_chunks": percentUsed };
-  expect(linesOf(memcached.health({ stats, slabs, settings: {} }, guard ?? "auto"))).toMatch(line);
+  expect(linesOf(memcached.health({ stats, slabs, settings: { evictions } }, guard ?? "auto"))).toMatch(line);
 });
 
 test("a read-only ZooKeeper is a problem", async () => {
