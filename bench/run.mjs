@@ -28,6 +28,7 @@ import { mixedOperations, mixedQuorum } from "./cases/mixed.mjs";
 import { operations } from "./cases/operations.mjs";
 import { overload } from "./cases/overload.mjs";
 import { protocol } from "./cases/protocol.mjs";
+import { storage } from "./cases/storage.mjs";
 import { stores, storesOverNetwork } from "./cases/stores.mjs";
 import { traffic } from "./cases/traffic.mjs";
 import { weather } from "./cases/weather.mjs";
@@ -47,6 +48,7 @@ const CASES = {
   clusters,
   operations,
   leases,
+  storage,
   jobs,
   manyJobs,
   fleetContention,

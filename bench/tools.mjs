@@ -21,6 +21,7 @@ export async function createTools({ quick }) {
   const { startRedises } = await import(new URL("start-redis.js", harness).href);
   const { startPgbouncer } = await import(new URL("start-pgbouncer.js", harness).href);
   const { startTcpProxy } = await import(new URL("tcp-proxy.js", harness).href);
+  const { storedBytes } = await import(new URL("stored-bytes.js", harness).href);
   /** @type {(() => unknown)[]} */
   const closes = [];
   const versions = new Set();
@@ -28,6 +29,7 @@ export async function createTools({ quick }) {
     quick,
     /** Servers and libraries that were measured, with their versions. */
     versions,
+    storedBytes,
     after: (close) => void closes.push(close),
     progress: (text) => console.error(`  ${text}`),
 

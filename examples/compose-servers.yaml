@@ -16,7 +16,7 @@ services:
   # The quorum.
   redis:
     image: redis:7
-    command: [redis-server, --save, "", --protected-mode, "no"]
+    command: [redis-server, --save, "", --protected-mode, "no", --maxmemory, 512mb]
     ports: ["127.0.0.1:6379:6379"]
   etcd:
     image: quay.io/coreos/etcd:v3.5.16
@@ -31,5 +31,5 @@ services:
     image: memcached:1.6.38
     user: nobody
     # Without these flags, an eviction or a flush_all could delete a lock.
-    command: [memcached, --disable-evictions, --disable-flush-all]
+    command: [memcached, --disable-evictions, --disable-flush-all, --memory-limit=512]
     ports: ["127.0.0.1:11211:11211"]
