@@ -37,6 +37,7 @@ const PATTERNS = {
   stores: /^test\/stores\//,
   patroni: /^test\/chaos\/patroni\//,
   clusters: /^test\/chaos\/clusters\//,
+  soak: /^test\/chaos\/soak\./,
   chaos: /^test\/chaos\//,
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\/|\/specification-rules\./,

@@ -22,6 +22,7 @@ jobs:
           - stores
           - patroni
           - clusters
+          - soak
           - chaos
           - exhaustive
           - specification
