@@ -16,7 +16,7 @@ export async function plant({ name, edits }: Mutant): Promise<typeof Judge> {
   const folder = new URL(`mutants/${name.replaceAll(/[^a-z0-9]+/g, "-")}/`, COMPILED);
   try {
     cpSync(new URL("src/", COMPILED), new URL("src/", folder), { recursive: true });
-    cpSync(new URL("test/simulation/", COMPILED), new URL("test/simulation/", folder), { recursive: true });
+    cpSync(new URL("test/", COMPILED), new URL("test/", folder), { recursive: true });
 
     for (const file of new Set(edits.map((edit) => edit.file))) {
       const source = readFileSync(new URL(`${file}.ts`, ROOT), "utf8");
