@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { RolledBackError } from "../../../src/errors/errors.js";
 import type { Lease, QuorumLockError } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 
@@ -184,6 +185,16 @@ describe("a leader", () => {
     else void locker.close();
     expect(await stage.lasting(led)).toBe(0);
     expect(await led).toBe(code);
+  });
+
+  test("stops quietly if its signal has rolled back a guarded transaction", async () => {
+    const { stage, locker } = await startedStage();
+    const stop = new AbortController();
+    const led = locker.runAsLeader("a", { signal: stop.signal }, ({ signal }) => {
+      stop.abort();
+      throw new RolledBackError("a", { why: "its lease's signal has aborted" }, signal.reason);
+    });
+    await expect(stage.wait(led)).resolves.toBeUndefined();
   });
 
   test("rejects with an error that is thrown after the signal has aborted", async () => {
