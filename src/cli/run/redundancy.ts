@@ -99,10 +99,7 @@ export class Redundancy {
     }
   }
 
-  /**
-   * A backend that was reported stays down until it has renewed the lock. A server that a backup has locked still
-   * answers reads, so its state says "voting" between one failed renewal and the next.
-   */
+  /** A backend that was reported stays down until it has renewed the lock. It may vote again without holding it. */
   #down(): readonly string[] {
     return this.#locker.status().backends.flatMap(({ backend, state }) => {
       const isFailing = state === "faulty" || state === "quarantined";

@@ -52,6 +52,7 @@ export class Heartbeat {
     const isBusy = endpoint.backend.capabilities.durable && endpoint.inFlight > 0;
     if (!isBusy && !membership.view.wasConfirmed(endpoint.index, askedAt, 1.5 * this.#intervalMs)) {
       endpoint.send({
+        kind: "read",
         // If the connection is replaced, waiting for the next beat could outlast the bootstrap pause of the new server.
         repeats: true,
         send: (session) => session.status(),

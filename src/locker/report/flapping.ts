@@ -1,6 +1,6 @@
 /** Keeps a flapping backend from flooding the log: after its second fault, the next line comes once it is steady. */
 import type { System, Timer } from "../../protocol/time.js";
-import { LASTING_FAULTS, type BackendError, type BackendErrorCode } from "../../errors/errors.js";
+import { needsOperator, type BackendError, type BackendErrorCode } from "../../errors/errors.js";
 
 /** A flapping backend must stay healthy for this long before its recovery is logged. */
 export const STEADY_MS = 30_000;
@@ -25,7 +25,7 @@ export class Flapping {
 
   /** Counts a fault, and returns true if it should be logged: the log shows the backend as up, or it is a new one that needs an operator. */
   isNews(backend: string, { code }: BackendError): boolean {
-    const lasting = LASTING_FAULTS.has(code) ? code : undefined;
+    const lasting = needsOperator(code) ? code : undefined;
     const known = this.#failing.get(backend) ?? { faults: 0, lasting, isShownUp: true, steady: undefined };
     this.#failing.set(backend, known);
     this.#cancel(known);

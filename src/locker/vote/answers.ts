@@ -3,6 +3,7 @@ import type { AcquireReply, ExtendReply } from "../../store/backend.js";
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 import type { BackendError, VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
+import type { RequestKind } from "../endpoint/health.js";
 import { voteReport } from "../endpoint/vote-report.js";
 import type { LockerCore } from "../core.js";
 import { has, type EndpointSet } from "../endpoint/endpoint-set.js";
@@ -33,12 +34,12 @@ export class Answers<Reply extends AcquireReply | ExtendReply> {
   }
 
   /** Marks the endpoints that were asked and haven't answered as timed out, and returns their faults. */
-  timeOut(asked: EndpointSet): readonly (readonly [Endpoint, BackendError])[] {
+  timeOut(asked: EndpointSet, request: RequestKind): readonly (readonly [Endpoint, BackendError])[] {
     const { endpoints, system } = this.#core;
     const afterMs = elapsedMs(this.#sentAt, system.now());
     return endpoints
       .filter(({ index }) => this.all[index] === undefined && has(asked, index))
-      .map((endpoint) => [endpoint, endpoint.timedOut(afterMs)]);
+      .map((endpoint) => [endpoint, endpoint.timedOut(afterMs, request)]);
   }
 
   reports(asked: EndpointSet): readonly VoteReport[] {
