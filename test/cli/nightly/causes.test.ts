@@ -178,7 +178,7 @@ async function expectEverywhere<Server>(
       const locker = await openLocker({ backends, maxBlockMs: 0 });
       const warnings: string[] = [];
       lockers.push(locker);
-      locker.on("warning", ({ message }) => warnings.push(message));
+      locker.on("warning", ({ code, message }) => code !== "BACKEND_NOT_VOTING" && warnings.push(message));
       return { locker, firstWarning: () => eventually(() => warnings[0]) };
     },
   };

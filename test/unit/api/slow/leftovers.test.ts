@@ -202,6 +202,7 @@ const OTHER_CALLS: Readonly<Record<string, (world: World, key: string) => Promis
   async list({ locker }) {
     for await (const _ of locker.admin.list());
   },
+  checkReadiness: ({ locker }) => locker.checkReadiness(),
   checkHealth: ({ locker }) => locker.admin.checkHealth(),
   job: ({ locker }, key) => createJobs(locker).get(key),
   jobs: ({ locker }) => createJobs(locker).list(),

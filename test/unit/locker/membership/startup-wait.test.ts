@@ -58,7 +58,10 @@ describe("on servers that have just started", () => {
       await stage.time.advance(1_000);
       for (const backend of stage.memoryBackends) backend.restart("lost");
     }
-    expect(warningsOf(client)).toEqual(["LONG_WAIT", "LONG_WAIT"]);
+    expect(warningsOf(client).filter((code) => code !== "BACKEND_NOT_VOTING")).toEqual([
+      "LONG_WAIT",
+      "LONG_WAIT",
+    ]);
   });
 
   test("nobody is told to run init once a holder has shown that they aren't new", async () => {

@@ -33,7 +33,7 @@ test("an error names mixed causes first, and the healthy backend last", async ()
   );
 });
 
-test("an outage causes one warning, however many jobs are scheduled", async () => {
+test("an outage causes one warning about jobs, however many are scheduled", async () => {
   const { stage, locker, links } = await startedStage();
   const warnings: string[] = [];
   locker.on("warning", ({ message }) => warnings.push(message));
@@ -45,6 +45,7 @@ test("an outage causes one warning, however many jobs are scheduled", async () =
   await Promise.all(jobs);
   await stage.time.advance(60_000);
   expect(warnings).toEqual([
+    ...links.map(({ name }) => expect.stringContaining(`${name} is not voting`)),
     expect.stringMatching(/^scheduled jobs are on hold: no quorum: b1.*: connection refused/),
   ]);
 });
@@ -73,6 +74,7 @@ test("a leader candidate is told of a cause that turns up after the first warnin
   links[0]?.resume();
   await stage.time.advance(60_000);
   expect(events("warning")).toMatchObject([
+    { code: "BACKEND_NOT_VOTING" },
     { code: "LONG_WAIT" },
     { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
   ]);
@@ -128,14 +130,16 @@ test("a new process doesn't blame a distant server whose first reply is still on
   expect(message).toContain("b2 and b3: connection refused; b1 was not waited for");
 });
 
-test("the first warning names a known cause once, and before a server that is only slow", async () => {
+test("the warning about a first lock names a known cause once, and before a server that is only slow", async () => {
   const { stage } = await startedStage();
   const { locker, links, events } = stage.client();
   links[0]?.refuse(SLOW_LOGIN);
   for (const link of links.slice(1)) link.refuse(notConnectedFault(link.name, new Error("refused")));
 
   await stage.error(locker.acquire("k"));
-  expect(events("warning")[0]?.message).toContain("first lock: b2 and b3: not connected: refused; b1: ");
+  expect(events("warning").find(({ code }) => code === "LONG_WAIT")?.message).toContain(
+    "first lock: b2 and b3: not connected: refused; b1: ",
+  );
 });
 
 test("a statement to copy stays at the end of the line", async () => {

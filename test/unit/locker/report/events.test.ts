@@ -283,6 +283,7 @@ describe("the logger", () => {
         .toSorted(),
     ).toEqual(
       heard
+        .filter(({ event }) => !("code" in event && event.code === "BACKEND_NOT_VOTING"))
         .map(({ name }) => name)
         .filter((name) => name !== "atRisk")
         .toSorted(),

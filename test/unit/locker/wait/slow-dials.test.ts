@@ -209,7 +209,7 @@ test("a slow connection is explained after a second, and only one that fails is 
   );
   expect(heard).toEqual(warnings);
   await stage.time.advance(CONNECT_TIMEOUT_MS);
-  expect(heard).toEqual([...warnings, `failed: ${third}`]);
+  expect(heard).toEqual([...warnings, expect.stringContaining(`${third} is not voting`), `failed: ${third}`]);
 });
 
 test("a long wait doesn't blame servers that are only slow to reconnect", async () => {

@@ -1,0 +1,126 @@
+/**
+ * Finds out whether a lock could be granted, by taking one. Nothing less would do: a full or read-only server answers
+ * reads, and new servers are only bootstrapped by an attempt, which a process that gets no traffic would never make.
+ */
+import { ClosedError, LockHeldError, NoQuorumError } from "../errors/errors.js";
+import type { LockerCore } from "../locker/core.js";
+import type { Endpoint } from "../locker/endpoint/endpoint.js";
+import { conditionOf } from "../locker/query/condition.js";
+import { shortHash } from "../locker/short-hash.js";
+import { sleep, within } from "../locker/time/interruption.js";
+import { Wait } from "../locker/time/wait.js";
+import type { WonAttempt } from "../locker/vote/outcome.js";
+import { releaseEverywhere } from "../locker/vote/release.js";
+import { acquireLock, type AcquireContext } from "../locker/wait/acquire.js";
+import { resolveTry } from "../options/calls.js";
+import { elapsedMs, type Instant } from "../protocol/time.js";
+
+const KEY_PREFIX = "quorum-lock:readiness:";
+/** However often it is asked, a locker starts at most one test in this time. */
+const SHARED_MS = 1_000;
+/** How long a caller waits for the backends outside the quorum, so that `status()` usually includes their votes. */
+const GRACE_MS = 250;
+const VOTE_POLL_MS = 10;
+
+interface Test {
+  readonly startedAt: Instant;
+  readonly locking: Promise<WonAttempt>;
+  /** Resolves once the lock, if any, has been released. */
+  readonly ended: Promise<void>;
+}
+
+export class ReadinessCheck {
+  readonly #context: AcquireContext;
+  /** Each locker has its own key, so replicas never contend. It is reused, because every key leaves a counter behind. */
+  #key = "";
+  #latest: Test | undefined;
+  #isTesting = false;
+
+  constructor(context: AcquireContext) {
+    this.#context = context;
+  }
+
+  /** A test outlives a caller that times out, so a slow dial or a bootstrap still benefits the next call. */
+  async run(timeoutMs: number): Promise<void> {
+    const { core } = this.#context;
+    const { system, draining } = core;
+    const wait = new Wait(system, timeoutMs);
+
+    const { locking, ended } = this.#sharedTest();
+    const grant = await within(system, timeoutMs, draining, locking);
+    if (wait.leftMs() > 0) await within(system, Math.min(GRACE_MS, wait.leftMs()), draining, ended);
+
+    if (draining.interrupted()) throw new ClosedError();
+    if (grant === undefined) throw timeoutError(core, this.#key, timeoutMs);
+  }
+
+  #sharedTest(): Test {
+    const { core } = this.#context;
+    const now = core.system.now();
+    const latest = this.#latest;
+    if (latest !== undefined && (this.#isTesting || elapsedMs(latest.startedAt, now) < SHARED_MS))
+      return latest;
+
+    this.#isTesting = true;
+    const locking = this.#lock();
+    const ended = locking
+      .then(
+        (grant) => releaseAfterAllVotes(core, grant),
+        // The callers get this error.
+        () => undefined,
+      )
+      .finally(() => (this.#isTesting = false));
+    this.#latest = { startedAt: now, locking, ended };
+    return this.#latest;
+  }
+
+  async #lock(): Promise<WonAttempt> {
+    // A full server may have room to overwrite a record, so only a new key shows that it has recovered.
+    const isAnyFull = this.#context.core.endpoints.some(
+      ({ fault }) => fault?.code === "BACKEND_OUT_OF_MEMORY",
+    );
+    try {
+      return await this.#lockKey(this.#key === "" || isAnyFull ? this.#newKey() : this.#key);
+    } catch (error) {
+      if (!(error instanceof LockHeldError)) throw error;
+      // An outage has kept an earlier test from releasing its lock.
+      return this.#lockKey(this.#newKey());
+    }
+  }
+
+  async #lockKey(key: string): Promise<WonAttempt> {
+    this.#key = key;
+    const options = { ...resolveTry({}, this.#context.core.resolved), isQuiet: true, startsWork: true };
+    return (await acquireLock(this.#context, key, options)).grant;
+  }
+
+  #newKey(): string {
+    return KEY_PREFIX + shortHash(this.#context.core.system.newOwner());
+  }
+}
+
+/** A release cancels an acquire that hasn't written yet. Without the wait, the slowest backend would never be tested. */
+async function releaseAfterAllVotes(core: LockerCore, grant: WonAttempt): Promise<void> {
+  const { system, endpoints, draining } = core;
+  const limitMs = core.timeLimitMs(grant.ttlMs);
+  const owesVote = ({ index }: Endpoint): boolean => {
+    const vote = grant.votes()[index]?.vote;
+    return vote === "no-answer" || vote === "not-asked";
+  };
+
+  // Counting the polls instead of the time keeps a stall of this process from being blamed on a backend.
+  for (let waitedMs = 0; endpoints.some(owesVote) && !draining.interrupted(); waitedMs += VOTE_POLL_MS) {
+    if (waitedMs >= limitMs) {
+      for (const endpoint of endpoints.filter(owesVote)) endpoint.timedOut(waitedMs, "acquire");
+      break;
+    }
+    await sleep(system, VOTE_POLL_MS, draining);
+  }
+  await releaseEverywhere(core, grant.footprint, limitMs);
+}
+
+function timeoutError(core: LockerCore, key: string, timeoutMs: number): NoQuorumError {
+  const votes = core.endpoints.map((endpoint) => conditionOf(core, endpoint));
+  const data = { key, votes, attempts: 1, waitedMs: timeoutMs, retryAfterMs: undefined };
+  return new NoQuorumError(data, "the readiness check has reached its timeoutMs");
+}
