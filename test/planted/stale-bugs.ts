@@ -9,6 +9,7 @@ import { MUTANTS } from "./mutants.js";
 import { ADDRESS_BUGS } from "./address-bugs.js";
 import { CONDITION_BUGS } from "./condition-bugs.js";
 import { applyEdit, type Edit } from "./edit.js";
+import { HEALTH_BUGS } from "./health-bugs.js";
 import { LATE_BUGS } from "./late-bugs.js";
 import { MAINTENANCE_BUGS } from "./maintenance-bugs.js";
 import { EXHAUSTIVE_BUGS, MEMBERSHIP_BUGS } from "./membership-bugs.js";
@@ -40,12 +41,16 @@ export const ALL_BUGS: readonly PlantedBug[] = [
     name,
     edits,
   })),
-  ...Object.entries({ ...OVERLOAD_BUGS, ...CONDITION_BUGS, ...RUN_BUGS, ...PROPERTY_BUGS }).map(
-    ([name, edit]) => ({
-      name,
-      edits: [edit],
-    }),
-  ),
+  ...Object.entries({
+    ...OVERLOAD_BUGS,
+    ...CONDITION_BUGS,
+    ...RUN_BUGS,
+    ...PROPERTY_BUGS,
+    ...HEALTH_BUGS,
+  }).map(([name, edit]) => ({
+    name,
+    edits: [edit],
+  })),
   ...RETENTION_BUGS.map(({ rule, edit }) => ({ name: rule, edits: [edit] })),
   ...SPECIFICATION_BUGS.map((bug) => ({ name: `the specification of ${bug.seenIn}`, edits: [bug] })),
   { name: "the simulator on the site", edits: SIMULATOR_EDITS },

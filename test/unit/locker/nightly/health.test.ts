@@ -1,0 +1,3 @@
+import { itReportsHealthTruthfully } from "../endpoint/health.cases.js";
+
+itReportsHealthTruthfully(1_000);
