@@ -523,6 +523,7 @@ describe("a scheduled job", () => {
     await only.schedule({ cron: "0 3 * * *" });
     await time.advance(HOUR / 4);
     expect(only.warnings).toEqual([
+      ...Array.from({ length: 3 }, () => expect.stringContaining("is not voting")),
       expect.stringMatching(/scheduled jobs are on hold: no quorum: .*not to be reached/),
     ]);
   });
@@ -655,7 +656,9 @@ test.for(["stop", "close"] as const)(
       warnings.length = 0;
       await wait<unknown>(how === "stop" ? job.stop() : locker.close());
       await time.advance(MINUTE);
-      expect(warnings, `after ${afterMs} ms`).toEqual([]);
+      // A request that was already sent may still time out, which the locker reports.
+      const ofSchedule = warnings.filter((code) => code !== "BACKEND_NOT_VOTING");
+      expect(ofSchedule, `after ${afterMs} ms`).toEqual([]);
     }
   },
 );
