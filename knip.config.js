@@ -10,7 +10,7 @@ export default {
   entry: [
     ...published,
     // Programs that are started by their path.
-    "src/cli/main.ts",
+    "src/{cli,thread}/main.ts",
     "examples/*.mjs",
     "scripts/check-planted.mjs",
     "bench/weather/measure-store.mjs",

@@ -3,7 +3,8 @@
  *
  * Retries after a collision or a fault use exponential backoff with jitter (Brooker, "Exponential Backoff and Jitter", 2015).
  */
-import { failureReason, freeInMs, type Tally } from "./tally.js";
+import { isEnough } from "./quorum.js";
+import { freeInMs, type Tally } from "./tally.js";
 
 /** The bounds of the delay between two attempts. */
 export interface RetryBounds {
@@ -56,15 +57,25 @@ export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, r
   const slowMs = Math.min(slowPollMs(wait), retry.maxSlowPollMs);
   const isSlow = wait.expectsWakeUp || slowMs > retry.maxDelayMs;
   const jitter = wait.expectsWakeUp ? JITTER : SLOW_POLL_JITTER;
-  // A held key is no collision. If its waiters backed off, it would stand idle after a release, or go to a newcomer.
   const heldMs = Math.min(Math.max(slowMs, SLEEP_PER_ATTEMPT * wait.attemptMs), retry.maxDelayMs);
-  const bounds = failureReason(tally) === "held" ? { ...retry, maxDelayMs: heldMs } : retry;
+  const bounds = hasOneHolder(tally) ? { ...retry, maxDelayMs: heldMs } : retry;
   const usualMs = isSlow ? slowMs * (1 - jitter * random) : retryDelayMs(wait.attempts, bounds, random);
 
   // If the holder's lock expires soon, don't sleep much past that.
   const freeMs = freeInMs(tally);
   const delayMs = freeMs === undefined ? usualMs : Math.min(usualMs, freeMs + random * retry.minDelayMs);
   return Math.max(delayMs, 1);
+}
+
+/**
+ * A held key is no collision. If its waiters backed off, it would stand idle after a release, or go to a newcomer.
+ *
+ * That only holds if a quorum shows the same lock. Suppose the holder has A and B, and A hangs. The holder now needs C,
+ * whose vote eager waiters would keep taking and giving back.
+ */
+function hasOneHolder({ rule, votes }: Tally): boolean {
+  const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
+  return fences.some((fence) => fence !== undefined && isEnough(rule, fences, (each) => each === fence));
 }
 
 /**

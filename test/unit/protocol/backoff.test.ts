@@ -33,6 +33,7 @@ test.for([
   const tally = countVote(startTally(withoutSpares(1, 1), instant(0)), 0, {
     kind: "held",
     remainingMs: 10_000,
+    holderFence: 7n,
   });
   const wait = {
     attempts: 30,
@@ -44,3 +45,18 @@ test.for([
   };
   expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
 });
+
+test.for([
+  ["the holder", 7n, 50],
+  ["a rival's attempt", 8n, 250],
+] as const)(
+  "with one server silent, and %s on the last one, a waiter pauses accordingly",
+  ([, fence, expectedMs]) => {
+    const tally = [7n, fence].reduce(
+      (counted, holderFence, i) => countVote(counted, i, { kind: "held", remainingMs: 10_000, holderFence }),
+      startTally(withoutSpares(3, 2), instant(0)),
+    );
+    const wait = { attempts: 30, attemptMs: 1, expectsWakeUp: false, holderAgeMs: 0, isStandby: false };
+    expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
+  },
+);

@@ -26,11 +26,12 @@ function measured({ locker }: Client, groupKey?: (key: string) => string): () =>
     // A new series begins with 0.
     page.text();
     const series = seriesOf(page.text());
-    // Each exporter reads the clock for itself when a lock is won.
-    const inSeconds = ([name, value]: [string, number]): [string, unknown] => [
-      name,
-      name.includes("_timestamp_") && value > 0 ? expect.closeTo(value, 1) : value,
-    ];
+    const inSeconds = ([name, value]: [string, number]): [string, unknown] => {
+      // Each exporter reads the clock for itself when a lock is won.
+      if (name.includes("_timestamp_") && value > 0) return [name, expect.closeTo(value, 1)];
+      // A sum of floats depends on the order of its terms.
+      return [name, name.includes("_seconds_sum") ? expect.closeTo(value, 9) : value];
+    };
     expect(await sdk.collect()).toEqual(Object.fromEntries(Object.entries(series).map(inSeconds)));
     return series;
   };
