@@ -31,10 +31,11 @@ groups:
           summary: "A job of {{ $labels.job }} lost its lock: {{ $labels.error_type }}"
           description: "The `lost` event in the log names the key. Check what the job wrote, unless a guard protects it."
 
-      # Locks still work. They may stop working if another backend fails.
+      # Locks still work. They may stop working if another backend fails. A brief recovery doesn't restart the timer,
+      # because a full memcached still grants the occasional lock.
       - alert: LockServerDown
         expr: >
-          max by (dlock_backend) (dlock_backend_state{dlock_state=~"faulty|quarantined"}) == 1
+          max by (dlock_backend) (max_over_time(dlock_backend_state{dlock_state=~"faulty|quarantined"}[1m])) == 1
         for: 5m
         labels:
           severity: warning

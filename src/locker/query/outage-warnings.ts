@@ -1,4 +1,5 @@
 /** Warns when a backend stops voting, and when the quorum is lost. A quorum hides a failed server from every caller. */
+import { needsOperator } from "../../errors/errors.js";
 import { messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
@@ -21,7 +22,11 @@ export class OutageWarnings {
     this.#core = core;
     reporter.on("atRisk", () => this.onFailedVote());
     reporter.on("backendError", ({ backend, error }) =>
-      this.#onStop(backend, `is not voting: ${withRemedy(messageWithoutBackend(error), [error])}`),
+      this.#onStop(
+        backend,
+        `is not voting: ${withRemedy(messageWithoutBackend(error), [error])}`,
+        needsOperator(error.code) ? error.code : "",
+      ),
     );
     reporter.on("backendQuarantined", (event) => {
       const quarantine = endpoints.find(({ backend }) => backend.name === event.backend)?.quarantine;
@@ -43,8 +48,9 @@ export class OutageWarnings {
       core.reporter.warn({ code: "QUORUM_LOST", message: `locking has stopped: ${noQuorumText(core)}` });
   }
 
-  #onStop(backend: string, text: string): void {
-    if (this.#startsOutage(backend))
+  /** Each `cause` that needs an operator has its own warning. A server that is full may also die, or the other way round. */
+  #onStop(backend: string, text: string, cause = ""): void {
+    if (this.#startsOutage(`${backend} ${cause}`))
       this.#core.reporter.warn({ code: "BACKEND_NOT_VOTING", message: `${backend} ${text}`, backend });
   }
 

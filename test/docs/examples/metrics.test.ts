@@ -123,6 +123,31 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/7 rules found/);
   });
 
+  test("a backend that only votes now and then counts as down", async () => {
+    const found = await resolveServer(name);
+    if ("missing" in found) throw new Error(found.missing);
+    const flapping = {
+      interval: "15s",
+      input_series: [
+        {
+          series: 'dlock_backend_state{dlock_backend="a",dlock_state="faulty"}',
+          values: "1 1 0 ".repeat(10).trim(),
+        },
+      ],
+      promql_expr_test: [
+        {
+          expr: 'count(ALERTS{alertname="LockServerDown",alertstate="firing"})',
+          eval_time: "6m",
+          exp_samples: [{ labels: "{}", value: 1 }],
+        },
+      ],
+    };
+    const file = join(folder, "flapping.json");
+    await writeFile(file, JSON.stringify({ rule_files: [ALERTS], tests: [flapping] }));
+    const promtool = join(dirname(found.command), "promtool");
+    expect(execFileSync(promtool, ["test", "rules", file], { encoding: "utf8" })).toContain("SUCCESS");
+  });
+
   test("Prometheus counts as many locks as this test", async () => {
     for (let i = 0; i < 50; i++) await cycle();
     const query = 'dlock_lock_released_total{dlock_group="invoice"}';

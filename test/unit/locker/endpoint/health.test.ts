@@ -73,6 +73,7 @@ test("an outage is reported again when its cause turns out to need an operator",
     await play("lock");
   }
   expect(events("backendError").map(({ error }) => error.detail)).toEqual(["it is dead", "it is full"]);
+  expect(events("warning").filter(({ code }) => code === "BACKEND_NOT_VOTING")).toHaveLength(2);
 });
 
 test("a backend that has no room for a job record doesn't recover by answering reads", async () => {

@@ -76,6 +76,7 @@ test("a leader candidate is told of a cause that turns up after the first warnin
   expect(events("warning")).toMatchObject([
     { code: "BACKEND_NOT_VOTING" },
     { code: "LONG_WAIT" },
+    { code: "BACKEND_NOT_VOTING" },
     { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
   ]);
   await stage.wait(Promise.allSettled([leading, locker.close()]));
