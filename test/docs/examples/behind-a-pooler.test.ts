@@ -45,7 +45,7 @@ const GUARDED = {
   "examples/payment-worker.mjs": read("examples/payment-worker.mjs"),
   "the steps in docs/locking/fencing.md": blockWith("function deposit(id", read("docs/locking/fencing.md")),
   "the recipe for pg in docs/locking/fencing.md":
-    blockWith('import type { Pool } from "pg"', read("docs/locking/fencing.md")) +
+    blockWith("function setBalance(pool", read("docs/locking/fencing.md")) +
     calling("await setBalance(ownPool, lease, 1)"),
   "the detached lock in docs/locking/recipes.md":
     blockWith("function ship(", read("docs/locking/recipes.md")) +
