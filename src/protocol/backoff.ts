@@ -21,6 +21,8 @@ export interface WaitState {
   readonly attempts: number;
   /** How long the latest attempt took. */
   readonly attemptMs: number;
+  /** The call is in the backends' wait queues. */
+  readonly hasTicket: boolean;
   readonly expectsWakeUp: boolean;
   /** How long the call has seen the same holder. */
   readonly holderAgeMs: number;
@@ -58,7 +60,7 @@ export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, r
   const isSlow = wait.expectsWakeUp || slowMs > retry.maxDelayMs;
   const jitter = wait.expectsWakeUp ? JITTER : SLOW_POLL_JITTER;
   const heldMs = Math.min(Math.max(slowMs, SLEEP_PER_ATTEMPT * wait.attemptMs), retry.maxDelayMs);
-  const bounds = hasOneHolder(tally) ? { ...retry, maxDelayMs: heldMs } : retry;
+  const bounds = mayPollEagerly(tally, wait) ? { ...retry, maxDelayMs: heldMs } : retry;
   const usualMs = isSlow ? slowMs * (1 - jitter * random) : retryDelayMs(wait.attempts, bounds, random);
 
   // If the holder's lock expires soon, don't sleep much past that.
@@ -70,10 +72,16 @@ export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, r
 /**
  * A held key is no collision. If its waiters backed off, it would stand idle after a release, or go to a newcomer.
  *
- * That only holds if a quorum shows the same lock. Suppose the holder has A and B, and A hangs. The holder now needs C,
- * whose vote eager waiters would keep taking and giving back.
+ * But eager polls must not keep the holder from a vote that it lacks. Suppose the holder has A and B:
+ *
+ * - If A hangs, the holder needs C, whose vote the waiters would keep taking and giving back. So a quorum must show the
+ *   same lock.
+ * - If a waiter has a ticket, C reserves the key for it whenever it gives the vote back. Polls that are closer together
+ *   than a reservation lasts would keep the holder off C for the whole wait. So every backend must have refused it.
  */
-function hasOneHolder({ rule, votes }: Tally): boolean {
+function mayPollEagerly({ rule, states, votes }: Tally, { hasTicket }: WaitState): boolean {
+  if (hasTicket && states.some((state) => state !== "held")) return false;
+
   const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
   return fences.some((fence) => fence !== undefined && isEnough(rule, fences, (each) => each === fence));
 }

@@ -38,6 +38,7 @@ test.for([
   const wait = {
     attempts: 30,
     attemptMs: 1,
+    hasTicket: false,
     expectsWakeUp: false,
     holderAgeMs: 0,
     isStandby: false,
@@ -56,7 +57,33 @@ test.for([
       (counted, holderFence, i) => countVote(counted, i, { kind: "held", remainingMs: 10_000, holderFence }),
       startTally(withoutSpares(3, 2), instant(0)),
     );
-    const wait = { attempts: 30, attemptMs: 1, expectsWakeUp: false, holderAgeMs: 0, isStandby: false };
+    const wait = {
+      attempts: 30,
+      attemptMs: 1,
+      hasTicket: false,
+      expectsWakeUp: false,
+      holderAgeMs: 0,
+      isStandby: false,
+    };
     expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
   },
 );
+
+test.for([
+  ["has refused it too", { kind: "held", remainingMs: 10_000, holderFence: 7n }, 50],
+  ["has given it a vote", { kind: "granted", fence: 8n }, 250],
+  ["hasn't replied yet", undefined, 250],
+] as const)("a waiter with a ticket pauses accordingly if the third server %s", ([, third, expectedMs]) => {
+  const held = { kind: "held", remainingMs: 10_000, holderFence: 7n } as const;
+  const refused = countVote(countVote(startTally(withoutSpares(3, 2), instant(0)), 0, held), 1, held);
+  const tally = third === undefined ? refused : countVote(refused, 2, third);
+  const wait = {
+    attempts: 30,
+    attemptMs: 1,
+    hasTicket: true,
+    expectsWakeUp: false,
+    holderAgeMs: 0,
+    isStandby: false,
+  };
+  expect(backoffMs({ ...BOUNDS, maxSlowPollMs: 1_250 }, tally, wait, 1 - 2 ** -53)).toBeCloseTo(expectedMs);
+});
