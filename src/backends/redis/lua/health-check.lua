@@ -9,7 +9,7 @@
     2  the output of INFO, or "" if the user may not run it
     3  one character for each command: "1" if the user may run it, "0" if not, or if the provider has removed it
 ]]
---- @include clock
+--- @include includes/clock
 local now = math.floor(clockMicros(table.remove(ARGV, 1)) / 1000)
 local info = redis.pcall('INFO')
 

@@ -5,7 +5,7 @@
   ARGV: the cursor; the page size
   Reply: the next cursor, then the names
 ]]
---- @include clock
+--- @include includes/clock
 local now = math.floor(clockMicros(KEYS[1]) / 1000)
 local page = redis.call('ZSCAN', KEYS[1], ARGV[1], 'COUNT', ARGV[2])
 local reply, entries = {page[1]}, page[2]

@@ -12,7 +12,7 @@ local name, expectedDigest, record, expiresAt = ARGV[1], ARGV[2], ARGV[3], ARGV[
 local stored = call('GET', recordKey)
 if (stored and redis.sha1hex(stored) or '') ~= expectedDigest then return 'c' end
 
---- @include clock
+--- @include includes/clock
 local now = math.floor(clockMicros(recordKey) / 1000)
 local function msUntil(at) return string.format('%.0f', math.max(1, at - now)) end
 
