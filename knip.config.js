@@ -13,7 +13,7 @@ export default {
     "src/{cli,thread}/main.ts",
     "examples/*.mjs",
     "scripts/check-planted.mjs",
-    "bench/weather/measure-store.mjs",
+    "bench/slowdowns/measure-store.mjs",
     "test/chaos/{main,client,clusters/main}.ts",
     "test/simulation/main.ts",
     "test/cli/schedulers/clock.mjs",

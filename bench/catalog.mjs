@@ -7,7 +7,7 @@ export const CASES = {
   stores: { file: "stores", about: "round trips and rate on each store, beside its own locks" },
   mixedOperations: { file: "mixed", about: "acquire, extend and release on Redis, etcd and memcached" },
   mixedQuorum: { file: "mixed", about: "those three as one quorum, healthy and with each one down" },
-  weather: { file: "weather", about: "slow commits and slow networks (needs Linux and a C compiler)" },
+  slowdowns: { file: "slowdowns", about: "slow commits and slow networks (needs Linux and a C compiler)" },
   clusters: { file: "clusters", about: "the pause when a cluster loses its leader (needs Linux)" },
   operations: { file: "operations", about: "what each operation costs a Redis server" },
   leases: { file: "leases", about: "the CPU time and memory of many held leases" },

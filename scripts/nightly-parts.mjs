@@ -29,7 +29,7 @@ const PATTERNS = {
   // The first keeps both cores busy, and the second measures rates.
   volume: /^test\/stores\/nightly\/(cleanup|many-keys)\./,
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
-  weather: /^test\/stores\/nightly\/slow-commits\./,
+  "slow-commits": /^test\/stores\/nightly\/slow-commits\./,
   logins: /^test\/stores\/nightly\/logins\./,
   "condition-rules": /\/nightly\/condition-rules\./,
   adapters:

@@ -15,7 +15,7 @@ jobs:
           - faults
           - volume
           - fleet
-          - weather
+          - slow-commits
           - logins
           - condition-rules
           - adapters

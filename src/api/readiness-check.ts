@@ -116,7 +116,7 @@ async function releaseAfterAllVotes(core: LockerCore, grant: WonAttempt): Promis
     }
     await sleep(system, VOTE_POLL_MS, draining);
   }
-  await releaseEverywhere(core, grant.footprint, limitMs);
+  await releaseEverywhere(core, grant.locks, limitMs);
 }
 
 function timeoutError(core: LockerCore, key: string, timeoutMs: number): NoQuorumError {

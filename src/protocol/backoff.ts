@@ -37,9 +37,9 @@ export interface WaitState {
 export const MAX_WAKEABLE_MS = 1_250;
 /** The longest delay of a waiter that can't be woken, and so the longest that a released key goes unnoticed. */
 export const SLOWEST_POLL_MS = 980;
-const MIN_COURTESY_PAUSE_MS = 50;
+const MIN_FAIRNESS_PAUSE_MS = 50;
 /** What the pauses cost a host that locks a key in a loop. */
-const COURTESY_FRACTION = 1 / 20;
+const FAIRNESS_FRACTION = 1 / 20;
 /** The fraction by which the delay varies while a wake-up is expected, so that waiters don't all poll at once. */
 const JITTER = 0.4;
 /** Other waiters have already spread out while they polled quickly. */
@@ -102,15 +102,15 @@ export function retryDelayMs(attempts: number, bounds: RetryBounds, random: numb
  */
 function slowPollMs({ expectsWakeUp, holderAgeMs, isStandby }: WaitState): number {
   if (expectsWakeUp) return MAX_WAKEABLE_MS;
-  return isStandby && holderAgeMs >= SETTLED_LEADER_MS ? SLOWEST_POLL_MS : courtesyPauseMs(holderAgeMs);
+  return isStandby && holderAgeMs >= SETTLED_LEADER_MS ? SLOWEST_POLL_MS : fairnessPauseMs(holderAgeMs);
 }
 
 /**
  * How long a host leaves a key alone after holding it for `heldMs`, where waiters can only poll. A waiter that has seen
  * the same holder for `heldMs` may therefore sleep this long without missing its turn.
  */
-export function courtesyPauseMs(heldMs: number): number {
-  return Math.min(Math.max(MIN_COURTESY_PAUSE_MS, COURTESY_FRACTION * heldMs), SLOWEST_POLL_MS);
+export function fairnessPauseMs(heldMs: number): number {
+  return Math.min(Math.max(MIN_FAIRNESS_PAUSE_MS, FAIRNESS_FRACTION * heldMs), SLOWEST_POLL_MS);
 }
 
 /** How long the backends keep a waiter's ticket. */

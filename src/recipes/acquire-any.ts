@@ -101,9 +101,9 @@ class Acquisition {
 
   #maxTries(): number {
     const { waiters } = this.#search;
-    // The tries may use the overtime. Otherwise a short wait would fail where no wait succeeds.
+    // The tries may use the retry window. Otherwise a short wait would fail where no wait succeeds.
     const lateMs = this.#wait.waitedMs() - this.#wait.limitMs;
-    if (lateMs > this.#permits.context.core.overtimeMs) return 0;
+    if (lateMs > this.#permits.context.core.retryWindowMs) return 0;
     if (this.#wait.limitMs === 0) return MAX_TRIES;
 
     // The more callers are queuing here, the less likely a free permit is, and the sooner they would notice one.
@@ -119,7 +119,7 @@ class Acquisition {
       mayBeFree(permit) &&
       !this.#search.isBeingTried(permit) &&
       // A try doesn't wait, so it would take back a permit that this locker is leaving to other hosts.
-      context.core.courtesy.pauseLeftMs(this.#permits.keyOf(permit), leftMs) === 0;
+      context.core.fairnessPause.pauseLeftMs(this.#permits.keyOf(permit), leftMs) === 0;
     return isCandidate(lastHeld) ? lastHeld : this.#draw(all.filter(isCandidate), 1)[0];
   }
 

@@ -81,7 +81,7 @@ class Acquisition {
     const { core } = this.#context;
     // The first try doesn't wait, so it would take back a key that this locker is leaving to other hosts.
     const leftMs = this.#wait.leftMs();
-    const pauseMs = Math.max(...this.#keys.map((key) => core.courtesy.pauseLeftMs(key, leftMs)));
+    const pauseMs = Math.max(...this.#keys.map((key) => core.fairnessPause.pauseLeftMs(key, leftMs)));
     if (pauseMs > 0) await sleep(core.system, pauseMs, either(core.closing, this.#options.signal));
 
     for (let attempts = 1; ; attempts++) {

@@ -54,7 +54,7 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
     const leases = leasesIn(held);
 
     // An unanswered extension may still be executed, so giving up early risks the very lock that this file prevents.
-    const withinMs = Math.max(wait.leftMs(), core.overtimeMs);
+    const withinMs = Math.max(wait.leftMs(), core.retryWindowMs);
     const failure = await extendAll(core, leases, { ttlMs, withinMs, interruption: either(closing, signal) });
     if (failure === undefined) {
       for (const lease of leases) lease.adoptTtl(ttlMs);

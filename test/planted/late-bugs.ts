@@ -26,8 +26,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: ATTEMPT,
-        find: 'this.#footprint.stage === "released"',
-        put: 'this.#footprint.stage !== "live"',
+        find: 'this.#locks.stage === "released"',
+        put: 'this.#locks.stage !== "live"',
       },
     ],
     history: "keeps the long lock of a lease that was lost but not released",
@@ -37,8 +37,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: ATTEMPT,
-        find: 'this.#footprint.stage === "released"',
-        put: 'this.#footprint.stage !== "live"',
+        find: 'this.#locks.stage === "released"',
+        put: 'this.#locks.stage !== "live"',
       },
     ],
     history: "to a lease that was lost but not released keeps its lock",
@@ -48,8 +48,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: ATTEMPT,
-        find: 'this.#footprint.stage === "released"',
-        put: 'this.#footprint.stage !== "live"',
+        find: 'this.#locks.stage === "released"',
+        put: 'this.#locks.stage !== "live"',
       },
     ],
     history: "to an abandoned lease keeps its lock",
@@ -59,8 +59,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: "src/locker/vote/extend",
-        find: 'footprint.stage === "released" && reply',
-        put: 'footprint.stage !== "live" && reply',
+        find: 'locks.stage === "released" && reply',
+        put: 'locks.stage !== "live" && reply',
       },
     ],
     history: "that recreated the long lock of a lost lease keeps it until the lease is released",

@@ -160,7 +160,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a late answer that shows another holder ends the lease",
-    edits: [edit(SPLIT_BRAIN_CHECK, 'footprint.lease?.lose("revoked");', "")],
+    edits: [edit(SPLIT_BRAIN_CHECK, 'locks.lease?.lose("revoked");', "")],
     history: "loses the lock as soon as it learns of the other holder; the server was reclaimed: false",
   },
   {

@@ -254,8 +254,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "a detached lock is released without an owner check",
     file: "src/locker/hold/detached-lock",
-    find: "const footprint = createFootprint(",
-    put: "for (const each of core.endpoints) each.call((session) => session.forceRelease(lock.key), () => {}, () => {});\nconst footprint = createFootprint(",
+    find: "const locks = createAttemptLocks(",
+    put: "for (const each of core.endpoints) each.call((session) => session.forceRelease(lock.key), () => {}, () => {});\nconst locks = createAttemptLocks(",
     seenBy: ["exclusion"],
     profile: "detached",
     worlds: 300,
@@ -406,8 +406,8 @@ const PLANTED: readonly Planted[] = [
         file: RUNNING_ATTEMPT,
         find: "this.#tally = countRaise(this.#tally, endpoint.index, vote);",
         put:
-          'if (vote === "refused" && !endpoint.asked?.has(this.#footprint.owner)) {\n' +
-          "            (endpoint.asked ??= new Set()).add(this.#footprint.owner);\n" +
+          'if (vote === "refused" && !endpoint.asked?.has(this.#locks.owner)) {\n' +
+          "            (endpoint.asked ??= new Set()).add(this.#locks.owner);\n" +
           "            endpoint.call((session) => session.acquire(this.#acquire), (reply) => {\n" +
           '                if (reply.kind !== "granted") return this.#onRaised(endpoint, fence, "refused");\n' +
           "                this.#answers.all[endpoint.index] = reply;\n" +
@@ -553,13 +553,13 @@ const PLANTED: readonly Planted[] = [
         file: "src/locker/vote/extend",
         find: "this.#votes = endpoints.map(() => undefined);",
         put:
-          "const before = footprint.before ?? endpoints.map(() => undefined);\n" +
+          "const before = locks.before ?? endpoints.map(() => undefined);\n" +
           '    this.#votes = before.map((vote) => (vote === "extended" || vote === "recreated" ? vote : undefined));',
       },
       {
         file: "src/locker/vote/extend",
         find: "this.#votes[endpoint.index] ??= vote;",
-        put: "this.#votes[endpoint.index] ??= vote; this.#request.footprint.before = this.#votes;",
+        put: "this.#votes[endpoint.index] ??= vote; this.#request.locks.before = this.#votes;",
       },
     ],
     seenBy: ["exclusion", "resurrection"],
@@ -688,7 +688,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a grant that arrives after its release leaks",
-    file: "src/locker/vote/footprint",
+    file: "src/locker/vote/attempt-locks",
     find: "if (releaseMayHaveComeFirst)",
     put: "if (false)",
     seenBy: ["leaks"],
@@ -697,9 +697,9 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a grant that arrives after an extension recreated the lock leaks",
-    file: "src/locker/vote/footprint",
-    find: "has(footprint.denials, index) || has(footprint.recreated, index)",
-    put: "has(footprint.denials, index)",
+    file: "src/locker/vote/attempt-locks",
+    find: "has(locks.denials, index) || has(locks.recreated, index)",
+    put: "has(locks.denials, index)",
     seenBy: ["leaks"],
     profile: "reordered",
     worlds: 500,
@@ -707,7 +707,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "a refusal that arrives after an extension hides the extension's lock",
     file: RUNNING_ATTEMPT,
-    find: 'if (fault.effect === "none" && !footprint.extended)',
+    find: 'if (fault.effect === "none" && !locks.extended)',
     put: 'if (fault.effect === "none")',
     seenBy: ["leaks"],
     profile: "graceful",
@@ -939,13 +939,13 @@ const PLANTED: readonly Planted[] = [
     edits: [
       {
         file: RUNNING_ATTEMPT,
-        find: 'return !this.#hasFailed && this.#footprint.stage === "live";',
+        find: 'return !this.#hasFailed && this.#locks.stage === "live";',
         put: "return true;",
       },
       { file: "src/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" },
       {
         file: RUNNING_ATTEMPT,
-        find: "if (has(this.#sent, index)) this.#footprint.recreated = add(this.#footprint.recreated, index);",
+        find: "if (has(this.#sent, index)) this.#locks.recreated = add(this.#locks.recreated, index);",
         put: "",
       },
     ],
@@ -1001,7 +1001,7 @@ const PLANTED: readonly Planted[] = [
     edits: [
       {
         file: RUNNING_ATTEMPT,
-        find: 'footprint.stage !== "live" || this.#hasFailed',
+        find: 'locks.stage !== "live" || this.#hasFailed',
         put: "this.#hasFailed",
       },
       { file: "src/locker/vote/release", find: "deferral.attempt = undefined;", put: ";" },
@@ -1013,7 +1013,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "backends that were asked later get no release",
     file: RUNNING_ATTEMPT,
-    find: "footprint.untouched = difference(footprint.untouched, due);",
+    find: "locks.untouched = difference(locks.untouched, due);",
     put: "",
     seenBy: ["leaks"],
     profile: "deferred",
@@ -1022,7 +1022,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "deferred backends that an extension locked get no release",
     file: "src/locker/vote/extend",
-    find: "this.#request.footprint.untouched = NO_ENDPOINTS;",
+    find: "this.#request.locks.untouched = NO_ENDPOINTS;",
     put: "",
     seenBy: ["leaks"],
     profile: "deferred",

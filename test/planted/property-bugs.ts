@@ -88,7 +88,7 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
   },
   "a release is only retried for the TTL of the acquire": {
     file: "src/locker/vote/extend",
-    find: "footprint.longestTtlMs = Math.max(footprint.longestTtlMs, ttlMs);",
+    find: "locks.longestTtlMs = Math.max(locks.longestTtlMs, ttlMs);",
     put: "",
     violates: "a released lock is soon gone",
     foundBy: ["slow/each-request", "extend to a longer TTL"],

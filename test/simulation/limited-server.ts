@@ -6,7 +6,7 @@ import type { Backend } from "../../src/store/backend.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 
 /** In milliseconds. */
-export interface Weather {
+export interface Slowdown {
   /** How long the server works on each key of a request. Meanwhile, all other requests wait. */
   readonly workMs?: number;
   /** Delays each request without keeping the server busy. Default 1. */
@@ -55,7 +55,7 @@ export class LimitedServer {
   readonly #sessions = new Map<string, { isOpen: boolean; running: number }>();
   /** By row: resolves when the last statement that wants it has ended. */
   readonly #rowLocks = new Map<string, Promise<unknown>>();
-  #weather: Weather = {};
+  #slowdown: Slowdown = {};
   #changedAtMs = 0;
   #droppedBefore = 0;
   #backlog: Promise<unknown> = Promise.resolve();
@@ -65,8 +65,8 @@ export class LimitedServer {
     this.backend = memory({ name, clock: time.backendClock(), newIncarnation: () => name });
   }
 
-  setWeather(weather: Weather): void {
-    this.#weather = weather;
+  setSlowdown(slowdown: Slowdown): void {
+    this.#slowdown = slowdown;
     this.#changedAtMs = this.#time.trueMs();
   }
 
@@ -103,7 +103,7 @@ export class LimitedServer {
 
       const nowMs = this.#time.trueMs();
       if (packet.sentAtMs !== nowMs) {
-        const lateMs = this.#time.random() < 1 / 20 ? (this.#weather.lateMs ?? 0) : 0;
+        const lateMs = this.#time.random() < 1 / 20 ? (this.#slowdown.lateMs ?? 0) : 0;
         const arrivesAtMs = Math.max(nowMs + this.#roundTripMs + lateMs, isInOrder ? packet.arrivesAtMs : 0);
         packet = { sentAtMs: nowMs, arrivesAtMs };
       }
@@ -117,7 +117,7 @@ export class LimitedServer {
   }
 
   get #roundTripMs(): number {
-    return this.#weather.roundTripMs ?? 1;
+    return this.#slowdown.roundTripMs ?? 1;
   }
 
   #withRows<T>(statement: Statement<T>): Promise<T> {
@@ -137,7 +137,7 @@ export class LimitedServer {
     await this.#unpaused();
     if (keys > 0) {
       this.#backlog = this.#backlog.then(() => {
-        const { workMs = 0 } = this.#weather;
+        const { workMs = 0 } = this.#slowdown;
         return workMs > 0 ? this.#time.sleep(keys * workMs) : undefined;
       });
       await this.#backlog;
@@ -151,15 +151,15 @@ export class LimitedServer {
   }
 
   async #flushed(): Promise<void> {
-    while (this.#weather.commitMs === Infinity) await this.#time.sleep(RECHECK_MS);
-    const flushMs = (this.#weather.commitMs ?? 0) / FLUSHES_PER_COMMIT;
+    while (this.#slowdown.commitMs === Infinity) await this.#time.sleep(RECHECK_MS);
+    const flushMs = (this.#slowdown.commitMs ?? 0) / FLUSHES_PER_COMMIT;
     if (flushMs > 0) await this.#time.sleep(2 * flushMs - (this.#time.trueMs() % flushMs));
   }
 
   async #unpaused(): Promise<void> {
-    while (this.#weather.pauseMs === Infinity) await this.#time.sleep(RECHECK_MS);
+    while (this.#slowdown.pauseMs === Infinity) await this.#time.sleep(RECHECK_MS);
     const leftMs =
-      (this.#weather.pauseMs ?? 0) - ((this.#time.trueMs() - this.#changedAtMs) % PAUSE_EVERY_MS);
+      (this.#slowdown.pauseMs ?? 0) - ((this.#time.trueMs() - this.#changedAtMs) % PAUSE_EVERY_MS);
     if (leftMs > 0) await this.#time.sleep(leftMs);
   }
 }

@@ -1,13 +1,13 @@
 /** Hosts ask for more locks than the servers can grant. */
 import { expect, test } from "vitest";
-import type { Weather } from "./limited-server.js";
+import type { Slowdown } from "./limited-server.js";
 import { STORE_KINDS } from "./limited-stores.js";
 import { runOverloadWorld, type OverloadPlan } from "./overload-world.js";
 
 /** Fifty operations a second. */
 const WORK_MS = 20;
-export const SLOW: Weather = { workMs: WORK_MS };
-export const DISTANT: Weather = { roundTripMs: 200 };
+export const SLOW: Slowdown = { workMs: WORK_MS };
+export const DISTANT: Slowdown = { roundTripMs: 200 };
 export const USUAL: OverloadPlan = {
   seed: 1,
   store: "redis",
@@ -35,7 +35,7 @@ export async function expectNoHarm(changes: Partial<OverloadPlan>): Promise<void
   const hosts = changes.hosts ?? USUAL.hosts;
   expect(share).toBeGreaterThan(0.7);
   expect({ servedHosts, lostLeases }).toEqual({ servedHosts: hosts, lostLeases: 0 });
-  // The three holders may each have a spare connection, and a challenger may come and go.
+  // The three holders may each have a spare connection, and a backup connection may come and go.
   expect(mostConnections).toBeLessThanOrEqual(hosts + 4);
 }
 

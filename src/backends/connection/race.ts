@@ -43,7 +43,7 @@ const TICK_MS = STALL_MS / 4;
 
 /**
  * The first dial to each server may take the whole connect timeout. Every second in which no dial receives anything
- * starts a challenger. Challengers last for 1, 2, 1, 4, 1, 2, 1, 8… rounds. So one dial is always fresh when a partition heals,
+ * starts a backup connection. These last for 1, 2, 1, 4, 1, 2, 1, 8… rounds. So one dial is always fresh when a partition heals,
  * while the kernel is backing off on the older ones, and yet a slow server gets the time that it needs. At most four
  * dials per server are pending within 10 seconds, and one more for each doubling of the timeout.
  */
@@ -143,7 +143,7 @@ export class Race<Client> {
   #onRefusal(dial: Dial, round: number, error: unknown): void {
     if (!this.#pending.delete(dial)) return;
     dial.link.close(error);
-    // A challenger may be refused only because the first dial has taken the server's last free connection.
+    // A backup connection may be refused only because the first dial has taken the server's last free connection.
     if (round > 0) return;
 
     const { servers } = this.#options;

@@ -71,8 +71,7 @@ export function dialOptions(template: MongoLike, place: Place): DialOptions<Mong
   const { name } = place;
   return {
     name,
-    isStillWorking: (challenger, { link }) =>
-      hasWriteRunningFor(challenger, place, SERVER_PART * link.owedMs),
+    isStillWorking: (backup, { link }) => hasWriteRunningFor(backup, place, SERVER_PART * link.owedMs),
     dial: (link) => dial(template, link),
     faultOf: (error) => notConnected(name, error),
     connectTimeout: () => connectTimeoutOf(template),

@@ -20,7 +20,7 @@ import type { NodeRedisDial } from "./node-redis.js";
  * - `autoResendUnfulfilledCommands`, `maxRetriesPerRequest`: nothing is sent twice. An acquire that is executed a
  *   second late would leave an orphaned lock.
  * - The timeouts are off, because `connection/link.ts` decides when to give up. A request that the driver timed out would
- *   look like a reply, and a dead connection would never get a challenger.
+ *   look like a reply, and a dead connection would never get a backup connection.
  * - `enableReadyCheck`: not needed, because the metadata record is read after every connect. The check would sleep
  *   for up to ten seconds while the server loads its data.
  * - `disableClientInfo`: the client waits for a reply to CLIENT SETINFO, which every user may send.
@@ -120,7 +120,7 @@ function duplicateCluster(user: RedisLike, { sockets }: Link): RedisLike {
     retryDelayOnFailover: 0,
     retryDelayOnClusterDown: 0,
     clusterRetryStrategy: null,
-    // The default is one second, including the connection. A challenger deals with a node that never responds.
+    // The default is one second, including the connection. A backup connection deals with a node that never responds.
     slotsRefreshTimeout: NEVER_MS,
     dnsLookup: dnsLookup === lookup ? sharedLookup : dnsLookup,
     redisOptions: { Connector: connectorOn(sockets, () => undefined), ...redisOptions, ...nodes },

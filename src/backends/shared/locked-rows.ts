@@ -77,7 +77,7 @@ export class LockedRows<Connection> implements LockedRecords {
   }
 }
 
-/** The server's timeout may fire so late that a challenger overtakes the statement first. */
+/** The server's timeout may fire so late that a backup connection overtakes the statement first. */
 function hasWaitedInVain(error: BackendError): boolean {
   return isRowLocked(error) || error.code === "BACKEND_TIMEOUT";
 }

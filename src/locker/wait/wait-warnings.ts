@@ -8,7 +8,7 @@ import { availabilityAtFailure, causeKinds, conditionOf } from "../query/conditi
 import { LIMITS } from "../../options/limits.js";
 import type { Wait } from "../time/wait.js";
 import { isRefusal, type LostAttempt } from "../vote/outcome.js";
-import { neededDials } from "./overtime.js";
+import { neededDials } from "./retry-window.js";
 
 /** A request waits for its connection for a second, so by this time the reason is known. */
 const WARN_AFTER_MS = 1_300;

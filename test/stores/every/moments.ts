@@ -13,7 +13,7 @@ import type { Store } from "./store.js";
 /** How long to wait for a reply after the cut, since the server may already have the whole request. */
 const LAST_ANSWER_MS = 50;
 /**
- * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a challenger,
+ * How often one moment is repeated. If the interruption takes more than a second, the adapter dials a backup connection,
  * which may win and so fail the request. That says nothing about the moment that we wanted to test.
  */
 const MAX_LATE = 10;

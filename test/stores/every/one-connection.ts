@@ -48,8 +48,8 @@ export async function expectStalledWriteIsKept(
   const before = { dials: proxy.dials, connections: proxy.connections };
   const stalled = timed(grant(session, "stalled", { ttlMs: 15_000 }));
 
-  await eventually("a challenger has connected", async () => proxy.dials > before.dials);
-  await eventually("the challenger has left", async () => proxy.connections <= before.connections);
+  await eventually("a backup connection has connected", async () => proxy.dials > before.dials);
+  await eventually("the backup connection has left", async () => proxy.connections <= before.connections);
   await resume();
   expect((await stalled).error).toBeUndefined();
 }

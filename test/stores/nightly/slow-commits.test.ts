@@ -1,7 +1,7 @@
-/** Every store with a disk keeps locking while its commits are slow. `bench/weather` describes the load. */
+/** Every store with a disk keeps locking while its commits are slow. `bench/slowdowns` describes the load. */
 import { expect, test } from "vitest";
-import { STORES } from "../../../bench/weather/catalog.mjs";
-import { measureOnSlowDisk } from "../../../bench/weather/on-slow-disk.mjs";
+import { STORES } from "../../../bench/slowdowns/catalog.mjs";
+import { measureOnSlowDisk } from "../../../bench/slowdowns/on-slow-disk.mjs";
 import { hasPrograms } from "../../tools/servers/has-programs.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 

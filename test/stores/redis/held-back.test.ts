@@ -77,13 +77,13 @@ await describeWithServer("redis-7", "a batch", (serverName) => {
     await expect.poll(() => session.inspect("held-0"), { timeout: 5_000 }).toMatchObject({ counter: 0n });
   });
 
-  test("is not sent on a challenger that replaces its connection", async ({ via, inService }) => {
+  test("is not sent on a backup connection that replaces its connection", async ({ via, inService }) => {
     const session = await inService(via);
     await congest(session, via);
     via.blackhole();
     via.heal();
 
-    // Acquires keep arriving, so that some are held back when the challenger wins and the requests in flight fail.
+    // Acquires keep arriving, so that some are held back when the backup connection wins and the requests in flight fail.
     const old = { isAbandoned: false };
     acquire(session, "lost").catch(() => (old.isAbandoned = true));
     const replies: Promise<unknown>[] = [];

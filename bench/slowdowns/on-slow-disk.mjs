@@ -26,7 +26,7 @@ const beside = (name) => fileURLToPath(new URL(name, import.meta.url));
  * @returns {Promise<{ outcomes: Outcome[], versions: string[] }>}
  */
 export async function measureOnSlowDisk(plan) {
-  const folder = await mkdtemp(join(tmpdir(), "quorum-lock-weather-"));
+  const folder = await mkdtemp(join(tmpdir(), "quorum-lock-slowdowns-"));
   try {
     const [program, delayFile] = [join(folder, "slow-disk"), join(folder, "flush-ms")];
     await run("cc", [beside("slow-disk.c"), "-pthread", "-o", program]);

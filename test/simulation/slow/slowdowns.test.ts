@@ -1,6 +1,6 @@
 /** The servers are slow, but not overloaded. `planted/nightly/overload-rules.test.ts` expects planted bugs to fail here. */
 import { describe, expect, test } from "vitest";
-import type { Weather } from "../limited-server.js";
+import type { Slowdown } from "../limited-server.js";
 import type { StoreKind } from "../limited-stores.js";
 import { runOverloadWorld, type OverloadPlan } from "../overload-world.js";
 
@@ -26,13 +26,13 @@ const plainRate = (commitMs: number): number => 10 / ((2 * commitMs) / 1_000);
 
 async function run(
   store: StoreKind,
-  weather: Weather,
+  slowdown: Slowdown,
   changes: Partial<OverloadPlan> & { count?: number } = {},
 ) {
   const plan = {
     ...LIGHT,
     store,
-    servers: Array.from({ length: changes.count ?? 1 }, () => weather),
+    servers: Array.from({ length: changes.count ?? 1 }, () => slowdown),
     ...changes,
   };
   const outcome = await runOverloadWorld(plan);
@@ -42,14 +42,14 @@ async function run(
 
 describe.each(DURABLE)("on %s", (store) => {
   /** A try on MySQL takes two turns on one connection. With commits of 1.5 s, a few of them don't finish in five seconds. */
-  const mayFail = ({ commitMs }: Weather): number => (store === "mysql" && commitMs === 1_500 ? 5 : 0);
+  const mayFail = ({ commitMs }: Slowdown): number => (store === "mysql" && commitMs === 1_500 ? 5 : 0);
 
-  test.each<Weather>([{ commitMs: 400 }, { commitMs: 1_500 }, { roundTripMs: 150 }])(
+  test.each<Slowdown>([{ commitMs: 400 }, { commitMs: 1_500 }, { roundTripMs: 150 }])(
     "%o fails hardly any call, and costs no lease",
-    async (weather) => {
-      const { slowRate, ...outcome } = await run(store, weather);
+    async (slowdown) => {
+      const { slowRate, ...outcome } = await run(store, slowdown);
       expect(outcome.lostLeases).toBe(0);
-      expect(outcome.failedCalls).toBeLessThanOrEqual(mayFail(weather));
+      expect(outcome.failedCalls).toBeLessThanOrEqual(mayFail(slowdown));
       expect(slowRate).toBeGreaterThan(0.9 * LIGHT.callsPerSecond);
     },
   );
@@ -82,10 +82,10 @@ describe.each(DURABLE)("on %s", (store) => {
     expect((await run(store, { commitMs: 4_000 }, changes)).lostLeases).toBe(0);
   });
 
-  test.each<Weather>([{ commitMs: 400 }, { roundTripMs: 150 }])(
+  test.each<Slowdown>([{ commitMs: 400 }, { roundTripMs: 150 }])(
     "300 jobs start within 30 seconds of %o, and other calls are served",
-    async (weather) => {
-      const { jobDelaysMs, failedCalls, longestFirstWaitMs } = await run(store, weather, { jobs: 300 });
+    async (slowdown) => {
+      const { jobDelaysMs, failedCalls, longestFirstWaitMs } = await run(store, slowdown, { jobs: 300 });
       expect(jobDelaysMs.filter((ms) => ms < 30_000)).toHaveLength(300);
       expect(failedCalls).toBe(0);
       expect(longestFirstWaitMs).toBeLessThan(8_000);

@@ -1,4 +1,4 @@
-/** The stores and the conditions of the weather benchmark. */
+/** The stores and the conditions of the benchmark of slowdowns. */
 import * as alternatives from "../alternatives.mjs";
 
 /**

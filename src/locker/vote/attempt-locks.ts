@@ -38,7 +38,7 @@ export type Stage = "live" | "ended" | "released";
  * The locks that one attempt may have left on the backends. This is all that a lease keeps of its attempt. It must
  * stay small, because a process may hold a hundred thousand leases.
  */
-export interface Footprint {
+export interface AttemptLocks {
   readonly key: string;
   readonly owner: string;
   /** The longest TTL requested so far. */
@@ -64,10 +64,10 @@ export interface Footprint {
   lease: { readonly asyncContext: AsyncContext; lose(reason: "revoked"): void } | undefined;
 }
 
-export function createFootprint(
+export function createAttemptLocks(
   { key, owner, ttlMs }: { readonly key: string; readonly owner: string; readonly ttlMs: number },
   n: number,
-): Footprint {
+): AttemptLocks {
   return {
     key,
     owner,
@@ -86,39 +86,39 @@ export function createFootprint(
 }
 
 export function recordConfirmation(
-  footprint: Footprint,
+  locks: AttemptLocks,
   index: number,
   { expiresBy, incarnation }: Confirmation,
 ): void {
   // A request with a shorter TTL doesn't shorten the lock.
-  const isShorter = expiresBy < (footprint.confirmedUntil[index] as number);
-  if (!isShorter) footprint.confirmedUntil[index] = expiresBy;
-  footprint.confirmedBy[index] = incarnation;
+  const isShorter = expiresBy < (locks.confirmedUntil[index] as number);
+  if (!isShorter) locks.confirmedUntil[index] = expiresBy;
+  locks.confirmedBy[index] = incarnation;
 }
 
 /**
  * Records an extension by the renewal worker. The worker doesn't say which members confirmed it, so this assumes
  * that all did that have ever confirmed the lock.
  */
-export function recordWorkerConfirmation({ confirmedUntil }: Footprint, expiresBy: Instant): void {
+export function recordWorkerConfirmation({ confirmedUntil }: AttemptLocks, expiresBy: Instant): void {
   confirmedUntil.forEach((before, index) => {
     if (before < expiresBy) confirmedUntil[index] = expiresBy;
   });
 }
 
-export function confirmation(footprint: Footprint, index: number): Confirmation | undefined {
-  const at = footprint.confirmedUntil[index];
+export function confirmation(locks: AttemptLocks, index: number): Confirmation | undefined {
+  const at = locks.confirmedUntil[index];
   if (at === undefined || Number.isNaN(at)) return undefined;
-  return { expiresBy: instant(at), incarnation: footprint.confirmedBy[index] };
+  return { expiresBy: instant(at), incarnation: locks.confirmedBy[index] };
 }
 
 /** A release that is retried until the backend acknowledges it, or until the lock must have expired. */
-export function releaseDelivery(system: System, footprint: Footprint): Delivery {
+export function releaseDelivery(system: System, locks: AttemptLocks): Delivery {
   return {
-    id: `release ${footprint.owner}`,
+    id: `release ${locks.owner}`,
     // A delayed acquire could be executed at any time, but twice the TTL covers any realistic delay.
-    until: after(system.now(), 2 * footprint.longestTtlMs),
-    request: (session) => session.release(footprint.key, footprint.owner),
+    until: after(system.now(), 2 * locks.longestTtlMs),
+    request: (session) => session.release(locks.key, locks.owner),
   };
 }
 
@@ -129,12 +129,12 @@ export function releaseDelivery(system: System, footprint: Footprint): Delivery 
  * overtake the acquire. It then finds no lock (a denial), or removes one that another request had created. In both
  * cases the late acquire leaves a lock that would block the key for a whole TTL, so we release again.
  */
-export function handleLateGrant(system: System, footprint: Footprint, endpoint: Endpoint): void {
+export function handleLateGrant(system: System, locks: AttemptLocks, endpoint: Endpoint): void {
   const { index } = endpoint;
-  footprint.lateGrants = add(footprint.lateGrants, index);
+  locks.lateGrants = add(locks.lateGrants, index);
 
-  const releaseMayHaveComeFirst = has(footprint.denials, index) || has(footprint.recreated, index);
-  if (releaseMayHaveComeFirst) endpoint.deliver(releaseDelivery(system, footprint));
+  const releaseMayHaveComeFirst = has(locks.denials, index) || has(locks.recreated, index);
+  if (releaseMayHaveComeFirst) endpoint.deliver(releaseDelivery(system, locks));
 }
 
 /**
@@ -144,24 +144,24 @@ export function handleLateGrant(system: System, footprint: Footprint, endpoint: 
  */
 export function handleLateFault(
   system: System,
-  footprint: Footprint,
+  locks: AttemptLocks,
   endpoint: Endpoint,
   fault: BackendError,
 ): void {
-  if (fault.effect === "unknown") handleLateGrant(system, footprint, endpoint);
+  if (fault.effect === "unknown") handleLateGrant(system, locks, endpoint);
 }
 
 /** Handles a release that found no lock. This is {@link handleLateGrant} with the two replies in the other order. */
-export function handleDenial(system: System, footprint: Footprint, endpoint: Endpoint): void {
-  footprint.denials = add(footprint.denials, endpoint.index);
-  if (has(footprint.lateGrants, endpoint.index)) endpoint.deliver(releaseDelivery(system, footprint));
+export function handleDenial(system: System, locks: AttemptLocks, endpoint: Endpoint): void {
+  locks.denials = add(locks.denials, endpoint.index);
+  if (has(locks.lateGrants, endpoint.index)) endpoint.deliver(releaseDelivery(system, locks));
 }
 
 /**
  * Retries a release that has failed. The retry may overtake an acquire that is still stuck, and we never see its reply,
  * so it counts as a denial.
  */
-export function handleFailedRelease(system: System, footprint: Footprint, endpoint: Endpoint): void {
-  footprint.denials = add(footprint.denials, endpoint.index);
-  endpoint.deliver(releaseDelivery(system, footprint));
+export function handleFailedRelease(system: System, locks: AttemptLocks, endpoint: Endpoint): void {
+  locks.denials = add(locks.denials, endpoint.index);
+  endpoint.deliver(releaseDelivery(system, locks));
 }

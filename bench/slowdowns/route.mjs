@@ -1,4 +1,4 @@
-/** A proxy whose weather can be changed at any time, also for the connections that are open. */
+/** A proxy whose delays can be changed at any time, also for the connections that are open. */
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -92,7 +92,7 @@ async function measure(servers, condition) {
     setCommitMs(leadInCommitMs);
     await sleep(CALM_MS);
   }
-  const weather = endure(condition, { servers, routes });
+  const slowdown = endure(condition, { servers, routes });
   await sleep((1 - MEASURED_PART) * forMs);
   Object.assign(run, { ours: 0, plain: 0, handOvers: 0 });
   await sleep(MEASURED_PART * forMs);
@@ -100,7 +100,7 @@ async function measure(servers, condition) {
   const { isOver: _, ours, plain, ...counts } = run;
   const lostLeases = leases.filter(({ signal }) => signal.aborted).length;
   run.isOver = true;
-  await weather;
+  await slowdown;
   // The calls in flight end quickly now, and would otherwise fail with their clients.
   await sleep(CALM_MS);
   const seconds = (MEASURED_PART * forMs) / 1_000;

@@ -26,7 +26,7 @@ const MAX_SPLITS = 6;
 /** The rival that goes first needs up to one round trip for its random delay, and one for its attempt. */
 const HEAD_START_ROUND_TRIPS = 2;
 
-export class Overtime {
+export class RetryWindow {
   since: Instant;
   readonly #core: LockerCore;
   readonly #interruption: Interruption;
@@ -43,7 +43,7 @@ export class Overtime {
   }
 
   leftMs(): number {
-    return Math.max(0, this.#core.overtimeMs - elapsedMs(this.since, this.#core.system.now()));
+    return Math.max(0, this.#core.retryWindowMs - elapsedMs(this.since, this.#core.system.now()));
   }
 
   /** Starts over if the attempt lacked a connection that is still being opened, or if this process was blocked. */

@@ -6,7 +6,7 @@
  * anyway loses nothing. Mutual exclusion doesn't depend on any of this.
  */
 import { after, elapsedMs, type Instant, type System } from "../../protocol/time.js";
-import { courtesyPauseMs, SLOWEST_POLL_MS } from "../../protocol/backoff.js";
+import { fairnessPauseMs, SLOWEST_POLL_MS } from "../../protocol/backoff.js";
 
 /** The slice is short while other hosts are known to want the key, and doubles with each pause. */
 const MIN_SLICE_MS = 60;
@@ -24,7 +24,7 @@ interface Use {
   pausedUntil: Instant | undefined;
 }
 
-export class Courtesy {
+export class FairnessPause {
   readonly #system: System;
   readonly #isNeeded: () => boolean;
   /** Two generations bound the memory, and yet a stream of new keys doesn't displace a busy one. */
@@ -51,7 +51,7 @@ export class Courtesy {
     use.pauseMs = 0;
     if (use.heldMs < use.sliceMs) return;
 
-    use.pauseMs = courtesyPauseMs(use.heldMs);
+    use.pauseMs = fairnessPauseMs(use.heldMs);
     use.pausedUntil = after(this.#system.now(), use.pauseMs);
     use.heldMs = 0;
     use.sliceMs = Math.min(2 * use.sliceMs, MAX_SLICE_MS);

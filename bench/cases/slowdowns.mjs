@@ -1,6 +1,6 @@
 /** quorum-lock beside a plain lock, on servers that have become slow. Wherever the plain lock keeps working, ours should too. */
-import { CONDITIONS, STORES } from "../weather/catalog.mjs";
-import { measureOnSlowDisk } from "../weather/on-slow-disk.mjs";
+import { CONDITIONS, STORES } from "../slowdowns/catalog.mjs";
+import { measureOnSlowDisk } from "../slowdowns/on-slow-disk.mjs";
 
 /** The others only run in the nightly test of slow commits. */
 const MEASURED = ["PostgreSQL", "MySQL", "MongoDB", "etcd", "Redis"];
@@ -10,7 +10,7 @@ const AT_ONCE = 2;
 const LEASE_MS = 10_000;
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function weather(tools) {
+export async function slowdowns(tools) {
   const rowsByStore = new Map();
   const todo = (tools.quick ? MEASURED.slice(0, 1) : MEASURED).values();
   const work = async () => {
