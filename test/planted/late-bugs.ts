@@ -1,7 +1,7 @@
 /** Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need these rules. */
 import type { BugWithHistory } from "./membership-bugs.js";
 
-const ATTEMPT = "src/locker/vote/attempt";
+const CLEANUP = "src/locker/vote/attempt-cleanup";
 
 /** `nightly/late-rules.test.ts` runs the history of each bug. */
 export const LATE_BUGS: readonly BugWithHistory[] = [
@@ -14,7 +14,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a later release spares a lease",
     edits: [
       {
-        file: ATTEMPT,
+        file: CLEANUP,
         find: "this.#isGivenUp ? releaseDelivery(",
         put: "true ? releaseDelivery(",
       },
@@ -25,7 +25,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a later release spares a lost lease",
     edits: [
       {
-        file: ATTEMPT,
+        file: CLEANUP,
         find: 'this.#locks.stage === "released"',
         put: 'this.#locks.stage !== "live"',
       },
@@ -36,7 +36,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a late grant spares a lost lease",
     edits: [
       {
-        file: ATTEMPT,
+        file: CLEANUP,
         find: 'this.#locks.stage === "released"',
         put: 'this.#locks.stage !== "live"',
       },
@@ -47,7 +47,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a late grant spares an abandoned lease",
     edits: [
       {
-        file: ATTEMPT,
+        file: CLEANUP,
         find: 'this.#locks.stage === "released"',
         put: 'this.#locks.stage !== "live"',
       },

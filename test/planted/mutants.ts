@@ -27,6 +27,7 @@ const MEMBERSHIP_RULES = "src/protocol/membership";
 const BOOTSTRAPPER = "src/locker/membership/bootstrapper";
 const MEMBERSHIP_VIEW = "src/locker/membership/view";
 const RECONFIGURATION = "src/protocol/reconfiguration";
+const ATTEMPT_CLEANUP = "src/locker/vote/attempt-cleanup";
 const RUNNING_ATTEMPT = "src/locker/vote/attempt";
 const LEASE = "src/locker/hold/held-lease";
 const RENEWER = "src/locker/hold/renewer";
@@ -105,12 +106,12 @@ const PLANTED: readonly Planted[] = [
     edits: [
       {
         file: RUNNING_ATTEMPT,
-        find: "this.#onQuorum(now);",
-        put: "this.#conclude();",
+        find: "!this.#splitBrainCheck.delaysWin(tally, this.#startedAt, now)",
+        put: "true",
       },
       {
-        file: RUNNING_ATTEMPT,
-        find: "this.#splitBrainCheck.repliedWithoutMembership(now) !== NO_ENDPOINTS",
+        file: "src/locker/vote/split-brain-check",
+        find: "this.#repliedWithoutMembership(now) !== NO_ENDPOINTS",
         put: "false",
       },
     ],
@@ -262,7 +263,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a long lock is not confirmed",
-    file: LEASE,
+    file: "src/locker/hold/lease-renewal",
     find: "mustConfirm ? REST_OF_TTL : this.#keepAliveTtlMs",
     put: "this.#keepAliveTtlMs",
     seenBy: ["duration"],
@@ -272,7 +273,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "a confirmation asks for the whole TTL",
     file: LEASE,
-    find: "this.#restOfTtlMs(sentAt) : wantedMs",
+    find: "this.#renewal.restOfTtlMs(this.#expiry, sentAt) : wantedMs",
     put: "this.#ttlMs : wantedMs",
     seenBy: ["duration"],
     profile: "lasting",
@@ -706,7 +707,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a refusal that arrives after an extension hides the extension's lock",
-    file: RUNNING_ATTEMPT,
+    file: ATTEMPT_CLEANUP,
     find: 'if (fault.effect === "none" && !locks.extended)',
     put: 'if (fault.effect === "none")',
     seenBy: ["leaks"],
@@ -939,13 +940,13 @@ const PLANTED: readonly Planted[] = [
     edits: [
       {
         file: RUNNING_ATTEMPT,
-        find: 'return !this.#hasFailed && this.#locks.stage === "live";',
+        find: 'return this.#locks.stage === "live";',
         put: "return true;",
       },
       { file: "src/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" },
       {
-        file: RUNNING_ATTEMPT,
-        find: "if (has(this.#sent, index)) this.#locks.recreated = add(this.#locks.recreated, index);",
+        file: ATTEMPT_CLEANUP,
+        find: "if (this.#acquires[index] !== undefined) locks.recreated = add(locks.recreated, index);",
         put: "",
       },
     ],
@@ -972,7 +973,7 @@ const PLANTED: readonly Planted[] = [
   {
     name: "a lost attempt releases without its ticket",
     file: RUNNING_ATTEMPT,
-    find: 'this.#phase === "canceled" ? undefined : this.#ticketNow()',
+    find: "isCanceled ? undefined : this.#ticketAt(now)",
     put: "undefined",
     seenBy: ["standstill"],
     profile: "outvoted",
@@ -1001,8 +1002,8 @@ const PLANTED: readonly Planted[] = [
     edits: [
       {
         file: RUNNING_ATTEMPT,
-        find: 'locks.stage !== "live" || this.#hasFailed',
-        put: "this.#hasFailed",
+        find: 'due === NO_ENDPOINTS || locks.stage !== "live"',
+        put: "due === NO_ENDPOINTS || this.#hasFailed",
       },
       { file: "src/locker/vote/release", find: "deferral.attempt = undefined;", put: ";" },
     ],

@@ -225,7 +225,7 @@ export function createRecorder(kernel: Kernel): Recorder {
     followSignal(process: SimProcess, lease: HeldLease): void {
       const { signal } = lease;
       const onAbort = (): void => {
-        const event = lease.event({ reason: (signal.reason as LockerEvents["lost"]).reason });
+        const event = lease.reporter.event({ reason: (signal.reason as LockerEvents["lost"]).reason });
         if (byHash.get(event.ownerHash)?.lossNoted === false) this.lost(process, event);
       };
       if (signal.aborted) onAbort();

@@ -12,6 +12,7 @@ export interface Recipient {
   ): void;
 }
 
+/** A request that is resent until the backend acknowledges it. */
 export interface Delivery {
   /** A later delivery with the same id replaces this one. */
   readonly id: string;

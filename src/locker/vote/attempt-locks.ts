@@ -8,7 +8,7 @@
  *    (`store/locking-requests.ts`).
  * 2. The release overtakes the acquire, whose reply arrives later. {@link handleLateGrant} releases again.
  * 3. The connection breaks while the server is still working on the acquire, so no reply will arrive. The release is
- *    repeated (`onUnanswered` in `attempt.ts`).
+ *    repeated (`onUnanswered` in `attempt-cleanup.ts`).
  * 4. The kernel would retransmit an abandoned acquire long after its release. The socket is reset instead of closed
  *    (`backends/connection/sockets.ts`).
  * 5. A call retries, and runs into its own earlier attempt. It releases again before it reports the key as held
@@ -21,7 +21,7 @@ import { after, instant, type Instant, type System } from "../../protocol/time.j
 import type { Deferral } from "../endpoint/hedging.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { Delivery } from "../endpoint/retry-queue.js";
-import { add, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
+import { add, complement, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
 
 /**
  * What may still happen to an attempt's locks. The stages follow each other in this order.
@@ -30,7 +30,8 @@ import { add, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-s
  * - "ended": the lease is over, so no further request may create a lock. Those that exist must stay, since the callback may
  *   still be running. If a late reply released them, the next holder could start alongside that callback, long before the TTL
  *   that was meant to cover it had ended.
- * - "released": the release has been sent, so any further grant must be released too.
+ * - "released": the attempt has failed, or the holder has released the lease. The release has been sent, so
+ *   any further grant must be released too.
  */
 export type Stage = "live" | "ended" | "released";
 
@@ -83,6 +84,11 @@ export function createAttemptLocks(
     confirmedBy: new Array<string | undefined>(n).fill(undefined),
     lease: undefined,
   };
+}
+
+/** The endpoints that were sent a request that may have taken effect. */
+export function touched({ untouched }: AttemptLocks): EndpointSet {
+  return complement(untouched);
 }
 
 export function recordConfirmation(

@@ -167,6 +167,6 @@ function cleanUp({ endpoints, membership }: LockerCore, lost: LostAttempt): Prom
       if (free.size === connected.length || membership.areEnough((each) => free.has(each))) resolve();
     };
     if (connected.length === 0) resolve();
-    for (const endpoint of connected) void lost.cleanUp(endpoint).then(() => onFree(endpoint));
+    for (const endpoint of connected) void lost.releaseAfterReply(endpoint).then(() => onFree(endpoint));
   });
 }
