@@ -40,7 +40,7 @@ async function pay(lease) {
   log("wrote", { token: lease.token, balance });
 }
 
-/** Throws STALE_TOKEN, and changes nothing, if a newer holder has used the database. */
+/** Throws STALE_TOKEN, and changes nothing, if a newer holder has committed a guarded transaction. */
 function guardedQuery(lease, sql, values) {
   return guardPostgresTransaction(database, lease, (tx) => tx.query(sql, values));
 }
