@@ -1,4 +1,4 @@
-/** The demo's output. The README quotes it. */
+/** The demo's output. */
 const NARRATION = {
   read: ({ token, balance }) => `holds the lock with token ${token}, and reads $${balance}`,
   wrote: ({ balance }) => `writes $${balance}`,

@@ -19,7 +19,7 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
   let project: Installed;
   const ports = (): number[] => servers.map(({ port }) => port);
   const env = () => ({ DATABASE_URL: servers[3]?.url });
-  const balance = async (): Promise<number> => (await database.query("TABLE accounts")).rows[0].balance;
+  const balance = async (): Promise<string> => (await database.query("TABLE accounts")).rows[0].balance;
 
   beforeAll(async () => {
     servers = await Promise.all(SERVERS.map((name) => startServer(name)));
@@ -38,7 +38,7 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     await project?.remove();
   });
 
-  /** Sends SIGTERM while the worker's first deposit waits for the account's row. */
+  /** Sends SIGTERM while the worker's first deposit waits to write the account's row. */
   async function stopBlockedWorker(more: NodeJS.ProcessEnv = {}) {
     const blocker = await database.connect();
     onTestFinished(() => blocker.release(true));
@@ -60,19 +60,19 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     await blocker.query("COMMIT");
 
     expect(await closed).toEqual([0, null]);
-    expect((await output).join("")).toContain('"balance":120,"msg":"deposited"');
-    expect(await balance()).toBe(120);
+    expect((await output).join("")).toContain('"balance":"120","msg":"deposited"');
+    expect(await balance()).toBe("120");
   }
 
-  test("the README's example makes its deposit, and exits", async () => {
+  test("the README's example adds to a bigint balance, and exits", async () => {
     await project.write("readme.mjs", blocksOf("README.md", "js", ports()).join(""));
     await project.run(process.execPath, ["readme.mjs"], env());
-    expect(await balance()).toBe(120);
+    expect(await balance()).toBe("120");
   });
 
   test("the stale write is rejected", async () => {
     expect(await project.run(process.execPath, ["stale.mjs"], env())).toMatch(/^STALE_TOKEN$/m);
-    expect(await balance()).toBe(120);
+    expect(await balance()).toBe("120");
   });
 
   test("the test passes", async () => {
@@ -89,7 +89,7 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
       await project.write(name, code.replace("10_000", "200"));
     const { closed } = await stopBlockedWorker();
     expect(await closed).toEqual([0, null]);
-    expect(await balance()).toBe(100);
+    expect(await balance()).toBe("100");
   });
 
   test("on a laptop, the worker only needs PostgreSQL", async () => {
