@@ -153,7 +153,8 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
 /** Lets the read finish, and holds back the first request after the slow work. */
 async function holdBackWrite({ proxy }: Holder): Promise<void> {
   await letThrough(proxy, "FROM accounts");
-  await proxy.cutAt("BEGIN", "to-server");
+  // The guard's own statement has this word too, and is sent together with BEGIN.
+  await proxy.cutAt("UPDATE", "to-server");
 }
 
 /** Holds back the commit of the write, so the holder has already made its last check of the lease. */
