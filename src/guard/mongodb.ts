@@ -5,6 +5,7 @@ import {
   MarkCorruptError,
   StaleTokenError,
 } from "../errors/errors.js";
+import { requireMembers } from "../errors/private-members.js";
 import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
 import { tokenIn } from "../protocol/token.js";
 import { checkLease, type CheckedLease, type GuardedLease } from "./lease.js";
@@ -114,8 +115,8 @@ export interface GuardedDocument<Found> {
  * }
  * ```
  *
- * @throws StaleTokenError, MarkCorruptError, InvalidKeyError, InvalidOptionError. Errors from the driver or Mongoose
- * are passed on unchanged.
+ * @throws StaleTokenError, MarkCorruptError, InvalidKeyError, InvalidOptionError, MissingPackageError. Errors from
+ * the driver or Mongoose are passed on unchanged.
  */
 export function guardMongodb<Found extends object>(
   collection: MongodbGuardCollection<Found> & { readonly hydrate?: never },
@@ -178,7 +179,10 @@ interface Session {
 
 /** Identifies the session's current transaction. Undefined outside of one. */
 function transactionOf(session: Session | undefined): object | undefined {
-  return session?.inTransaction() === true ? (session.transaction ?? session) : undefined;
+  if (session?.inTransaction() !== true) return undefined;
+  // The session itself can't stand in, because a late update from the first try would then join the retry.
+  requireMembers("mongodb", session, { transaction: "object" });
+  return session.transaction;
 }
 
 /** A document in which a holder has stored its token. */
@@ -299,10 +303,14 @@ interface MongooseModel {
   readonly db: { readonly client?: WriteSettings };
   readonly schema: {
     readonly options: WriteSettings & { readonly discriminatorKey: string };
-    path(
-      name: string,
-    ):
-      | { readonly instance: string; readonly defaultValue?: unknown; readonly selected?: boolean }
+    path(name: string):
+      | {
+          readonly instance: string;
+          /** Undocumented. Unlike `options`, it also shows a default that was added after the declaration. */
+          readonly defaultValue?: unknown;
+          readonly options?: { readonly default?: unknown };
+          readonly selected?: boolean;
+        }
       | undefined;
   };
   findOne(filter: object, projection: undefined, options: object): MongooseQuery;
@@ -354,6 +362,10 @@ function inModel(model: MongooseModel, field: string): Documents {
   // Mongoose 5 returns the document from before our update, and reports a write that succeeded as one that wasn't sent.
   if (Number.parseInt(base.version) < 6)
     throw invalidCollection("a model of Mongoose 6 or later", `Mongoose ${base.version}`);
+  requireMembers("mongoose", model, { "schema.options": "object" });
+  // Without the key, an update would silently drop the fields of a subtype.
+  if (model.discriminators !== undefined)
+    requireMembers("mongoose", model, { "schema.options.discriminatorKey": "string" });
   checkAcknowledged(schema.options.writeConcern ?? db.client?.writeConcern, "guardMongodb(collection)");
   // Strict mode would silently drop an undeclared field from our updates, and `strictQuery` from our filters.
   if (schema.path(field)?.instance !== "Number") {
@@ -363,7 +375,7 @@ function inModel(model: MongooseModel, field: string): Documents {
   const declarations = [model, ...Object.values(model.discriminators ?? {})].map((each) =>
     each.schema.path(field),
   );
-  if (declarations.some((path) => path?.defaultValue !== undefined)) {
+  if (declarations.some((path) => path?.defaultValue !== undefined || path?.options?.default !== undefined)) {
     throw invalidCollection(`a model whose schema gives "${field}" no default`, modelName);
   }
 

@@ -1,5 +1,6 @@
 /** The part of a memjs client that the adapter uses, and how it creates its own clients. */
 import type { Socket } from "node:net";
+import { requireMembers } from "../../errors/private-members.js";
 import { fieldOf } from "../shared/field-of.js";
 import { createStatsFilter } from "./stats-filter.js";
 import { serverAt, serverAtPath, type ServerNode } from "../../store/address.js";
@@ -59,6 +60,37 @@ interface OwnServer {
 
 /** memjs's default of `conntimeout`, in seconds. It only covers the TCP connection, so it is too short for a dial. */
 const DEFAULT_CONNECT_TIMEOUT_S = 1;
+
+/** Other packages for memcached have neither of these methods. */
+export function isClient(client: unknown): boolean {
+  return ["perform", "statsWithKey"].some((method) => typeof fieldOf(client, method) === "function");
+}
+
+/** Throws `MISSING_PACKAGE`. If `write` were renamed, for example, memjs would open its own socket, and reconnect unobserved. */
+export function checkPrivateMembers(client: MemcachedLike): void {
+  requireMembers("memjs", client, {
+    perform: "function",
+    statsWithKey: "function",
+    seq: "number",
+    incrSeq: "function",
+    servers: "array",
+  });
+  // memcached() rejects a client without a server.
+  if (client.servers.length === 0) return;
+
+  requireMembers("memjs", client, {
+    "servers.0.host": "any",
+    "servers.0.port": "any",
+    "servers.0.username": "any",
+    "servers.0.password": "any",
+    "servers.0.write": "function",
+    "servers.0.responseHandler": "function",
+    "servers.0.error": "function",
+  });
+  if (!fieldOf(client.servers[0], "username")) return;
+
+  requireMembers("memjs", client, { "servers.0.listSasl": "function", "servers.0.writeSASL": "function" });
+}
 
 /**
  * A new client with the same credentials, and without retries or timeouts. It uses `socket` instead of opening its

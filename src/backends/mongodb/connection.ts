@@ -4,6 +4,7 @@
  */
 import type { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
+import { changedMemberError } from "../../errors/private-members.js";
 import type { DialOptions } from "../connection/dialer.js";
 import { fieldOf } from "../shared/field-of.js";
 import type { Link } from "../connection/link.js";
@@ -15,7 +16,7 @@ import { realTime } from "../../real-time.js";
 
 interface OwnClient extends MongoLike, EventEmitter {
   readonly options: Record<string, unknown>;
-  readonly topology?: { readonly description: Topology; close(): void } | undefined;
+  readonly topology?: { readonly description: Topology; close?(): void } | undefined;
   close(): Promise<void>;
 }
 
@@ -171,6 +172,13 @@ function ownedBy(link: Link, Connection: ConnectionClass): ConnectionClass {
   };
 }
 
+/** Throws `MISSING_PACKAGE` unless {@link clientLike} can change a client's settings. That client would lock on localhost. */
+export function checkWritableOptions(template: MongoLike): void {
+  const sample = new (template.constructor as ClientClass)("mongodb://localhost");
+  Reflect.set(Object(writableOptionsOf(sample)), "hosts", []);
+  if (fieldOf(sample, "options", "hosts", "length") !== 0) throw changedMemberError("mongodb", "options");
+}
+
 /** Before version 6.11 of the driver, `options` is a frozen copy. */
 function writableOptionsOf(client: OwnClient): OwnClient["options"] {
   const key = Object.getOwnPropertySymbols(client).find(({ description }) => description === "options");
@@ -178,10 +186,17 @@ function writableOptionsOf(client: OwnClient): OwnClient["options"] {
 }
 
 function closeWith(link: Link, client: OwnClient): void {
-  const close = (): void => client.topology?.close();
+  const close = (): void => closeNow(client);
   link.onClose(close);
   // The driver may still be reading a certificate or an SRV record when the dial is cancelled.
   client.on("topologyOpening", () => link.isOpen || realTime.setImmediate(close));
+}
+
+/** The public `close` is only the fallback, because it first waits for the server to end the client's sessions. */
+function closeNow(client: OwnClient): void {
+  if (typeof client.topology?.close === "function") return client.topology.close();
+  // Nobody waits for this client any more, so there is nobody to tell.
+  client.close().catch(() => undefined);
 }
 
 /** During a dial, a replica set may still elect a primary, as long as one of its members responds. */
@@ -236,7 +251,7 @@ function connectionClassOf(Client: ClientClass): Promise<ConnectionClass | undef
       probe.once("serverHeartbeatFailed", resolve).connect().then(resolve, resolve),
     );
     const [server] = Array.from(Object(fieldOf(probe, "topology", "s", "servers")) as Map<string, unknown>);
-    probe.topology?.close();
+    closeNow(probe);
     return fieldOf(server?.[1], "pool", "options", "connectionType") as ConnectionClass | undefined;
   };
   const found = connectionClasses.get(Client) ?? find();

@@ -4,6 +4,7 @@
  */
 import { lookup } from "node:dns";
 import type { Socket, TcpNetConnectOpts } from "node:net";
+import { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import { fieldOf } from "../shared/field-of.js";
 import type { Link } from "../connection/link.js";
@@ -65,10 +66,15 @@ async function dialServer(user: RedisLike, link: Link, overrides: object): Promi
     nodeRedis,
     ...overrides,
   });
-  if (usersConnector !== undefined)
-    client.on("connect", () => sockets.add(fieldOf(client, "stream") as Socket));
+  if (usersConnector !== undefined) client.on("connect", () => adoptStream(client, sockets));
 
   return connect(client, link, (error) => diagnosis.close(error));
+}
+
+/** `stream` is undocumented. Without it, an abandoned connection is closed instead of reset. */
+function adoptStream(client: RedisLike, sockets: Sockets): void {
+  const stream = fieldOf(client, "stream");
+  if (stream instanceof Duplex) sockets.add(stream as Socket);
 }
 
 function dialCluster(user: RedisLike, link: Link): Promise<RedisLike> {

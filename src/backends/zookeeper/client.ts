@@ -1,5 +1,6 @@
 /** The part of node-zookeeper-client that the adapter uses, and how it creates its own clients. */
 import type { Socket } from "node:net";
+import { requireMembers } from "../../errors/private-members.js";
 import { fieldOf } from "../shared/field-of.js";
 
 /** An `ACL` object from node-zookeeper-client. */
@@ -54,7 +55,6 @@ export interface Stat {
 export interface Manager {
   /** A dial sets this before the client is used. */
   socket: Socket;
-  connect(): void;
   setState(state: number): void;
   onSocketConnected(): void;
   onSocketDrain(): void;
@@ -68,16 +68,22 @@ export const STATE = { connecting: 1, connected: 2, authenticationFailed: -4 } a
 /** Short, because the session owns no ephemeral znodes, but within the limits of a default server. */
 const SESSION_TIMEOUT_MS = 10_000;
 
-/** True if the object has the internals that we need to create our own clients from it. */
 export function isClient(client: unknown): client is ZooKeeperLike {
-  const manager = fieldOf(client, "connectionManager");
-  return (
-    typeof fieldOf(client, "getData") === "function" &&
-    typeof fieldOf(client, "transaction") === "function" &&
-    typeof fieldOf(manager, "onSocketData") === "function" &&
-    typeof fieldOf(manager, "connect") === "function" &&
-    typeof fieldOf(manager, "connectionStringParser", "connectionString") === "string"
-  );
+  return ["getData", "transaction"].every((method) => typeof fieldOf(client, method) === "function");
+}
+
+/** Throws `MISSING_PACKAGE`. Without `credentials`, for example, our own clients would skip the login. */
+export function checkPrivateMembers(client: ZooKeeperLike): void {
+  requireMembers("node-zookeeper-client", client, {
+    "connectionManager.connectionStringParser.connectionString": "string",
+    "connectionManager.servers": "array",
+    "connectionManager.credentials": "array",
+    "connectionManager.on": "function",
+    "connectionManager.setState": "function",
+    "connectionManager.onSocketConnected": "function",
+    "connectionManager.onSocketDrain": "function",
+    "connectionManager.onSocketData": "function",
+  });
 }
 
 export function connectionStringOf(client: ZooKeeperLike): string {
@@ -116,6 +122,5 @@ export function clientLike(client: ZooKeeperLike): OwnClient {
 export function credentialsOf(
   client: ZooKeeperLike,
 ): readonly { readonly scheme: string; readonly auth: Buffer }[] {
-  const credentials = fieldOf(client, "connectionManager", "credentials");
-  return Array.isArray(credentials) ? credentials : [];
+  return fieldOf(client, "connectionManager", "credentials") as ReturnType<typeof credentialsOf>;
 }

@@ -5,10 +5,10 @@ import { describeMongodbGuard } from "./mongodb.cases.js";
 
 await describeMongodbGuard("9", async () => Mongoose);
 
-test("the end of a transaction is noticed even if the session has no object for it", async () => {
+test("the end of a transaction is noticed even if the session keeps its object for it", async () => {
   const findOneAndUpdate = async () => ({ value: { _id: "7", fence: 1 } });
   const accounts = { findOneAndUpdate, findOne: vi.fn(), updateOne: vi.fn() };
-  const session = { inTransaction: () => true };
+  const session = { inTransaction: () => true, transaction: {} };
   const account = await guardMongodb(accounts, { key: "7", token: 1 }, { _id: "7" }, { session });
 
   session.inTransaction = () => false;

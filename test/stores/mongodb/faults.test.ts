@@ -6,10 +6,34 @@ import { faultOf, notConnected } from "../../../src/backends/mongodb/faults.js";
 import { describeError } from "../../../src/errors/format.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
+import { without } from "../../tools/without.js";
 import { pendingWrites } from "../every/pending-writes.js";
 import { backendOn, recordingClient, test } from "./kit.js";
 
 await describeWithServer("mongodb-8", "the caller's client", () => {
+  test("may hide its topology, and is then closed through its public method", async ({ place, session }) => {
+    const open = new Set<MongoClient>();
+    class Hiding extends MongoClient {
+      constructor(url: string) {
+        super(url);
+        this.on("topologyOpening", () => open.add(this)).on("topologyClosed", () => open.delete(this));
+        // The driver itself still needs its topology.
+        Object.assign(this, {
+          connect: this.connect.bind(this),
+          db: this.db.bind(this),
+          close: this.close.bind(this),
+        });
+        return without(this, "topology");
+      }
+    }
+    const one = session(backendOn(new Hiding(`mongodb://127.0.0.1:${place.port}`), place));
+    await putInService(one);
+    await grant(one, "k");
+
+    await one.close();
+    await vi.waitUntil(() => open.size === 0, 10_000);
+  });
+
   test("works with any settings, and is neither closed nor listened to", async ({
     place,
     client,
