@@ -144,7 +144,7 @@ test("an ioredis client with a custom Connector still connects if it hides its s
   const client = new Redis({ Connector: Connector as never, lazyConnect: true });
   const onConnect = vi.fn();
   client.duplicate = ((options: object) => {
-    const own = new Redis({ ...client.options, ...options });
+    const own = new Redis({ ...(client.options as object), ...options });
     // Runs after the adapter's listener, and only if that doesn't throw.
     queueMicrotask(() => own.on("connect", onConnect));
     return without(Object.assign(own, { connect: own.connect.bind(own) }), "stream");
