@@ -21,7 +21,7 @@ export class LeaseExpiry {
   /** The expiry in shared memory, which the renewal worker can also extend. */
   #shared: SharedExpiry | undefined;
   /** Set if the renewal worker may still have an extension in flight, and so must learn of the release. */
-  #unshared: SharedExpiry | undefined;
+  #formerShare: SharedExpiry | undefined;
 
   constructor(core: LockerCore, { locks, wonAt, validUntil, ttlMs }: WonAttempt) {
     this.#core = core;
@@ -80,9 +80,10 @@ export class LeaseExpiry {
     this.#shared.leave();
 
     if (this.heldMs() >= BLOCKED_MS) {
-      // The renewal worker may have created the lock on any backend, so the release must go to all of them.
+      // The lease is old enough for the worker to have seen this thread blocked. It may then have created the lock on any
+      // backend, so the release must go to all of them.
       this.#locks.untouched = NO_ENDPOINTS;
-      this.#unshared = this.#shared;
+      this.#formerShare = this.#shared;
     }
     this.#shared = undefined;
   }
@@ -99,6 +100,6 @@ export class LeaseExpiry {
 
   /** Tells the worker that the release is being sent. */
   markReleased(): void {
-    this.#unshared?.markReleased();
+    this.#formerShare?.markReleased();
   }
 }

@@ -88,7 +88,7 @@ export class LeaseReporter {
   }
 
   /** The lease has ended as its holder intended, but without a release. */
-  onLockLeft(): void {
+  onEndedWithoutRelease(): void {
     this.#notifyEnded("released");
   }
 

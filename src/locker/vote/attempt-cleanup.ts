@@ -32,7 +32,7 @@ export class AttemptCleanup {
   readonly #locks: AttemptLocks;
   /** The latest acquire to each endpoint. */
   readonly #acquires: Promise<AcquireReply>[] = [];
-  /** The endpoints that have confirmed a release after the attempt was lost. */
+  /** The endpoints that have acknowledged a release after the attempt was lost. */
   #released: EndpointSet = NO_ENDPOINTS;
 
   constructor(core: LockerCore, locks: AttemptLocks) {
@@ -112,7 +112,10 @@ export class AttemptCleanup {
     if (has(touched(this.#locks), endpoint.index)) await this.releaseAgain(endpoint);
   }
 
-  /** Sends another release, and waits for its reply or fault. Never rejects. */
+  /**
+   * Sends another release, and waits for its reply or fault. Never rejects. Call it once the endpoint has answered this
+   * acquire or a later one. The release then comes after the acquire, so even "not-owner" shows that the lock is gone.
+   */
   async releaseAgain(endpoint: Endpoint): Promise<void> {
     const reply = await giveBack(this.#core.system, endpoint, { locks: this.#locks, ticket: undefined });
     if (reply !== undefined) this.#released = add(this.#released, endpoint.index);

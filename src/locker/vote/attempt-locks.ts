@@ -104,7 +104,7 @@ export function recordConfirmation(
 
 /**
  * Records an extension by the renewal worker. The worker doesn't say which members confirmed it, so this assumes
- * that all did that have ever confirmed the lock.
+ * that every member that had confirmed the lock before has done so again.
  */
 export function recordWorkerConfirmation({ confirmedUntil }: AttemptLocks, expiresBy: Instant): void {
   confirmedUntil.forEach((before, index) => {

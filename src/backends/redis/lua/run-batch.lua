@@ -1,7 +1,7 @@
 --[[
   The fast path: runs a batch of lock operations, each of which has a file in operations/. They only handle the common
-  cases, and decline any other. The client then falls back to read.lua and swap.lua. If one operation fails, the others
-  still run.
+  cases, and decline any other. The client then falls back to compare-and-swap, with read.lua and swap.lua. Redis runs
+  the whole script atomically. If one operation fails, the others still run.
 
   KEYS: the lock of each operation, followed by the metadata record if ARGV 1 is set
   ARGV
@@ -11,7 +11,8 @@
 
   Reply: a string with one line for each request
 
-  scripts.ts defines usualCounterTtlMs, maxValidityMs, skewMicros and reservationMs.
+  scripts.ts defines usualCounterTtlMs, maxValidityMs, skewMicros and reservationMs. scripts/embed-lua.mjs replaces
+  each @include line with that file.
 ]]
 --- @include includes/encoding
 --- @include operations/acquire

@@ -1,6 +1,6 @@
 --[[
-  How locks are stored, and how the requests and replies of run-batch.lua are written. The operations only use the
-  names that this file defines.
+  How locks are stored, and how the requests and replies of run-batch.lua are written. The operations use these
+  helpers, and never parse a format themselves.
 
   The formats are compact, because both sides spend more time on an argument or a table than on its content. With one
   argument for each value, a lock added 11 ms at 128 callers, instead of 4.3. For the same reason, a number stays a

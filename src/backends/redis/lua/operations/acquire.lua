@@ -4,6 +4,7 @@
 
 -- Locks a free key for ttlMs, and replies with the lock's fence. This is acquireKey in protocol/lock-record.ts.
 -- A caller that is waiting passes its ticket, which joins the wait queue if the key is held.
+-- Like every operation, it runs atomically within run-batch.lua. After DECLINED, the client falls back to compare-and-swap.
 local function acquire(lockKey, owner, ttlMs, proposal, ticket)
   local lock = redis.call('GET', lockKey)
 
@@ -27,7 +28,7 @@ local function acquire(lockKey, owner, ttlMs, proposal, ticket)
     return granted(fenceOf(lock, owner), proposal)
   end
 
-  -- The value is another application's or a newer version's, and the session reports it.
+  -- The value is another application's or a newer version's, and the client reports it.
   if not isWellFormed(lock) then return DECLINED end
 
   if ticket then

@@ -6,7 +6,7 @@
 local function extend(lockKey, owner, ttlMs, token, fence)
   local lock = redis.call('GET', lockKey)
 
-  -- Only the session can decide whether a missing lock may be recreated.
+  -- Only the client can decide whether a missing lock may be recreated.
   if not lock or isReservation(lock) then return DECLINED end
   if not isOwnedBy(lock, owner) then return NOT_OWNER end
   if fence and tonumber(fenceOf(lock, owner)) ~= tonumber(fence) then return NOT_OWNER end
