@@ -77,12 +77,11 @@ export function backoffMs(retry: BackoffBounds, tally: Tally, wait: WaitState, r
  * - If A hangs, the holder needs C, whose vote the waiters would keep taking and giving back. So a quorum must show the
  *   same lock.
  * - If a waiter has a ticket, C reserves the key for it whenever it gives the vote back. Polls that are closer together
- *   than a reservation lasts would keep the holder off C for the whole wait. So every backend must have refused it.
+ *   than a reservation lasts would keep the holder off C for the whole wait. So every backend must show a lock.
  */
-function mayPollEagerly({ rule, states, votes }: Tally, { hasTicket }: WaitState): boolean {
-  if (hasTicket && states.some((state) => state !== "held")) return false;
-
+function mayPollEagerly({ rule, votes }: Tally, { hasTicket }: WaitState): boolean {
   const fences = votes.map((vote) => (vote?.kind === "held" ? vote.holderFence : undefined));
+  if (hasTicket && fences.includes(undefined)) return false;
   return fences.some((fence) => fence !== undefined && isEnough(rule, fences, (each) => each === fence));
 }
 

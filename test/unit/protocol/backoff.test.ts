@@ -72,6 +72,7 @@ test.for([
 test.for([
   ["has refused it too", { kind: "held", remainingMs: 10_000, holderFence: 7n }, 50],
   ["has given it a vote", { kind: "granted", fence: 8n }, 250],
+  ["is reserved for another waiter", { kind: "held", remainingMs: 100, reserved: true }, 250],
   ["hasn't replied yet", undefined, 250],
 ] as const)("a waiter with a ticket pauses accordingly if the third server %s", ([, third, expectedMs]) => {
   const held = { kind: "held", remainingMs: 10_000, holderFence: 7n } as const;
