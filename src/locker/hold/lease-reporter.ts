@@ -1,6 +1,7 @@
 /** The events, metrics and warnings of one lease. Those after "acquired" run in the async context of the call that acquired it. */
 import type { AsyncContext } from "../../async-context.js";
 import type { LossReason, VoteReport } from "../../errors/errors.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
 import { elapsedMs } from "../../protocol/time.js";
 import { validityMs } from "../../protocol/validity.js";
 import type { LockerCore } from "../core.js";
@@ -19,41 +20,40 @@ import type { LeaseExpiry } from "./lease-expiry.js";
 
 type ReportedLease = Lease & { readonly core: LockerCore; readonly asyncContext: AsyncContext };
 
-/**
- * A lease is quiet until it is announced: it has no events, logs or metrics. The parts of a recipe, such as the gate of a
- * semaphore, stay quiet.
- */
-type Mode =
-  | { readonly kind: "quiet"; readonly acquired: Acquired; readonly ttlMs: number }
-  | { readonly kind: "announced" };
-
-const ANNOUNCED: Mode = { kind: "announced" };
-
 export class LeaseReporter {
   /** Set when a call has returned the lease, or is about to run a callback under it. */
   warnings: HoldWarnings | undefined;
   readonly #lease: ReportedLease;
   readonly #expiry: LeaseExpiry;
   readonly #owner: string;
-  #mode: Mode;
+  #isQuiet: boolean;
+  /** What the event "acquired" will say. It is dropped then, so that the attempt can be garbage-collected. */
+  #unannounced: { readonly acquired: Acquired; readonly ttlMs: number } | undefined;
 
-  /** `ttlMs` is the TTL that the caller has asked for. */
-  constructor(lease: ReportedLease, expiry: LeaseExpiry, acquired: Acquired, ttlMs: number) {
+  constructor(
+    lease: ReportedLease,
+    expiry: LeaseExpiry,
+    acquired: Acquired,
+    { isQuiet, ttlMs }: ResolvedAcquire,
+  ) {
     this.#lease = lease;
     this.#expiry = expiry;
     this.#owner = acquired.grant.locks.owner;
-    this.#mode = { kind: "quiet", acquired, ttlMs };
+    this.#isQuiet = isQuiet === true;
+    this.#unannounced = { acquired, ttlMs };
   }
 
+  /** A lease that is part of a recipe, such as the gate of a semaphore, has no events, logs or metrics unless it is announced. */
   get isQuiet(): boolean {
-    return this.#mode.kind === "quiet";
+    return this.#isQuiet;
   }
 
   /** Reports the lease as acquired, unless that has been done. */
   announce(waitedMs: number): void {
-    if (this.#mode.kind !== "quiet") return;
-    const { acquired, ttlMs } = this.#mode;
-    this.#mode = ANNOUNCED;
+    if (this.#unannounced === undefined) return;
+    const { acquired, ttlMs } = this.#unannounced;
+    this.#unannounced = undefined;
+    this.#isQuiet = false;
 
     const { reporter, clockBounds } = this.#lease.core;
     reporter.emit("acquired", () =>
