@@ -45,8 +45,8 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["conditions", "a swap prolongs the retention of a counter that stays the same"],
     },
     "a swap without a lock ends a reservation": {
-      find: "and not isReservation(expectedLock) then",
-      put: "then",
+      find: "if expectedLock ~= '' and not reservedFor then",
+      put: "if expectedLock ~= '' then",
       needs: ["redis/scripts", "a write that takes no lock leaves a reservation alone"],
     },
     "the incarnation omits the replication id": {
@@ -92,13 +92,14 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["redis/faults", "even a read once it has been demoted"],
     },
     "a fast release ignores the owner": {
-      find: "lockKey)\\nif not isOwnedBy(lock, owner) then return NOT_OWNER end",
-      put: "lockKey)\\nif not lock then return NOT_OWNER end",
+      find: "lock and find(lock, owner, 1, true) == 1",
+      put: "lock",
+      inStrings: 2,
       needs: ["conformance", "a release by the owner frees the lock at once, and any other is"],
     },
     "a waiter that leaves frees any lock": {
-      find: "if lock == reservationFor(ticketId) then",
-      put: "if lock then",
+      find: "if reservedFor == ticketId then",
+      put: "if true then",
       needs: ["conditions", "a waiter that leaves doesn't free the lock"],
     },
     "the fast path ignores the metadata record": {
@@ -112,18 +113,18 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["redis/data-loss", "is quarantined within a second after an eviction"],
     },
     "a fast acquire takes a held key": {
-      find: "if not lock or ticket and lock == reservationFor(ticket.id) then",
+      find: "if not lock or ticket and reservedFor == ticket.id then",
       put: "if true then",
       needs: ["conformance", "a rejected acquire changes nothing"],
     },
     "a fast acquire takes another waiter's reservation": {
-      find: "or ticket and lock == reservationFor(ticket.id) then",
-      put: "or isReservation(lock) then",
+      find: "or ticket and reservedFor == ticket.id then",
+      put: "or reservedFor then",
       needs: ["conformance", "a waiter that leaves passes its reservation to the next one"],
     },
     "a fast acquire takes any lock for its own": {
-      find: "if isOwnedBy(lock, owner) then",
-      put: "if lock then",
+      find: "if holder == owner then",
+      put: "if holder then",
       needs: ["conformance", "a rejected acquire changes nothing"],
     },
     "a fast acquire accepts a proposal from the future": {
@@ -147,7 +148,7 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["conformance", "the fence is the proposal, or the counter plus one if that is larger"],
     },
     "a fast acquire overflows the counter": {
-      find: "if counter >= FULL_COUNTER then",
+      find: "if isFull then",
       put: "if false then",
       needs: ["conformance", "fences are exact up to 2^53 - 2, after which a key gets none, and"],
     },
@@ -157,22 +158,22 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       needs: ["redis/scripts", "a waiter marks the lock"],
     },
     "a fast extension ignores the owner": {
-      find: "DECLINED end\\nif not isOwnedBy(lock, owner) then return NOT_OWNER end",
-      put: "DECLINED end",
+      find: "if holder ~= owner then",
+      put: "if false then",
       needs: ["conformance", "an extend of another owner's lock is rejected and changes nothing"],
     },
     "a fast raise ignores the fence": {
-      find: "if fence and tonumber(fenceOf(lock, owner)) ~= tonumber(fence) then",
+      find: "if fence and holderFence + 0 ~= fence + 0 then",
       put: "if false then",
       needs: ["conformance", "a raise needs the owner and the fence of a lock, or it is rejected and"],
     },
     "a fast extension lowers the counter": {
-      find: "if counter and counter >= tonumber(token) then",
+      find: "if counter and counter >= token + 0 then",
       put: "if false then",
       needs: ["conformance", "an extend stores the token, keeps the fence, and never shortens the"],
     },
     "a fast extension doesn't raise the counter": {
-      find: "if counter and counter >= tonumber(token) then",
+      find: "if counter and counter >= token + 0 then",
       put: "if counter then",
       needs: ["conformance", "an extend stores the token"],
     },
@@ -1263,8 +1264,9 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
   }),
   ...bugsIn("Format", "src/backends/redis/lua", {
     "a Redis lock may have further fields": {
-      find: "if not isWellFormed(lock) then",
-      put: "if not find(lock, '|%d+$') then",
+      find: "'^([^|]*|)(%d+)$'",
+      put: "'^(.*|)(%d+)$'",
+      inStrings: 2,
       needs: ["redis/scripts", "a lock with a further field"],
     },
   }),

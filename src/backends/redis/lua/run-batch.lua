@@ -16,9 +16,7 @@
 ]]
 --- @include includes/encoding
 --- @include operations/acquire
---- @include operations/extend
 --- @include operations/release
---- @include operations/leave
 local expectedMetadata, checksIncarnation, requests = ARGV[1], ARGV[2] == '1', ARGV[3]
 
 -- A server that has lost data must not vote until the client has seen that and quarantined it. This is checked at most
@@ -36,24 +34,22 @@ local function mayVote()
   return metadataMatches
 end
 
--- Runs the request whose line spans the positions from..to.
+-- Runs the request whose line spans the positions from..to. The rarer operations are only defined when they are needed.
 local function runRequest(lockKey, from, to)
-  local operation, ticket, argumentsAt = decodeOperation(requests, from)
-  if operation == RELEASE then return release(lockKey, sub(requests, argumentsAt, to), ticket) end
-  if operation == LEAVE then return leave(lockKey, sub(requests, argumentsAt, to)) end
+  local operation, ticket, owner, ttlOrFence, token = decodeRequest(requests, from, to)
+  if operation == 'release' then return release(lockKey, owner, ticket) end
+  if operation == 'leave' then
+    --- @include operations/leave
+    return leave(lockKey, ticket.id)
+  end
 
   if not mayVote() then return DECLINED end
-  if operation == ACQUIRE then
-    local ttlMs, proposal, owner = decodeVote(requests, argumentsAt, to)
-    return acquire(lockKey, owner, ttlMs, proposal, ticket)
-  elseif operation == EXTEND then
-    local ttlMs, token, owner = decodeVote(requests, argumentsAt, to)
-    return extend(lockKey, owner, ttlMs, token)
-  elseif operation == RAISE then
-    local fence, token, owner = decodeVote(requests, argumentsAt, to)
-    return extend(lockKey, owner, 0, token, fence)
-  end
-  error('unknown operation ' .. operation)
+  if operation == 'acquire' then return acquire(lockKey, owner, ttlOrFence, token, ticket) end
+
+  --- @include operations/extend
+  if operation == 'extend' then return extend(lockKey, owner, ttlOrFence, token) end
+  -- A raise of the counter is an extension by 0 ms of one particular grant.
+  return extend(lockKey, owner, 0, token, ttlOrFence)
 end
 
 -- A single request needs no pcall: its error is the script's error.
@@ -77,7 +73,7 @@ repeat
     failure = match(failure, '^@user_script: ?%d+: %-?(.*)') or failure
     -- Fail the whole call, because that is what makes the client reconnect and find the new primary.
     if sub(failure, 1, 8) == 'READONLY' then return {err = failure} end
-    replies[index] = failed(failure)
+    replies[index] = '!' .. string.gsub(failure, '\n', ' ')
   end
 until isDone
 return table.concat(replies, '\n')
