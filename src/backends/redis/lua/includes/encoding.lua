@@ -42,9 +42,9 @@ end
 -- Returns the holder, its fence and whether it may have waiters, or only the ticket for which the key is reserved.
 local function decodeLock(lock)
   if not lock then return nil end
+  if sub(lock, 1, 2) == 'r|' then return nil, nil, nil, sub(lock, 3) end
   local holder, fence = match(lock, '^([^|]*|)(%d+)$')
-  if holder then return holder, fence, sub(fence, 1, 1) == '0' end
-  return nil, nil, nil, match(lock, '^r|(.*|%d+)$')
+  return holder, fence, holder and sub(fence, 1, 1) == '0'
 end
 
 -- Returns nil unless the stored value is a number.
