@@ -50,7 +50,7 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     await stage.grant(ALICE);
     const before = await stage.inspect();
     await context.waitMs(10);
-    await stage.acquire(BOB, { ttlMs: stage.shortMs });
+    checkSame("the reply", (await stage.acquire(BOB, { ttlMs: stage.shortMs })).kind, "held");
     const after = await stage.inspect();
     checkSame("the counter", after.counter, before.counter);
     checkSame("the owner", after.lock?.owner, ALICE);
