@@ -1,10 +1,11 @@
 // inspect and list on real servers.
 import { expect } from "vitest";
+import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { OTHER, useDeployment } from "./deployment.js";
 import { expectDocumented } from "./matches-fields.js";
-import { test } from "./running-cli.js";
+import { backendsOf, runArgs, test } from "./running-cli.js";
 
 interface PrintedReport {
   readonly key: string;
@@ -106,8 +107,7 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
   });
 
   test("inspect --watch prints each change of the votes, and ends with Ctrl-C", async ({ cli }) => {
-    const watch = ["inspect", "watched", "--watch", ...backends];
-    const [words, json] = [cli(watch), cli([...watch, "--json"])];
+    const words = cli(["inspect", "watched", "--watch", ...backends]);
     const frames = (): readonly string[] => words.stdout().split("\n\n").slice(0, -1);
     const shows = (what: RegExp): Promise<void> =>
       waitUntil({ what: `${what}`, timeoutMs: 20_000, detail: words.stdout }, async () =>
@@ -132,13 +132,33 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     holder.signal("SIGTERM");
     await holder.exited;
     await shows(/\nwatched is free: /);
-    await waitUntil({ what: "the same as JSON", timeoutMs: 10_000 }, async () =>
-      /"state":"free"[^\n]*\n$/.test(json.stdout()),
+    words.signal("SIGINT");
+    expect([await words.exited, words.stderr()]).toEqual([130, ""]);
+  });
+
+  test("inspect --watch --json prints a line for each change", async ({ cli, redises }) => {
+    // Several servers don't change at the same instant, so a poll during an acquire or a release could find an orphan.
+    const single = await redises(1, { server });
+    await initServers(single);
+    const json = cli(["inspect", "watched", "--watch", "--json", ...backendsOf(single)]);
+    const shows = (state: string): Promise<void> =>
+      waitUntil({ what: `the state ${state}`, timeoutMs: 20_000, detail: json.stdout }, async () =>
+        new RegExp(`"state":"${state}"[^\\n]*\\n$`).test(json.stdout()),
+      );
+    await shows("free");
+    const holder = cli(runArgs(single, "--key watched", ["sleep", "60"]));
+    await shows("held");
+    const waiter = cli(runArgs(single, "--key watched --wait 60s", ["true"]));
+    await waitUntil({ what: "a waiter", timeoutMs: 20_000, detail: json.stdout }, async () =>
+      json.stdout().includes('"waiters":1'),
     );
-    for (const run of [words, json]) {
-      run.signal("SIGINT");
-      expect([await run.exited, run.stderr()]).toEqual([130, ""]);
+    for (const run of [waiter, holder]) {
+      run.signal("SIGTERM");
+      await run.exited;
     }
+    await shows("free");
+    json.signal("SIGINT");
+    expect([await json.exited, json.stderr()]).toEqual([130, ""]);
     const lines = json.stdout().trimEnd().split("\n");
     const objects = lines.map((line) => JSON.parse(line) as PrintedReport & { readonly at: string });
     for (const { at, ...report } of objects) {
