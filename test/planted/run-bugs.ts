@@ -33,8 +33,8 @@ export const RUN_BUGS: Readonly<Record<string, Edit>> = {
   },
   "the wait after SIGKILL counts from when it was due": {
     file: SUPERVISE,
-    find: "instantIn(GIVE_UP_AFTER_MS)",
-    put: "before(killAt, -GIVE_UP_AFTER_MS)",
+    find: "performance.now() + GIVE_UP_AFTER_MS",
+    put: "performance.now() + msUntil(killAt) + GIVE_UP_AFTER_MS",
   },
   "the lock is released although a process has survived SIGKILL": {
     file: RUN,

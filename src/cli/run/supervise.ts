@@ -81,7 +81,8 @@ export class Supervisor implements WatchdogEvents {
   #exitCode: number | undefined;
   #timeoutAt: SharedInstant | undefined;
   #lingerUntil: SharedInstant | undefined;
-  #giveUpAt: SharedInstant | undefined;
+  /** By the monotonic clock alone, because a killed process can't exit while the host is suspended. */
+  #giveUpAtMs: number | undefined;
   #interruptedAt: SharedInstant | undefined;
   #lost: LossReason | undefined;
   /** The last failed renewal. Cleared by a successful one. */
@@ -185,11 +186,11 @@ export class Supervisor implements WatchdogEvents {
     if (killAt !== undefined && msUntil(killAt) <= 0) {
       signalAll(this.#group, "SIGKILL");
       // Not counted from `killAt`, which is long past if this process was stopped or the host was suspended.
-      this.#giveUpAt ??= instantIn(GIVE_UP_AFTER_MS);
+      this.#giveUpAtMs ??= performance.now() + GIVE_UP_AFTER_MS;
     }
 
     if (!this.#hasLiveProcesses()) return this.#finish({ allGone: true });
-    if (this.#giveUpAt !== undefined && msUntil(this.#giveUpAt) < 0) return this.#finish({ allGone: false });
+    if (performance.now() > (this.#giveUpAtMs ?? Infinity)) return this.#finish({ allGone: false });
     this.#scheduleCheck(killAt ?? this.#deadline.terminateAt);
   }
 

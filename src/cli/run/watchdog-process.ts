@@ -28,7 +28,8 @@ let orders: Orders | undefined;
 let initialOrders = process.env["WATCHDOG_INITIAL_ORDERS"];
 /** Set once the command is being terminated, whether by this process or by quorum-lock. */
 let killAt: SharedInstant | undefined;
-let giveUpAt: SharedInstant | undefined;
+/** By the monotonic clock alone, because a killed process can't exit while the host is suspended. */
+let giveUpAtMs: number | undefined;
 let isAlone = false;
 let timer: NodeJS.Timeout | undefined;
 
@@ -76,12 +77,12 @@ function check(): void {
   if (killAt !== undefined && msUntil(killAt) <= 0) {
     signalAll(orders.group, "SIGKILL");
     // Not counted from `killAt`, which is long past if the host was suspended.
-    giveUpAt ??= instantIn(GIVE_UP_AFTER_MS);
+    giveUpAtMs ??= performance.now() + GIVE_UP_AFTER_MS;
   }
   if (killAt !== undefined) {
     const left = livingGroups(orders.group);
     if (left.length === 0) return leave(orders.exitMessage);
-    if (giveUpAt !== undefined && msUntil(giveUpAt) < 0) {
+    if (performance.now() > (giveUpAtMs ?? Infinity)) {
       return leave(`process groups ${left.join(", ")} could not be killed`);
     }
   }

@@ -91,6 +91,21 @@ test("quorum-lock run doesn't start its command after a SIGTERM, even one just a
   }
 });
 
+test.each<readonly [who: string, faults: readonly Fault[], killedAtMs: number]>([
+  ["quorum-lock run", [ctrlC(500), ctrlC(1_000)], 1_000],
+  ["the watchdog", [{ ...at(500), kind: "signal", signal: "SIGKILL" }], 2_000],
+])(
+  "%s waits for a killed command, although the host is suspended just then",
+  async (_, faults, killedAtMs) => {
+    const suspension: Fault = { ...at(killedAtMs + 5), kind: "suspended host", forMs: 70_000 };
+    const { hasGivenUp, lines } = await play({ ...PLAIN, faults: [...faults, suspension] });
+    expect([hasGivenUp, lines.join("\n")]).toEqual([
+      false,
+      expect.stringMatching(/FAULT: suspended host[^]*the command dies of SIGKILL/),
+    ]);
+  },
+);
+
 test.each([
   [1, true],
   [512, false],

@@ -30,7 +30,8 @@ export class HostProcess extends EventEmitter {
   readonly isForeign: boolean;
   readonly system: VirtualProcess;
   isAlive = true;
-  readonly #time: VirtualTime;
+  /** The kernel's work for this process. It continues while the process is stopped, but not while the host is suspended. */
+  readonly #kernel: VirtualProcess;
 
   constructor(time: VirtualTime, pid: number, { session = pid, group = pid, isForeign = false }: Family) {
     super();
@@ -39,9 +40,14 @@ export class HostProcess extends EventEmitter {
     this.group = group;
     this.isForeign = isForeign;
     this.system = time.process();
+    this.#kernel = time.process();
     // Each of its pipes listens for its exit.
     this.setMaxListeners(0);
-    this.#time = time;
+  }
+
+  suspend(ms: number): void {
+    this.system.suspend(ms);
+    this.#kernel.suspend(ms);
   }
 
   after(ms: number, run: () => void): Timer {
@@ -65,7 +71,7 @@ export class HostProcess extends EventEmitter {
   signal(name: NodeJS.Signals): void {
     if (!this.isAlive) return;
     this.emit("signal", name);
-    if (name === "SIGKILL") void this.#time.sleep(KILL_MS).then(() => this.exit(null, name));
+    if (name === "SIGKILL") this.#kernel.startTimer("work", KILL_MS, () => this.exit(null, name));
     else this.whenAwake(() => this.emit(name) || HARMLESS_SIGNALS.includes(name) || this.exit(null, name));
   }
 
@@ -106,7 +112,7 @@ export class VirtualHost {
     if (this.isSuspended) return;
     this.resumesAtMs = this.#time.trueMs() + ms;
     this.#suspendedMs += ms;
-    for (const { system } of this.living) system.suspend(ms);
+    for (const each of this.living) each.suspend(ms);
   }
 
   /** What a Node.js program in `self` sees of this host. `fields` are added to its `process`. */
