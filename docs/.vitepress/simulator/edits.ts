@@ -25,9 +25,17 @@ const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
   put: "quorum < 1",
 };
 
+/** A grant also needs a majority of the client's list. Only a client that has asked for a minority is excused from that. */
+const ALLOWS_MINORITY_OF_LIST: Edit = {
+  file: "src/locker/membership/view",
+  find: "majority(addressIds.length)",
+  put: "Math.min(quorum, majority(addressIds.length))",
+};
+
 export const SIMULATOR_EDITS: readonly Edit[] = [
   countsFromReply(),
   ALLOWS_MINORITY,
   ALLOWS_MINORITY_MEMBERSHIP,
+  ALLOWS_MINORITY_OF_LIST,
   NO_INVARIANTS,
 ];
