@@ -28,6 +28,7 @@ const MAIN_WITH_TYPEORM = `
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Global, Injectable, Module } from "@nestjs/common";
+import { ConfigModule, ConfigService } from "@nestjs/config";
 import { NestFactory } from "@nestjs/core";
 import { CronExpression } from "@nestjs/schedule";
 import { InjectRepository, TypeOrmModule } from "@nestjs/typeorm";

@@ -29,7 +29,7 @@ test.runIf(isCi())(
     const [, recipe = ""] = /## Next\.js.*?```ts\n(.*?)```/s.exec(recipes) ?? [];
     await site.write("locker.ts", recipe);
     const route = `export const POST = async () => (await getLocker()).withLock("pay", () => new Response("paid"));`;
-    await site.write("app/pay/route.js", `import { getLocker } from "../../locker.js";\n${route}`);
+    await site.write("app/pay/route.js", `import { getLocker } from "../../locker.ts";\n${route}`);
     await site.run("node_modules/.bin/next", ["build"], {
       NEXT_TELEMETRY_DISABLED: "1",
       NODE_ENV: "production",
