@@ -2,6 +2,7 @@
  * Triggers one job on two pods, and prints how often it ran, for each pair of releases that ./pod.mjs exports:
  * `node trigger-twice.mjs during|after "today once" …`. The second trigger comes during or after the first pod's run.
  */
+import { AsyncResource } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
@@ -20,7 +21,8 @@ async function countRuns(pair) {
   const key = randomUUID();
   let runs = 0;
   let duplicate;
-  const triggerSecond = () => (duplicate = second(key, async () => runs++));
+  // The second pod stands for another process, so its call must not look nested in the first pod's run.
+  const triggerSecond = AsyncResource.bind(() => (duplicate = second(key, async () => runs++)));
 
   await first(key, async () => {
     runs++;
