@@ -18,11 +18,11 @@ const SEMAPHORE = [
 ] as const;
 const EXTEND =
   "const lease = await locker.acquire(key, { ttlMs: 2_000 }); await CELL; return isLockedAfter(2_500)";
-const ACQUIRE = "await locker.CELL; return job()";
+const ACQUIRE = "await locker.CELL; return callback()";
 
 const ROWS: readonly Row[] = [
-  ["redlock", "using([key], 5_000, job)", "return redlock.CELL", "return locker.CELL", "renewed"],
-  ["redlock", "acquire([key], 5_000)", "await redlock.CELL; return job()", ACQUIRE, "expired"],
+  ["redlock", "using([key], 5_000, callback)", "return redlock.CELL", "return locker.CELL", "renewed"],
+  ["redlock", "acquire([key], 5_000)", "await redlock.CELL; return callback()", ACQUIRE, "expired"],
   [
     "redlock",
     "lock.extend(5_000)",
@@ -37,7 +37,7 @@ const ROWS: readonly Row[] = [
     "const lease = await locker.acquire(key, { ttlMs: 5_000 }); return CELL > Date.now()",
     true,
   ],
-  ["redlock 4", "lock(key, 5_000)", "await redlock4.CELL; return job()", ACQUIRE, "expired"],
+  ["redlock 4", "lock(key, 5_000)", "await redlock4.CELL; return callback()", ACQUIRE, "expired"],
   [
     "redlock 4",
     "lock.extend(5_000)",
@@ -54,7 +54,7 @@ const ROWS: readonly Row[] = [
   ],
   ["redis-semaphore", "lockTimeout: 5_000", ...SEMAPHORE, 2],
   ["redis-semaphore", "lockTimeout: 5_000, refreshInterval: 0", ...SEMAPHORE, 3],
-  ["redlock-universal", "lock.using(job)", "return CELL", "return locker.CELL", "renewed"],
+  ["redlock-universal", "lock.using(callback)", "return CELL", "return locker.CELL", "renewed"],
   [
     "redlock-universal",
     "lock.isLocked(key)",
@@ -116,7 +116,7 @@ async function isLockedAfter(ms) {
   return (await client.exists(key)) === 1 || (await locker.admin.inspect(key)).state === "held";
 }
 
-async function job(signal) {
+async function callback(signal) {
   signal?.throwIfAborted();
   if (!(await isLockedAfter(0))) return "never locked";
   return (await isLockedAfter(5_500)) ? "renewed" : "expired";
