@@ -321,7 +321,9 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
   test.skipIf(["mongodb", "etcd"].includes(kind.kind))(
     "a purge keeps locks, job records, and counters within their retention",
     async ({ scene: { store } }) => {
-      const [locked, retained, old, job] = [freshPlace(), freshPlace(), freshPlace(), freshPlace()];
+      const [old, job] = [freshPlace(), freshPlace()];
+      // A sweep of the SQL stores may start at any key. These sort after `old`, so one that deletes it sees them too.
+      const [locked, retained] = [`${old}_locked`, `${old}_retained`];
       await write(store, [locked], (seen) => ({
         ...expired(seen),
         lock: lockedBy(ALICE, RETENTION_MS)(seen, 0).lock,
@@ -335,9 +337,9 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
 
       await eventually("the expired record is gone", async () => {
         // The SQL stores purge after a read, starting at its key.
-        const { now } = await store.read(locked, TO_INSPECT);
+        const { now, key } = await store.read(old, TO_INSPECT);
         await purgeAll(store, now);
-        return (await store.read(old, TO_INSPECT)).key === undefined;
+        return key === undefined;
       });
 
       expect(await contentsOf(store, [locked, retained])).toMatchObject([{ owner: ALICE }, { counter: 1n }]);
