@@ -3,7 +3,6 @@ import {
   InvalidOptionError,
   NoTransactionError,
   OutcomeUnknownError,
-  QuorumLockError,
   RolledBackError,
   StaleTokenError,
 } from "../errors/errors.js";
@@ -185,7 +184,7 @@ class Transaction implements OuterTransaction {
   #mayHaveHiddenCommit = false;
   #hasInnerCommit = false;
   #isConnectionUsable = true;
-  #needsRollback = true;
+  #hasStartedRollback = false;
   /** The error of the statement that has left the transaction in the state "failed". */
   #failure: unknown;
   /** Why the transaction can no longer commit. From then on, none of the caller's statements is sent. */
@@ -210,7 +209,7 @@ class Transaction implements OuterTransaction {
   }
 
   get hasFailed(): boolean {
-    return this.#hasCallbackThrown || this.#fatalError !== undefined;
+    return this.#hasCallbackThrown || this.#hasStartedRollback || this.#fatalError !== undefined;
   }
 
   fail(error: Error): void {
@@ -273,16 +272,19 @@ class Transaction implements OuterTransaction {
     }
   }
 
-  /** Callers repeat the whole callback after codes such as `ROLLED_BACK` and `LOCK_HELD`, which would repeat an inner commit. */
+  /**
+   * Suppose a helper commits a transfer's credit in a nested transaction, and the debit then deadlocks. Any error but `OUTCOME_UNKNOWN`
+   * says that nothing was committed, so the caller would retry, and make the credit twice.
+   */
   outcomeOf(error: unknown): unknown {
-    if (!this.#hasInnerCommit || !(error instanceof QuorumLockError)) return error;
-    const why = "it failed after a transaction inside its callback had committed separately";
+    if (!this.#hasInnerCommit) return error;
+    const why = "it failed after a transaction inside its callback had sent its own commit";
     return new OutcomeUnknownError(this.#key, why, error);
   }
 
   async rollback(): Promise<void> {
-    if (!this.#needsRollback) return;
-    this.#needsRollback = false;
+    if (this.#hasStartedRollback) return;
+    this.#hasStartedRollback = true;
     await this.#cleanUp(() => this.#connection.rollback());
   }
 

@@ -1151,6 +1151,16 @@ export const CONDITION_BUGS: Readonly<Record<string, ConditionBug>> = {
       put: "undefined",
       needs: ["guard/postgres", "through a second pool that has outlasted"],
     },
+    "an inner transaction outlasts a refused commit": {
+      find: "|| this.#hasStartedRollback",
+      put: "",
+      needs: ["guard/postgres", "after the server has refused the outer commit"],
+    },
+    "an error hides an inner commit": {
+      find: "transaction.outcomeOf(error)",
+      put: "error",
+      needs: ["guard/postgres", "hide a nested commit"],
+    },
     "a lost commit counts as rolled back": {
       find: "this.#connection.isRefusedCommit(error)",
       put: "true",

@@ -152,15 +152,12 @@ async function run(calls: readonly Call[], { id, pool, locker }: { id: string; p
       for (const key of keys) fencedKeys.add(key);
       return;
     }
-    const code = codeOf(error);
+    if (hasInnerCommit && codeOf(error) !== "OUTCOME_UNKNOWN")
+      violations.push("an error invites a retry, which would repeat an inner transaction");
+    const code = codeOf(hasInnerCommit ? (error as Error).cause : error);
     const expected = ["declined"];
-    if (hasInnerCommit) {
-      // Any other code of ours would invite a retry, which would repeat the inner transaction.
-      if (mustFail || isStopped()) expected.push("OUTCOME_UNKNOWN");
-    } else {
-      if (mustFail) expected.push("NO_TRANSACTION", "ROLLED_BACK");
-      if (isStopped()) expected.push("ROLLED_BACK");
-    }
+    if (mustFail) expected.push("NO_TRANSACTION", "ROLLED_BACK");
+    if (isStopped()) expected.push("ROLLED_BACK");
     if (!expected.includes(String(code))) violations.push(`a call has failed with an unexpected ${code}`);
     throw error as Error;
   }

@@ -342,6 +342,24 @@ export function testGuardedTransaction(
     expect(await paid(other)).toEqual([5]);
   });
 
+  test.for([
+    ["the callback", /declined/],
+    ["the database", /duplicate/i],
+  ] as const)("doesn't let an error of %s hide a nested commit", async ([source, message]) => {
+    const { key, other, run, pay, paid } = await setUp();
+    const outcome = run(async (tx) => {
+      await tx.query(pay(-5));
+      await other.transaction({ key: `${key}:2`, token: 1 }, (inner) => inner.query(pay(5)));
+      if (source === "the callback") throw new Error("declined");
+      await tx.query(pay(-5));
+    });
+    await expect(outcome).rejects.toMatchObject({
+      code: "OUTCOME_UNKNOWN",
+      cause: { message: expect.stringMatching(message) },
+    });
+    expect(await paid()).toEqual([5]);
+  });
+
   test("doesn't commit a nested transaction on another key after the outer callback has thrown", async () => {
     const { key, other, run, pay, paid } = await setUp();
     let credit: unknown;
@@ -422,10 +440,25 @@ export function testGuardedTransaction(
       expect(await paid()).toEqual([]);
     });
 
+    const FAILS_AT_COMMIT =
+      "CREATE TABLE late (id int UNIQUE INITIALLY DEFERRED); INSERT INTO late VALUES (1), (1)";
+
     test("passes on the error with which the server refuses the commit", async () => {
       const { run } = await setUp();
-      const sql = "CREATE TABLE late (id int UNIQUE INITIALLY DEFERRED); INSERT INTO late VALUES (1), (1)";
-      await expect(run((tx) => tx.query(sql))).rejects.toMatchObject({ code: "23505" });
+      await expect(run((tx) => tx.query(FAILS_AT_COMMIT))).rejects.toMatchObject({ code: "23505" });
+    });
+
+    test("doesn't commit a nested transaction after the server has refused the outer commit", async () => {
+      const { key, run, pool, pay, paid } = await setUp();
+      let credit: unknown;
+      const outcome = run((tx) => {
+        // It waits for the pool's only connection.
+        credit = settled(pool.transaction({ key: `${key}:2`, token: 1 }, (inner) => inner.query(pay(5))));
+        return tx.query(FAILS_AT_COMMIT);
+      });
+      await expect(outcome).rejects.toMatchObject({ code: "23505" });
+      expect(await credit).toMatchObject({ code: "ROLLED_BACK" });
+      expect(await paid()).toEqual([]);
     });
   } else {
     test("doesn't claim a rollback after a procedure that has a transaction of its own", async () => {
