@@ -20,3 +20,27 @@ test("a last attempt that the end of the wait cuts short doesn't blame a quarant
   expect(violationsOf(history)).toEqual([]);
   expect(history.log.join("\n")).toContain("finds the lock held");
 });
+
+// The waiter can't tell the holder's restored lock from a stale client's. See `split-brain-check.ts`.
+test.for([
+  { host: 1, who: "has lost that server too" },
+  { host: 2, who: "still reaches that server" },
+])("a lock that is left on a wiped server costs at most its TTL if the waiter $who", async ({ host }) => {
+  const [ttlMs, workMs] = [10_000, 15_000];
+  const faults = [
+    { fault: "data loss", servers: [0], forMs: 3, at: "call" },
+    { fault: "lost requests", servers: [0], forMs: 60_000, at: "end" },
+  ] as const;
+  const history = await play({
+    steps: [
+      { call: "withLock", keys: ["a"], ttlMs, workMs, faults },
+      { call: "acquire", keys: ["a"], workMs: 10, host, afterMs: 100 },
+    ],
+    servers: [{ kind: "scripted" }, { kind: "scripted" }, { kind: "scripted" }],
+  });
+  expect(violationsOf(history)).toEqual([]);
+  const [holder, waiter] = history.holds;
+  const delayMs = Number(waiter?.fromMs) - Number(holder?.releasedAtMs);
+  expect(delayMs).toBeGreaterThan(ttlMs / 2);
+  expect(delayMs).toBeLessThan(ttlMs);
+});
