@@ -133,14 +133,15 @@ export const LONG_OPERATIONS = {
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;
 
-/** It lasts two quarantines, and sends a thousand requests. */
+/** It lasts two quarantines, and sends nearly a thousand requests. */
 export const RECONFIGURATION = {
   changeServers: {
     members: 1,
     steps: [
-      { call: "runOnce" },
-      { call: "changeServers", host: 3, afterMs: 200 },
-      { ...rival, afterMs: 40_000 },
+      { call: "changeServers", host: 3 },
+      // The job needs a spare, so it can't start during their quarantine. Polling through all of it would double the requests.
+      { call: "runOnce", afterMs: 31_500 },
+      { ...rival, afterMs: 8_500 },
     ],
   },
 } satisfies Record<string, Omit<Scenario, "servers">>;
