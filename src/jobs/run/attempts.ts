@@ -4,7 +4,7 @@ import { trustedTtlMs } from "../../protocol/validity.js";
 import { attemptsStarted, hasSucceeded, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
-import { LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
+import { isCleanStop, LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
 import { CallbackScope } from "../../locker/hold/callback-scope.js";
 import { resultIfHeld } from "../../locker/hold/run-under.js";
 import { either, NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
@@ -182,9 +182,7 @@ async function attemptOnce<T>(
     const isShutdown =
       mayHaveStopped() || (error instanceof JobInterruptedError && error.isShutdown && isResumable());
     if (isShutdown && !hasTimedOut && !hasLostLock(lease)) {
-      // Node's own APIs wrap the reason of a signal in an AbortError.
-      const isOurs =
-        stop !== undefined && (error === stop || (error instanceof Error && error.cause === stop));
+      const isOurs = stop !== undefined && isCleanStop(error, stop);
       const ownError = isOurs ? undefined : error;
       await tracker.handOver(ownError, recordForMs);
       return { kind: "handed-over", error: new ShutdownError(lease.key, ownError) };

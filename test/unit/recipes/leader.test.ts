@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { RolledBackError } from "../../../src/errors/errors.js";
+import { OutcomeUnknownError, RolledBackError } from "../../../src/errors/errors.js";
 import type { Lease, QuorumLockError } from "../../../src/index.js";
 import { createStage, startedClient, startedStage, type Client, type Stage } from "../locker/stage.js";
 
@@ -195,6 +195,16 @@ describe("a leader", () => {
       throw new RolledBackError("a", { why: "its lease's signal has aborted" }, signal.reason);
     });
     await expect(stage.wait(led)).resolves.toBeUndefined();
+  });
+
+  test("rejects if its signal has stopped a guarded transaction that may have committed", async () => {
+    const { stage, locker } = await startedStage();
+    const stop = new AbortController();
+    const led = locker.runAsLeader("a", { signal: stop.signal }, ({ signal }) => {
+      stop.abort();
+      throw new OutcomeUnknownError("a", "a nested transaction has committed", signal.reason);
+    });
+    await expect(stage.wait(led)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
   });
 
   test("rejects with an error that is thrown after the signal has aborted", async () => {

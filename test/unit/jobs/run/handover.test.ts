@@ -1,6 +1,6 @@
 /** What a deployment does to a run: a drain hands it over, and new options don't revive it. */
 import { describe, expect, test } from "vitest";
-import { ShutdownError } from "../../../../src/index.js";
+import { OutcomeUnknownError, ShutdownError } from "../../../../src/index.js";
 import { jobContextOf } from "../../../../src/jobs/create-jobs.js";
 import { createJobs, type ScheduledRun } from "../../../../src/jobs/index.js";
 import { createMetricsExporter } from "../../../../src/prometheus.js";
@@ -197,6 +197,19 @@ describe("a drain", () => {
     await world.time.advance(5_000);
     await shutDown(world, host);
     expect(await outcome).toBeInstanceOf(ShutdownError);
+  });
+
+  test("keeps the error of a guarded transaction that it has stopped, if that may have committed", async () => {
+    const world = await createWorld();
+    const host = world.host();
+    const call = createJobs(host.locker).runOnce("job", { everyMs: DAY, ...RETRIES }, async (run) => {
+      await stepsOf(world).job(run);
+      throw new OutcomeUnknownError("job", "a nested transaction has committed", run.signal.reason);
+    });
+    const outcome = call.catch((error: unknown) => error);
+    await world.time.advance(5_000);
+    await shutDown(world, host);
+    expect(await outcome).toMatchObject({ code: "SHUTDOWN", cause: { code: "OUTCOME_UNKNOWN" } });
   });
 });
 
