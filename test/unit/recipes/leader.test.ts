@@ -202,7 +202,7 @@ describe("a leader", () => {
     const stop = new AbortController();
     const led = locker.runAsLeader("a", { signal: stop.signal }, ({ signal }) => {
       stop.abort();
-      throw new OutcomeUnknownError("a", "a nested transaction has committed", signal.reason);
+      throw new OutcomeUnknownError("a", "a procedure may have committed", signal.reason);
     });
     await expect(stage.wait(led)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
   });
