@@ -38,6 +38,18 @@ test("the test with eight holders notices a guard that checks nothing", async ()
   expect(verdict.violations.join()).toContain("was taken after");
 });
 
+test("guards every key of a lease on several", () => {
+  const marks = memoryMarks();
+  const both = { tokens: new Map(Object.entries({ a: 5, b: 7 })) };
+  guardInProcess(marks, both);
+  expect([marks.highest("a"), marks.highest("b")]).toEqual([5, 7]);
+
+  guardInProcess(marks, { key: "b", token: 8 });
+  expect(() => guardInProcess(marks, both)).toThrow(
+    expect.objectContaining({ code: "STALE_TOKEN", key: "b" }),
+  );
+});
+
 test("accepts a token in every form that a driver returns, and never rounds one", () => {
   const marks = memoryMarks();
   for (const token of [9_007_199_254_740_988, 9_007_199_254_740_989n, "9007199254740990"]) {

@@ -116,6 +116,37 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
         return { direct: client, proxied, proxies: [proxy] };
       });
 
+      test("a script for several keys runs only if every token is valid", async ({ after }) => {
+        const own = await connect(server.url);
+        after(() => own.disconnect());
+        const keys = ["a", "b", "c"].map((name) => `${key} ${name}`);
+        const [a = "", b = "", c = ""] = keys;
+        const leaseOf = (...tokens: number[]) => ({
+          tokens: new Map(keys.map((each, i) => [each, tokens[i] ?? 0])),
+        });
+        const setAll = guardRedisScript(
+          "for _, each in ipairs(KEYS) do redis.call('SET', each, ARGV[1]) end return #ARGV",
+        );
+        const state = (): Promise<unknown> => client.mget([...keys, ...keys.map(redisMarkKey)]);
+
+        expect(await setAll.run(own, leaseOf(30, 20, 10), { keys, args: ["new"] })).toBe(1);
+        await expect(setAll.run(own, leaseOf(31, 19, 11), { keys, args: ["stale"] })).rejects.toMatchObject({
+          code: "STALE_TOKEN",
+          key: b,
+          token: 19,
+          highest: 20,
+        });
+        expect(await state()).toEqual(["new", "new", "new", "30", "20", "10"]);
+
+        expect(await guardRedisGet(own, leaseOf(32, 22, 12), { key: a })).toBe("new");
+        expect(await state()).toEqual(["new", "new", "new", "32", "22", "12"]);
+        await client.set(redisMarkKey(c), "north");
+        await expect(setAll.run(own, leaseOf(32, 22, 12))).rejects.toMatchObject({
+          code: "MARK_CORRUPT",
+          key: c,
+        });
+      });
+
       test("an older holder is rejected as soon as a newer one has read", async ({ after }) => {
         const own = await connect(server.url);
         after(() => own.disconnect());
@@ -251,7 +282,7 @@ export async function describeRedisGuards(name: ServerName, { writesPerHolder = 
       const inMulti = new Redis(server.url);
       after(() => inMulti.disconnect());
       await inMulti.multi({ pipeline: false });
-      const returnError = async () => new Error("QLSTALE 34");
+      const returnError = async () => new Error("QLSTALE 1 34");
 
       for (const own of [inMulti, client.pipeline() as never, { evalsha: returnError, eval: returnError }]) {
         const [lease, rejection] = [

@@ -2,7 +2,7 @@ import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, beforeAll, expect } from "vitest";
 import { StaleTokenError } from "../../../src/errors/errors.js";
-import { guardRedis } from "../../../src/guard/redis.js";
+import { guardRedis, guardRedisScript } from "../../../src/guard/redis.js";
 import { test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startCluster, type RunningCluster } from "../../tools/servers/redis-server.js";
@@ -40,6 +40,22 @@ await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
       const write = { key: `{n${i}}:data`, value: i };
       await guardRedis(own, { key: `n${i}`, token: 34 }, write);
       await expect(guardRedis(client, { key: `n${i}`, token: 33 }, write)).rejects.toThrow(StaleTokenError);
+    }
+  });
+
+  test("a script for several keys needs one hash tag, and the error says so", async ({ after }) => {
+    const nodeRedis = await createCluster({ rootNodes: cluster.nodes.map(({ url }) => ({ url })) }).connect();
+    after(() => nodeRedis.destroy());
+    const setBoth = guardRedisScript("return redis.call('MSET', KEYS[1], 1, KEYS[2], 1)");
+
+    for (const own of [client, nodeRedis]) {
+      const transfer = (keys: string[]): Promise<unknown> =>
+        setBoth.run(own, { tokens: new Map(keys.map((key) => [key, 1])) }, { keys });
+      expect(await transfer(["{bank}:7", "{bank}:8"])).toBe("OK");
+      await expect(transfer(["7", "8"])).rejects.toMatchObject({
+        code: "INVALID_OPTION",
+        message: expect.stringContaining("one hash tag"),
+      });
     }
   });
 

@@ -1,13 +1,20 @@
 import { expect, test } from "vitest";
-import { checkLease, checkLeases, stopOf } from "../../../src/guard/lease.js";
+import { fencingHeaders, memoryMarks } from "../../../src/guard/http.js";
+import { checkLeases, stopOf } from "../../../src/guard/lease.js";
+import { guardMongodb } from "../../../src/guard/mongodb.js";
+import { guardRedis } from "../../../src/guard/redis.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { startedStage } from "../locker/stage.js";
 
-test("a guard for one key says what to pass instead of a lease on an array of keys", async () => {
+test.for<[string, (lease: never) => unknown, RegExp]>([
+  ["guardRedis", (lease) => guardRedis({} as never, lease, { key: "a", value: 1 }), /one guardRedisScript/],
+  ["guardMongodb", (lease) => guardMongodb({} as never, lease, {}), /one MongoDB transaction/],
+  ["fencingHeaders", fencingHeaders, /one lock key, and change it in one request/],
+  ["a mark store", (lease) => memoryMarks().advance(lease), /all keys together/],
+])("%s refuses a lease on an array of keys, and advises one atomic write", async ([, guard, advice]) => {
   const { stage, locker } = await startedStage();
-  const error = await stage.error(locker.withLock(["a"], (lease) => checkLease(lease as never)));
-  expect(error.code).toBe("INVALID_OPTION");
-  expect(error.message).toMatch(/lease\.tokens\.get\(key\).*key instead of \[key\]/);
+  const error = await stage.error(locker.withLock(["a", "b"], (lease) => guard(lease as never)));
+  expect(error).toMatchObject({ code: "INVALID_OPTION", message: expect.stringMatching(advice) });
 });
 
 test("the keys of a lease are guarded in a fixed order", () => {
