@@ -6,7 +6,7 @@
  * other branch has to stop before the second call starts, although the lease goes on.
  */
 import { currentContext } from "../../async-context.js";
-import { formatValue, TimeoutError } from "../../errors/errors.js";
+import { formatValue, reportsCompletedWork, TimeoutError } from "../../errors/errors.js";
 import type { ReturnedCallback } from "../../errors/messages.js";
 import { PEEK_SIGNAL } from "../../peek-signal.js";
 import { calendarOf } from "../time/system.js";
@@ -62,8 +62,10 @@ export class CallbackScope<Held extends CallbackLease> {
       this.abort(
         new DOMException("the callback has failed, so the rest of its work must stop", "AbortError"),
       );
+      // Suppose an inner call with the same timeout has committed a deposit, and says so. Our own TIMEOUT would invite a retry.
+      if (this.#timeout === undefined || reportsCompletedWork(error)) throw error;
       // After a timeout, Node's own APIs reject with a generic AbortError, which must not replace the real reason.
-      throw this.#timeout === undefined ? error : this.#timeoutError(this.#timeout, { cause: error });
+      throw this.#timeoutError(this.#timeout, { cause: error });
     } finally {
       cancelTimeout?.();
       this.#hasSettled = true;

@@ -175,6 +175,15 @@ describe.each<Framework>(["Express", "Fastify"])("the wrapper for %s", (framewor
     expect(await first.status).toBe(500);
   });
 
+  test("doesn't respond with 409 if the handler has started, and is then refused another lock", async () => {
+    const shop = await startShop(framework, route);
+    const tries = { key: "stock", votes: [], attempts: 1, waitedMs: 0, retryAfterMs: undefined };
+    const { status } = await shop.post();
+    await shop.started(1);
+    shop.handlers[0]?.fail(new library.LockHeldError(tries));
+    expect(await status).toBe(500);
+  });
+
   test("accepts one spelling of an id", async () => {
     const [shownRoute = ""] = /app\.post.*/.exec(blockUnder(framework, "docs/locking/recipes.md")) ?? [];
     const shop = await startShop(framework, shownRoute);
