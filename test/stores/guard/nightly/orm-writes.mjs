@@ -1,60 +1,93 @@
 /**
  * Writes to the account "7" through a driver or an ORM, as the examples of docs/locking/fencing.md do, and prints how
  * each write ended. Runs in a project that has the examples and the ORMs: `node orm-writes.mjs knex postgres://…`.
+ *
+ * A third argument is a statement that sets an idle timeout of one second. One transaction then pauses for longer than that.
  */
-const [orm, url] = process.argv.slice(2);
+import { setTimeout as sleep } from "node:timers/promises";
+
+const [orm, url, setIdleTimeout] = process.argv.slice(2);
+const { addListeners } = await import("./listeners.mjs");
 const isPostgres = url.startsWith("postgres");
 
-/** Each returns the client for the example, and a function that runs a statement outside of a transaction. */
+/** Each returns the client for the example, a function that runs a statement outside of a transaction, and one that runs a transaction. */
 const OPENED = {
   async postgresql() {
     const { default: pg } = await import("pg");
     const db = new pg.Pool({ connectionString: url });
-    return [db, (text) => db.query(text)];
+    addListeners(db);
+    return [db, (text) => db.query(text), async (work) => byHand(await db.connect(), work)];
   },
   async mysql() {
     const { createPool } = await import("mysql2/promise");
     const db = createPool(url);
-    return [db, (text) => db.query(text)];
+    return [db, (text) => db.query(text), async (work) => byHand(await db.getConnection(), work)];
   },
   async knex() {
     const { default: knex } = await import("knex");
     const db = knex({ client: isPostgres ? "pg" : "mysql2", connection: url });
-    return [db, (text) => db.raw(text)];
+    return [db, (text) => db.raw(text), (work) => db.transaction((trx) => work((text) => trx.raw(text)))];
   },
   async drizzle() {
     const { drizzle } = await import(isPostgres ? "drizzle-orm/node-postgres" : "drizzle-orm/mysql2");
     const db = drizzle(url);
-    return [db, (text) => db.execute(text)];
+    if (isPostgres) addListeners(db.$client);
+    return [
+      db,
+      (text) => db.execute(text),
+      (work) => db.transaction((tx) => work((text) => tx.execute(text))),
+    ];
   },
   async sequelize() {
     const { Sequelize } = await import("sequelize");
     const db = new Sequelize(url, { logging: false });
-    return [db, (text) => db.query(text)];
+    return [
+      db,
+      (text) => db.query(text),
+      (work) => db.transaction((transaction) => work((text) => db.query(text, { transaction }))),
+    ];
   },
   async typeorm() {
     const { DataSource } = await import("typeorm");
     const db = await new DataSource({ type: isPostgres ? "postgres" : "mysql", url }).initialize();
-    return [db, (text) => db.query(text)];
+    return [
+      db,
+      (text) => db.query(text),
+      (work) => db.transaction((manager) => work((text) => manager.query(text))),
+    ];
   },
   async kysely() {
     const { CompiledQuery, Kysely, MysqlDialect, PostgresDialect } = await import("kysely");
     const { default: pg } = await import("pg");
     const { createPool } = await import("mysql2");
-    const dialect = isPostgres
-      ? new PostgresDialect({ pool: new pg.Pool({ connectionString: url }) })
-      : new MysqlDialect({ pool: createPool(url) });
-    const db = new Kysely({ dialect });
-    return [db, (text) => db.executeQuery(CompiledQuery.raw(text))];
+    const pool = isPostgres ? new pg.Pool({ connectionString: url }) : createPool(url);
+    if (isPostgres) addListeners(pool);
+    const db = new Kysely({ dialect: new (isPostgres ? PostgresDialect : MysqlDialect)({ pool }) });
+    const queryOn = (on) => (text) => on.executeQuery(CompiledQuery.raw(text));
+    return [db, queryOn(db), (work) => db.transaction().execute((trx) => work(queryOn(trx)))];
   },
   async prisma() {
     const { PrismaClient } = await import(`./generated/${isPostgres ? "prisma" : "prisma-mysql"}/client.js`);
     const { PrismaPg, PrismaMariaDb } = await import(`@prisma/adapter-${isPostgres ? "pg" : "mariadb"}`);
     const adapter = isPostgres ? new PrismaPg({ connectionString: url }) : new PrismaMariaDb(url);
     const db = new PrismaClient({ adapter });
-    return [db, (text) => db.$queryRawUnsafe(text)];
+    return [
+      db,
+      (text) => db.$queryRawUnsafe(text),
+      (work) => db.$transaction((tx) => work((text) => tx.$queryRawUnsafe(text))),
+    ];
   },
 };
+
+async function byHand(client, work) {
+  try {
+    await client.query("BEGIN");
+    await work((text) => client.query(text));
+    await client.query("COMMIT");
+  } finally {
+    client.release();
+  }
+}
 
 const { setBalance } = await import(`./${orm}-${isPostgres ? "postgres" : "mysql"}.mjs`);
 const guards = isPostgres
@@ -63,7 +96,7 @@ const guards = isPostgres
 const guard = guards.guardPostgres ?? guards.guardMysql;
 const schema = guards.postgresMarksSchema ?? guards.mysqlMarksSchema;
 
-const [db, query] = await OPENED[orm]();
+const [db, query, transaction] = await OPENED[orm]();
 await query(schema());
 await query("CREATE TABLE accounts (id VARCHAR(9) PRIMARY KEY, balance INT)");
 await query("INSERT INTO accounts VALUES ('7', 0)");
@@ -80,6 +113,20 @@ const ends = [
   await outcome(setBalance(db, lease(20), 201)),
   await outcome(guard({ query }, lease(30))),
 ];
+if (setIdleTimeout !== undefined) {
+  const paused = transaction(async (run) => {
+    await run(setIdleTimeout);
+    await guard({ query: run }, lease(20));
+    await sleep(2_500);
+    await run("UPDATE accounts SET balance = 0");
+  });
+  ends.push(
+    await paused.then(
+      () => "written",
+      () => "failed",
+    ),
+  );
+}
 const balance = JSON.stringify(await query("SELECT CONCAT('is ', balance) AS b FROM accounts"));
 // An open pool would keep the process alive.
 process.stdout.write(`${JSON.stringify([...ends, /is \d+/.exec(balance)?.[0]])}\n`, () => process.exit());

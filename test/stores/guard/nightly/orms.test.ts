@@ -48,6 +48,13 @@ function exampleOf(orm: string): string {
   return code;
 }
 
+/** The page's listeners for a pg pool, as a module. */
+function listenersModule(): string {
+  const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
+  const [, code = ""] = /^```js\n(.*?)^```$/ms.exec(page.split("\n## ORMs\n")[1] ?? "") ?? [];
+  return `export function addListeners(pool) {\n${code}}`;
+}
+
 /** The change that the page describes for MySQL. */
 function onMysql(example: string): string {
   return example
@@ -71,6 +78,7 @@ beforeAll(async () => {
   await generatePrismaClient("postgresql", "prisma");
   await generatePrismaClient("mysql", "prisma-mysql");
   cpSync(join(root, "test/stores/guard/nightly/orm-writes.mjs"), join(project.dir, "orm-writes.mjs"));
+  await project.write("listeners.mjs", listenersModule());
   for (const orm of ON_POSTGRES) await write(`${orm}-postgres.mts`, exampleOf(orm));
   for (const orm of ON_MYSQL) await write(`${orm}-mysql.mts`, onMysql(exampleOf(orm)));
   const options = [
@@ -88,10 +96,12 @@ beforeAll(async () => {
 afterAll(() => project?.remove());
 
 /** The results of the writes, in a new database. */
-async function writes(orm: string, url: string): Promise<unknown> {
+async function writes(orm: string, url: string, ...setIdleTimeout: string[]): Promise<unknown> {
   const own = new URL(url);
   own.pathname = `/test_${orm}`;
-  return JSON.parse(await project.run(process.execPath, ["orm-writes.mjs", orm, own.href]));
+  const printed = await project.run(process.execPath, ["orm-writes.mjs", orm, own.href, ...setIdleTimeout]);
+  // Knex prints the errors of its connections first.
+  return JSON.parse(printed.trim().split("\n").at(-1) ?? "");
 }
 
 /**
@@ -99,6 +109,8 @@ async function writes(orm: string, url: string): Promise<unknown> {
  * the balance.
  */
 const EXPECTED = ["written", "STALE_TOKEN 20", "written", "NO_TRANSACTION", "is 201"];
+/** With the advised idle timeout, a transaction that pauses for too long fails, and the process goes on. */
+const WITH_PAUSE = EXPECTED.toSpliced(-1, 0, "failed");
 
 await describeWithServer("postgres", "the guard in PostgreSQL", () => {
   let server: RunningServer;
@@ -111,8 +123,9 @@ await describeWithServer("postgres", "the guard in PostgreSQL", () => {
   });
   afterAll(() => server?.stop());
 
-  test.each(ON_POSTGRES)("%s: a stale write is refused and a valid one passes", async (orm) => {
-    expect(await writes(orm, server.url)).toEqual(EXPECTED);
+  test.each(ON_POSTGRES)("%s: a valid write passes, and a stale or idle one fails", async (orm) => {
+    const setIdleTimeout = "SET LOCAL idle_in_transaction_session_timeout = '1s'";
+    expect(await writes(orm, server.url, setIdleTimeout)).toEqual(WITH_PAUSE);
   });
 });
 
@@ -126,7 +139,11 @@ await describeWithServers(["mariadb", "mysql-8.4"], "the guard in MySQL and Mari
   });
   afterAll(() => server?.stop());
 
-  test.each(ON_MYSQL)("%s: a stale write is refused and a valid one passes", async (orm) => {
-    expect(await writes(orm, server.url)).toEqual(EXPECTED);
+  test.each(ON_MYSQL)("%s: a valid write passes, and a stale or idle one fails", async (orm) => {
+    // MySQL has no such timeout.
+    const setIdleTimeout = name === "mariadb" ? ["SET idle_write_transaction_timeout = 1"] : [];
+    expect(await writes(orm, server.url, ...setIdleTimeout)).toEqual(
+      name === "mariadb" ? WITH_PAUSE : EXPECTED,
+    );
   });
 });
