@@ -49,6 +49,11 @@ export function isEnough<T>(rule: QuorumRule, listed: readonly T[], counts: (ent
   return members >= rule.quorum && members + spares >= rule.listMajority;
 }
 
+/** The same rule without the majority of the list, for questions that the members decide alone. */
+export function membersOnly(rule: QuorumRule): QuorumRule {
+  return { ...rule, listMajority: 0 };
+}
+
 /** The fewest backends that can be enough for a lock. */
 export function backendsNeeded({ quorum, listMajority }: QuorumRule): number {
   return Math.max(quorum, listMajority);

@@ -28,6 +28,28 @@ const edit = (file: string, find: string, put: string): Edit => ({ file, find, p
 /** `nightly/membership-rules.test.ts` runs the history of each bug. */
 export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   {
+    without: "a spare's grant makes a vote split",
+    edits: [
+      edit(
+        "src/protocol/tally",
+        'hasGranted(state) || state === "known"',
+        'state === "granted" || state === "known"',
+      ),
+    ],
+    history: "a try needs only one retry to see that a holder which doesn't list the spare has the key",
+  },
+  {
+    without: "a lock on a spare doesn't show that a split key is held",
+    edits: [
+      edit(
+        "src/locker/wait/retry-window",
+        "isEnough(membersOnly(tally.rule), votes,",
+        "isEnough({ ...membersOnly(tally.rule), isSpare: [] }, votes,",
+      ),
+    ],
+    history: "a try goes on while only a spare has the same lock",
+  },
+  {
     without: "all servers record a step as pending before any of them installs it",
     edits: [
       edit(

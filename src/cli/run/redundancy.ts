@@ -5,9 +5,9 @@
 import { LASTING_FAULTS, NoQuorumError, messageWithoutBackend } from "../../errors/errors.js";
 import type { Locker } from "../../api/locker.js";
 import type { LockerEvents } from "../../locker/report/events.js";
-import type { ResolvedOptions } from "../../options/locker.js";
+import { isEnough } from "../../protocol/quorum.js";
 import { printError } from "../output/terminal.js";
-import { conditionsOf } from "../../summary/outage.js";
+import { conditionsOf, quorumRuleOf } from "../../summary/outage.js";
 
 /** A change counts once two polls agree, because one outage causes several faults in quick succession. */
 const POLL_INTERVAL_MS = 300;
@@ -16,7 +16,6 @@ const REPORT_INTERVAL_MS = 10_000;
 
 export class Redundancy {
   readonly #locker: Locker;
-  readonly #needed: number;
   readonly #key: string;
   /** The backends that the last report listed as down. */
   #reported: readonly string[] = [];
@@ -27,9 +26,8 @@ export class Redundancy {
   #timer: NodeJS.Timeout | undefined;
   #isRunning = false;
 
-  constructor(locker: Locker, { deployment }: ResolvedOptions, key: string) {
+  constructor(locker: Locker, key: string) {
     this.#locker = locker;
-    this.#needed = deployment.quorum;
     this.#key = key;
   }
 
@@ -41,10 +39,12 @@ export class Redundancy {
       const elapsedMs = performance.now() - startedMs;
       const votes = conditionsOf(this.#locker);
       // The locker itself rejects with DEPLOYMENT_MISMATCH for mismatched settings.
-      const mayAnswer = votes.filter(
+      const mayAnswer = isEnough(
+        quorumRuleOf(this.#locker),
+        votes,
         ({ code }) => code === undefined || !LASTING_FAULTS.has(code) || code === "BACKEND_METADATA_MISMATCH",
       );
-      if (mayAnswer.length >= this.#needed) return;
+      if (mayAnswer) return;
       const data = { key: this.#key, votes, attempts: 1, waitedMs: elapsedMs, retryAfterMs: undefined };
       hopeless.abort(new NoQuorumError(data));
     });
@@ -60,7 +60,7 @@ export class Redundancy {
       this.#locker.on("backendError", ({ backend }) => this.#renewals.delete(backend)),
     ];
     this.#watch((down) => {
-      const isShort = this.#locker.status().backends.length - down.length < this.#needed;
+      const isShort = !this.#areEnoughWithout(down);
       if (isShort || performance.now() - this.#reportedAtMs >= REPORT_INTERVAL_MS) this.#reportChange(down);
     });
   }
@@ -111,12 +111,12 @@ export class Redundancy {
 
   #reportChange(down: readonly string[]): void {
     const { backends } = this.#locker.status();
-    const left = backends.length - down.length;
+    const isShort = !this.#areEnoughWithout(down);
     // A backend that has never responded is left to `check` while the others suffice. Otherwise every run of a job
     // would report it.
     const isAbsent = (name: string): boolean =>
       backends.some(({ backend, latencyMs }) => backend === name && latencyMs === undefined);
-    const known = down.filter((name) => left < this.#needed || !isAbsent(name));
+    const known = down.filter((name) => isShort || !isAbsent(name));
     const texts = [
       ...known.filter((name) => !this.#reported.includes(name)).map((name) => this.#failureText(name)),
       ...this.#reported.filter((name) => !down.includes(name)).map((name) => `backend ${name} is back`),
@@ -124,7 +124,7 @@ export class Redundancy {
     if (texts.length === 0) return;
     this.#reported = known;
     this.#reportedAtMs = performance.now();
-    printError([...texts, this.#outlook(left, backends.length)].join("; "));
+    printError([...texts, this.#outlook(down)].join("; "));
   }
 
   #failureText(name: string): string {
@@ -139,16 +139,40 @@ export class Redundancy {
     return `backend ${name} failed (${fault === undefined ? "it belongs to another deployment" : messageWithoutBackend(fault)})`;
   }
 
-  #outlook(left: number, all: number): string {
-    if (left === all) return `${all === 1 ? "it holds" : `all ${all} backends hold`} the lock again`;
-    const counts = `${left} of ${all} left, ${this.#needed} needed`;
+  #outlook(down: readonly string[]): string {
+    const { backends } = this.#locker.status();
+    const all = backends.length;
+    if (down.length === 0) return `${all === 1 ? "it holds" : `all ${all} backends hold`} the lock again`;
+
+    const counts = this.#countsWithout(down);
+    if (this.#areEnoughWithout(down)) {
+      const hasMargin = backends.every(({ backend }) => this.#areEnoughWithout([...down, backend]));
+      return hasMargin ? counts : `${counts}: one more failure would lose the lock`;
+    }
+
     // A quarantined backend accepts the lock back from its holder after two seconds.
-    const reachable =
-      left + this.#locker.status().backends.filter(({ state }) => state === "quarantined").length;
-    if (left < this.#needed && reachable >= this.#needed)
-      return `${counts} for new locks; this lock can still be renewed`;
-    if (left < this.#needed)
-      return `${counts}: the lock cannot be renewed, and will be lost unless the backends recover`;
-    return left === this.#needed ? `${counts}: one more failure would lose the lock` : counts;
+    const unreachable = backends.filter(
+      ({ backend, state }) => down.includes(backend) && state !== "quarantined",
+    );
+    return this.#areEnoughWithout(unreachable.map(({ backend }) => backend))
+      ? `${counts} for new locks; this lock can still be renewed`
+      : `${counts}: the lock cannot be renewed, and will be lost unless the backends recover`;
+  }
+
+  #areEnoughWithout(down: readonly string[]): boolean {
+    const { backends } = this.#locker.status();
+    return isEnough(quorumRuleOf(this.#locker), backends, ({ backend }) => !down.includes(backend));
+  }
+
+  /** Such as "2 of 3 left, 2 needed". Beside spares, the members are counted too. */
+  #countsWithout(down: readonly string[]): string {
+    const { quorum, listMajority, isSpare } = quorumRuleOf(this.#locker);
+    const listed = this.#locker.status().backends.map(({ backend }) => backend);
+    const members = listed.filter((_, i) => isSpare[i] !== true);
+    const count = (names: readonly string[], needed: number): string =>
+      `${names.filter((name) => !down.includes(name)).length} of ${names.length} left, ${needed} needed`;
+
+    if (members.length === listed.length) return count(listed, Math.max(quorum, listMajority));
+    return `${count(listed, listMajority)}; members: ${count(members, quorum)}`;
   }
 }

@@ -8,6 +8,7 @@
  */
 import type { VoteReport } from "../../errors/errors.js";
 import { retryDelayMs } from "../../protocol/backoff.js";
+import { isEnough, membersOnly } from "../../protocol/quorum.js";
 import { failureReason } from "../../protocol/tally.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
@@ -109,9 +110,10 @@ export class RetryWindow {
    */
   async #afterSplitVote({ tally, votes }: LostAttempt): Promise<boolean> {
     const { system } = this.#core;
-    // Rivals would have released their votes by now. If a quorum still has the same locks, the holder just lacks a backend.
+    // Rivals would have released their votes by now. If a quorum of the members still has the same locks, the holder just lacks a
+    // backend. A lock on a spare proves nothing: its owner may have given up already, because this call had the members.
     const areSameLocks = (this.#holderAge ??= new HolderAge()).observe(tally, system.now()) > 0;
-    const isHeld = areSameLocks && votes.filter(({ vote }) => vote === "held").length >= tally.rule.quorum;
+    const isHeld = areSameLocks && isEnough(membersOnly(tally.rule), votes, ({ vote }) => vote === "held");
     if (isHeld || ++this.#splits > MAX_SPLITS) return false;
 
     // The rival with the vote of the first backend, by name, goes first. Half a round trip lets the others' releases arrive.
@@ -152,8 +154,8 @@ function mayStillAnswer({ endpoints, membership }: LockerCore, { votes }: LostAt
   if (!membership.areEnough((each) => hopeful.includes(each))) return false;
 
   // If a quorum has granted in vain, only the others can rule out a second deployment.
-  const grants = votes.filter(({ vote }) => vote === "granted").length;
-  const needsAll = areNew || (grants >= membership.quorum && !membership.view.isSplitBrainRuledOut);
+  const hasQuorumGranted = membership.areEnough(({ index }) => votes[index]?.vote === "granted");
+  const needsAll = areNew || (hasQuorumGranted && !membership.view.isSplitBrainRuledOut);
   return !needsAll || endpoints.every((each) => hopeful.includes(each) || !membership.mayBeMember(each));
 }
 

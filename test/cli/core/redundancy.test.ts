@@ -5,13 +5,14 @@ import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src
 import type { Locker } from "../../../src/api/locker.js";
 import type { LockerEvents } from "../../../src/locker/report/events.js";
 import type { BackendStatus } from "../../../src/locker/report/status.js";
-import type { ResolvedOptions } from "../../../src/options/locker.js";
+import { majority, type QuorumRule } from "../../../src/protocol/quorum.js";
 import { Redundancy } from "../../../src/cli/run/redundancy.js";
 
 const reported = vi.hoisted(() => [] as string[]);
 vi.mock("../../../src/cli/output/terminal.js", () => ({ printError: (line: string) => reported.push(line) }));
 const conditionsOf = vi.hoisted(() => vi.fn<() => readonly object[]>());
-vi.mock("../../../src/summary/outage.js", () => ({ conditionsOf }));
+const quorumRuleOf = vi.hoisted(() => vi.fn<() => QuorumRule>());
+vi.mock("../../../src/summary/outage.js", () => ({ conditionsOf, quorumRuleOf }));
 
 /** Two polls. */
 const SETTLED_MS = 600;
@@ -33,7 +34,7 @@ interface Stage {
 }
 
 /** By default five backends, a to e, with a quorum of three. `absent` never answered. */
-function stage({ absent = "", names = ["a", "b", "c", "d", "e"] } = {}): Stage {
+function stage({ absent = "", names = ["a", "b", "c", "d", "e"], spares = "" } = {}): Stage {
   const faults = new Map<string, BackendError>();
   const onFault = ({ backend, error }: LockerEvents["backendError"]): void => void faults.set(backend, error);
   const states = new Map<string, BackendStatus["state"]>(names.map((name) => [name, "voting"]));
@@ -55,10 +56,14 @@ function stage({ absent = "", names = ["a", "b", "c", "d", "e"] } = {}): Stage {
       })),
     }),
   } as unknown as Locker;
-  const options = { deployment: { quorum: Math.ceil(names.length / 2) } } as unknown as ResolvedOptions;
+  quorumRuleOf.mockReturnValue({
+    quorum: majority(names.length - spares.length),
+    listMajority: majority(names.length),
+    isSpare: names.map((name) => spares.includes(name)),
+  });
   const set: Stage["set"] = (backend, state) => void states.set(backend, state);
   return {
-    redundancy: new Redundancy(locker, options, "k"),
+    redundancy: new Redundancy(locker, "k"),
     set,
     fail(backend, code = "BACKEND_NOT_CONNECTED") {
       set(backend, "faulty");
@@ -238,5 +243,17 @@ test("says that the only backend evicts keys, and later that it is back", () => 
   expect(reported).toEqual([
     expect.stringMatching(/^backend a evicts keys/),
     "backend a is back; it holds the lock again",
+  ]);
+});
+
+test("spares don't make up for a failed member", () => {
+  const { redundancy, fail } = stage({ names: ["a", "b", "c"], spares: "bc" });
+  redundancy.start();
+  fail("a");
+  vi.advanceTimersByTime(SETTLED_MS);
+  expect(reported).toEqual([
+    expect.stringContaining(
+      "2 of 3 left, 2 needed; members: 0 of 1 left, 1 needed: the lock cannot be renewed",
+    ),
   ]);
 });

@@ -15,6 +15,7 @@ const FILES = [
   "membership/addresses.test.ts",
   "membership-view.test.ts",
   "list-majority.test.ts",
+  "split-votes.test.ts",
   "hold/renewal-worker.test.ts",
 ];
 
