@@ -218,17 +218,34 @@ describe("a leader", () => {
     expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
   });
 
-  test("may end with the error of the signal that asked it to", async () => {
-    const { stage, locker } = await startedStage();
-    const stop = new AbortController();
-    const led = locker.runAsLeader("a", { signal: stop.signal }, async ({ signal }) => {
-      await aborted(signal);
-      signal.throwIfAborted();
-    });
-    await stage.time.advance(20);
-    stop.abort();
-    await stage.wait(led);
-  });
+  test.for([false, true])(
+    "rejects with the error with which it has given up (later: %s)",
+    async (isLater) => {
+      const { stage, locker } = await startedStage();
+      const [stop, error] = [new AbortController(), new RangeError("the API key is wrong")];
+      const led = locker.runAsLeader("a", { signal: stop.signal }, async () => {
+        stop.abort(error);
+        if (isLater) await stage.time.sleep(10);
+        throw error;
+      });
+      expect(await stage.error(led)).toBe(error);
+    },
+  );
+
+  test.for([undefined, "SIGTERM", new Error("shutting down")])(
+    "may end with the error of the signal that asked it to: %s",
+    async (reason) => {
+      const { stage, locker } = await startedStage();
+      const stop = new AbortController();
+      const led = locker.runAsLeader("a", { signal: stop.signal }, async ({ signal }) => {
+        await aborted(signal);
+        signal.throwIfAborted();
+      });
+      await stage.time.advance(20);
+      stop.abort(reason);
+      await stage.wait(led);
+    },
+  );
 
   test("is asked to end by a drain, so that the next one leads within a second", async () => {
     const stage = createStage();
