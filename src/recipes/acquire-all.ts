@@ -4,13 +4,13 @@
  * Only the holder of the gate may hold some locks while it waits for the rest. Otherwise two writers could get half of the
  * slots each, and deadlock.
  */
-import { AbortedError, LockHeldError } from "../errors/errors.js";
+import { AbortedError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { linkSignals } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import type { Permits } from "./permits.js";
-import { awaitReleases, partsExpiredError } from "./recipe.js";
+import { awaitLastReleases, awaitReleases, partsExpiredError } from "./recipe.js";
 
 /** Rejects as `Locker.acquire` does, and then holds none. */
 export function acquireAll(
@@ -56,7 +56,10 @@ async function allOrNone(
   const releases = [...leases, gate].map((lease) => lease.release());
   const isLost =
     failure === undefined || (failure instanceof AbortedError && options.signal?.aborted !== true);
-  if (isLost || failure instanceof LockHeldError) await awaitReleases(core, options, releases);
-  if (!isLost) throw failure;
+  if (!isLost) {
+    await awaitLastReleases(core, options, { releases, error: failure });
+    throw failure;
+  }
+  await awaitReleases(core, options, releases);
   return undefined;
 }

@@ -16,7 +16,7 @@ import { either, sleep, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { trustedTtlMs } from "../protocol/validity.js";
-import { awaitReleases, partsExpiredError, type RecipeContext } from "./recipe.js";
+import { awaitLastReleases, awaitReleases, partsExpiredError, type RecipeContext } from "./recipe.js";
 
 /** A key that the call didn't get. */
 interface Missing {
@@ -47,9 +47,7 @@ export async function acquireEach(
   try {
     return await acquisition.run();
   } catch (error) {
-    const releases = acquisition.releaseAll();
-    // The caller may ask for one of the keys next. In an outage, waiting would only delay its error.
-    if (error instanceof LockHeldError) await awaitReleases(context.core, options, releases);
+    await awaitLastReleases(context.core, options, { releases: acquisition.releaseAll(), error });
     throw error;
   }
 }
