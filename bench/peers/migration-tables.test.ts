@@ -59,7 +59,7 @@ const ROWS: readonly Row[] = [
     "redlock-universal",
     "lock.isLocked(key)",
     "return [await CELL, await lock.using(() => CELL)]",
-    "return [CELL, await locker.withLock(key, async () => CELL)]",
+    "return [await locker.CELL, await locker.withLock(key, () => locker.CELL)]",
     [false, true],
   ],
 ];
@@ -113,7 +113,7 @@ const lock = createLock({ adapter: new IoredisAdapter(client), key, ttl: 5_000 }
 
 async function isLockedAfter(ms) {
   await sleep(ms);
-  return (await client.exists(key)) === 1 || (await locker.admin.inspect(key)).state === "held";
+  return (await client.exists(key)) === 1 || locker.isLocked(key);
 }
 
 async function callback(signal) {

@@ -15,7 +15,7 @@ export interface VoteReport {
   /**
    * "confirmed": the backend carried out an operator's request, such as a forced release. "not-asked": the attempt
    * did not need this backend (see the option `fanOut`). "not-awaited": its reply was not overdue, but the others had
-   * already decided the attempt.
+   * already decided the attempt. "free": it told `isLocked` or `getHolder` that it has no lock.
    */
   readonly vote:
     | "granted"
@@ -23,6 +23,7 @@ export interface VoteReport {
     | "denied"
     | "quarantined"
     | "confirmed"
+    | "free"
     | "fault"
     | "no-answer"
     | "not-awaited"

@@ -4,7 +4,7 @@ import type { Edit } from "./edit.js";
 
 export interface PropertyBug extends Edit {
   readonly violates: Property;
-  /** A file in `test/properties`, and for `each-request` the operation. */
+  /** A file in `test/properties`, and the name of the test if that isn't the property's. */
   readonly foundBy: readonly [file: string, operation?: string];
 }
 
@@ -15,6 +15,20 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     put: "const isWaiting = this.#waitLeftMs() > 1_000;",
     violates: "a call waits as long as it was asked to",
     foundBy: ["locks"],
+  },
+  "isLocked trusts a server that has lost its data": {
+    file: "src/locker/query/read-keys",
+    find: 'each.reply.status.kind !== "in-service"',
+    put: "false",
+    violates: "a held lock never shows as free",
+    foundBy: ["questions", "a server of a bare majority loses its data"],
+  },
+  "isLocked takes a lock that it only sees on a minority for an orphan": {
+    file: "src/locker/query/key-question",
+    find: 'return kind !== "free";',
+    put: 'return kind === "held";',
+    violates: "a held lock never shows as free",
+    foundBy: ["questions", "a server of a bare majority crashes"],
   },
   "a stopping leader releases the lock before its function returns": {
     file: "src/recipes/leader",

@@ -8,6 +8,7 @@ export interface History {
   readonly writes: Write[];
   /** The calls of `raiseToken` that succeeded. */
   readonly raises: { readonly key: string; readonly token: number; readonly atMs: number }[];
+  readonly answers: Answer[];
   readonly attempts: Attempt[];
   readonly dueRuns: DueRun[];
   /** Each event, warning or result that says that a job's run was not started. */
@@ -60,6 +61,18 @@ export interface Hold {
   wasLost?: boolean;
 }
 
+/** What one call of `isLocked` or `getHolder` said. */
+interface Answer {
+  readonly call: "isLocked" | "getHolder";
+  readonly host: HostRecord;
+  readonly key: string;
+  readonly fromMs: number;
+  readonly untilMs: number;
+  /** "locked", "free", or the code of the error. */
+  readonly outcome: string;
+  readonly token: number | undefined;
+}
+
 interface Write {
   readonly key: string;
   readonly token: number;
@@ -96,6 +109,7 @@ export function emptyHistory(scenario: Scenario): History {
     holds: [],
     writes: [],
     raises: [],
+    answers: [],
     attempts: [],
     dueRuns: [],
     skipReports: [],

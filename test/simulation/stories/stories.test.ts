@@ -24,6 +24,7 @@ const ANSWERED_MS = 100;
 
 const VOTES: Readonly<Record<VoteReport["vote"], string>> = {
   granted: "yes",
+  free: "has no lock",
   confirmed: "yes",
   held: "no",
   denied: "no",

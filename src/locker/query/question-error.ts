@@ -1,0 +1,78 @@
+/** Builds the error of an `isLocked` or a `getHolder` that the backends couldn't answer. */
+import {
+  NoQuorumError,
+  QuarantinedError,
+  type QuorumLockError,
+  type VoteReport,
+} from "../../errors/errors.js";
+import { SKIP_STARTUP_WAIT } from "../../errors/remedies.js";
+import { elapsedMs, type Instant } from "../../protocol/time.js";
+import type { LockerCore } from "../core.js";
+import type { Endpoint } from "../endpoint/endpoint.js";
+import { voteReport } from "../endpoint/vote-report.js";
+import { mismatchAmong } from "../membership/problems.js";
+import type { Reading } from "./read-keys.js";
+
+interface FailedQuestion {
+  readonly key: string;
+  readonly startedAt: Instant;
+  /** Why a quorum of replies wasn't enough. */
+  readonly hint: string | undefined;
+}
+
+const NOT_STARTED = "a quarantine only starts with the next attempt to lock";
+
+/** `readings` has one entry per endpoint. */
+export function questionError(
+  { endpoints, membership, system }: LockerCore,
+  readings: readonly (Reading | undefined)[],
+  { key, startedAt, hint }: FailedQuestion,
+): QuorumLockError {
+  const waitedMs = elapsedMs(startedAt, system.now());
+  const votes = endpoints.map((endpoint) => voteOf(endpoint, readings[endpoint.index], waitedMs));
+  const data = { key, votes, attempts: 1, waitedMs, retryAfterMs: undefined };
+  if (hint !== undefined) return new NoQuorumError(data, hint);
+
+  const problem = membership.problem() ?? mismatchAmong(votes, membership.quorum);
+  if (problem !== undefined) return problem;
+
+  const haveEnoughReplied = membership.areEnough(({ index }) => readings[index]?.kind === "reply");
+  if (!haveEnoughReplied || votes.every(({ vote }) => vote !== "quarantined"))
+    return new NoQuorumError(data, membership.hint() ?? membership.listMismatch());
+
+  const waitsMs = readings.map(quarantineLeftMs);
+  const retryAfterMs = waitsMs
+    .filter(Number.isFinite)
+    .sort((a, b) => a - b)
+    .find((limitMs) => membership.areEnough(({ index }) => (waitsMs[index] ?? Infinity) <= limitMs));
+  const hints = [readings.some(hasYetToStart) && NOT_STARTED, membership.mayBootstrap && SKIP_STARTUP_WAIT];
+  return new QuarantinedError(
+    { ...data, retryAfterMs },
+    hints.filter(Boolean).join("; ") || undefined,
+    membership.startupWait(),
+  );
+}
+
+function voteOf(endpoint: Endpoint, reading: Reading | undefined, elapsedMs: number): VoteReport {
+  if (reading?.kind !== "reply") return voteReport(endpoint, reading?.error, elapsedMs);
+
+  const { status, record } = reading.reply;
+  if (status.kind === "quarantined") return voteReport(endpoint, status, elapsedMs);
+  const backend = endpoint.backend.name;
+  if (status.kind === "unused") return { backend, vote: "quarantined", elapsedMs };
+  if (record.lock === undefined) return { backend, vote: "free", elapsedMs };
+  return { backend, vote: "held", elapsedMs, remainingMs: record.lock.remainingMs };
+}
+
+/** Infinity if the reading doesn't say when its backend will vote. */
+function quarantineLeftMs(reading: Reading | undefined): number {
+  if (reading?.kind !== "reply" || hasYetToStart(reading)) return Infinity;
+  const { status } = reading.reply;
+  return status.kind === "quarantined" ? status.remainingMs : 0;
+}
+
+function hasYetToStart(reading: Reading | undefined): boolean {
+  if (reading?.kind !== "reply") return false;
+  const { status } = reading.reply;
+  return status.kind === "unused" || (status.kind === "quarantined" && status.hasNotStarted === true);
+}
