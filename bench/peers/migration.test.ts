@@ -84,6 +84,16 @@ await describeWithServer("redis-7", "the migration guide", () => {
       expect(await overlaps("today", "second")).toBeGreaterThan(0);
     });
 
+    test("work that is done isn't reported as failed because the old lock has vanished", async () => {
+      const [setup] = program(library, "", server).split("const releases");
+      const script = `${setup}
+        const job = () => client.del("vanishing").then(() => "done");
+        console.log(await withOldAndNew("vanishing", job).catch((error) => error.name));
+        process.exit();`;
+      await project.write("vanishing.mjs", script);
+      expect(await project.run(process.execPath, ["vanishing.mjs"])).toBe("done\n");
+    });
+
     /** For each pair of releases, how often a job runs if the second is triggered during or after the first's run. */
     async function runs(when: "during" | "after", pairs: readonly string[]): Promise<unknown> {
       await project.write("pod.mjs", skippingPod(library, server));
