@@ -11,7 +11,7 @@ const BANKS = {
     const { Redis } = await import("ioredis");
     const { guardRedisGet } = await import("quorum-lock/guard/redis");
     const client = new Redis(url);
-    for (const id of ids) await client.set(`{${id}}:balance`, 100);
+    for (const id of ids) await client.set(`{${id}}:balance`, 100.5);
     return {
       transfer: (locker, order) => transfer(locker, client, order),
       read: async (lease) => Number(await guardRedisGet(client, lease, { key: `{${lease.key}}:balance` })),
@@ -22,7 +22,7 @@ const BANKS = {
     const { guardMongodb } = await import("quorum-lock/guard/mongodb");
     const client = new MongoClient(url);
     const accounts = client.db("test").collection("accounts");
-    await accounts.insertMany(ids.map((_id) => ({ _id, balance: 100 })));
+    await accounts.insertMany(ids.map((_id) => ({ _id, balance: 100.5 })));
     return {
       transfer: (locker, order) =>
         client.withSession((session) => transfer(locker, { accounts, session }, order)),
@@ -43,12 +43,12 @@ const overtaken = {
     }),
 };
 
-const expected = ids.map(() => 100);
+const expected = ids.map(() => 100.5);
 const outcomes = new Set();
 await Promise.all(
   Array.from({ length: 500 }, async (_, i) => {
-    const [from, to] = [i % ids.length, (i + 1 + (i % 7)) % ids.length];
-    const amount = i % 11 === 0 ? 1_000 : i % 30;
+    const [from, to] = [i % ids.length, (i + (i % 7)) % ids.length];
+    const amount = i % 11 === 0 ? 1_000 : (i % 30) - 3;
     try {
       await bank.transfer(i % 5 === 0 ? overtaken : locker, { from: ids[from], to: ids[to], amount });
       expected[from] -= amount;
