@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** The entry point of the `quorum-lock` CLI. */
+import { processRefs } from "../process-refs.js";
 import { dispatch } from "./dispatch.js";
 import { explain } from "./explain.js";
 import { printError } from "./output/terminal.js";
@@ -18,4 +19,6 @@ process.on("unhandledRejection", fail);
 process.removeAllListeners("warning").on("warning", ({ name, message }) => {
   if (name !== "DeprecationWarning") printError(message);
 });
+// Whatever a command waits for, the process must not run out of work and exit with 0 before the command has ended.
+processRefs.ref();
 dispatch(process.argv.slice(2)).then((code) => process.exit(code), fail);

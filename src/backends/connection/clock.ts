@@ -1,8 +1,12 @@
 /** The connection layer reads no clock of its own, so that simulations can run it in virtual time. */
+import { mayBeAboutToExit } from "../../process-refs.js";
 import { instant, type System } from "../../protocol/time.js";
 import { realTime } from "../../real-time.js";
 
-export type Clock = Pick<System, "now" | "startTimer" | "cancelTimer">;
+export interface Clock extends Pick<System, "now" | "startTimer" | "cancelTimer"> {
+  /** Absent in virtual time. */
+  readonly mayBeAboutToExit?: () => boolean;
+}
 
 /** Lockers share their connections, so these run on the process's clock, and not on the `system` of any one locker. */
 export const processClock: Clock = {
@@ -12,6 +16,7 @@ export const processClock: Clock = {
     return purpose === "watch" ? timer.unref() : timer;
   },
   cancelTimer: (timer) => realTime.clearTimeout(timer as NodeJS.Timeout),
+  mayBeAboutToExit,
 };
 
 /** A timer that can be restarted, and stopped whether it is running or not. */

@@ -56,11 +56,13 @@ export class Race<Client> {
   /** Ticks are counted, not read from the clock, so that a blocked process doesn't use up the server's time. */
   #elapsedMs = 0;
   #silentMs = 0;
+  /** The step at which the last dial was cancelled to let the process exit. */
+  #cancelledAt: string | undefined;
 
   constructor(options: RaceOptions<Client>) {
     this.#options = options;
     this.#ticker = new Alarm(options.clock);
-    this.#ticker.set("work", TICK_MS, () => this.#tick());
+    this.#ticker.set("watch", TICK_MS, () => this.#tick());
     this.#dial();
   }
 
@@ -70,7 +72,7 @@ export class Race<Client> {
 
   /** The step of the dial that has come furthest. */
   get waitingFor(): string {
-    return this.#furthest?.sockets.waitingFor ?? "the server";
+    return this.#furthest?.sockets.waitingFor ?? this.#cancelledAt ?? "the server";
   }
 
   /** What to do if that step takes too long. */
@@ -93,15 +95,31 @@ export class Race<Client> {
   }
 
   #tick(): void {
-    this.#ticker.set("work", TICK_MS, () => this.#tick());
+    this.#ticker.set("watch", TICK_MS, () => this.#tick());
     this.#elapsedMs += TICK_MS;
     if (this.#elapsedMs >= this.#options.connectTimeoutMs()) {
       return this.#end({ kind: "timed-out", waitingFor: this.waitingFor, remedy: this.remedy });
     }
 
     this.#silentMs = this.#hasProgressed() ? 0 : this.#silentMs + TICK_MS;
+    for (const { link } of this.#pending) link.sockets.unref();
+    if (this.isSlow) this.#letProcessExit();
     if (this.#silentMs >= STALL_MS) this.#dial();
     if (this.#elapsedMs === STALL_MS) this.#options.onSlow();
+  }
+
+  /**
+   * A socket that is still connecting keeps the process alive, even if it is unreferenced. With a host that drops all packets,
+   * some dial always would. If the process goes on after all, the next backup connection follows within a second.
+   */
+  #letProcessExit(): void {
+    const connecting = [...this.#pending].filter(({ link }) => link.sockets.isConnecting);
+    if (connecting.length === 0 || this.#options.clock.mayBeAboutToExit?.() !== true) return;
+
+    for (const dial of connecting) {
+      this.#cancelledAt = dial.link.sockets.waitingFor;
+      this.#cancel(dial);
+    }
   }
 
   #hasProgressed(): boolean {

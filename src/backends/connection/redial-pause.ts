@@ -42,7 +42,7 @@ export class RedialPause {
 
   startAfter(fault: BackendError): void {
     const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** this.#failures++, this.#options.maxPauseMs);
-    this.#alarm.set("work", pauseMs, () => {
+    this.#alarm.set("watch", pauseMs, () => {
       this.#running = undefined;
       this.#onEnd();
     });

@@ -1,7 +1,11 @@
 /** Reference counting, so that lockers that use the same client share one connection or one pool. */
+import { processRefs } from "../../process-refs.js";
 
+/** A share keeps the process alive. The sockets don't, so code that uses a store without a locker would exit in mid-request. */
 export interface Share<T> {
   readonly resource: T;
+  /** Stops keeping the process alive. Idempotent. */
+  unref(): void;
   /** Drops this reference, and closes the resource if it was the last one. Idempotent. */
   leave(): unknown;
 }
@@ -15,12 +19,21 @@ export class SharedByClient<T> {
     shared.users++;
     this.#all.set(client, shared);
 
+    processRefs.ref();
+    let hasRef = true;
+    const unref = (): void => {
+      if (hasRef) processRefs.unref();
+      hasRef = false;
+    };
+
     let hasLeft = false;
     return {
       resource: shared.resource,
+      unref,
       leave: () => {
         if (hasLeft) return undefined;
         hasLeft = true;
+        unref();
         if (--shared.users > 0) return undefined;
         this.#all.delete(client);
         return close(shared.resource);
