@@ -31,6 +31,7 @@ const PATTERNS = {
   fleet: /^test\/stores\/nightly\/(overload|idle-candidates)\./,
   "slow-commits": /^test\/stores\/nightly\/slow-commits\./,
   logins: /^test\/stores\/nightly\/logins\./,
+  exit: /^test\/stores\/nightly\/exit\./,
   "condition-rules": /\/nightly\/condition-rules\./,
   adapters:
     /^test\/stores\/(consul|etcd|memcached|mongodb|mysql|zookeeper|nightly)\/(?!deployment|examples|recipes|waiting)/,

@@ -17,6 +17,7 @@ jobs:
           - fleet
           - slow-commits
           - logins
+          - exit
           - condition-rules
           - adapters
           - stores
