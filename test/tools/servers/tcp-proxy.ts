@@ -24,6 +24,10 @@ export interface TcpProxy {
   readonly requests: number;
   /** How much the clients have received so far. */
   readonly replyBytes: number;
+  /** Starts to record what clients send, and forgets any earlier recording. */
+  record(): void;
+  /** What clients have sent since {@link record}, including what hasn't reached the server. */
+  sent(): Buffer;
   /**
    * Counts the round trips of an operation: its longest chain of requests in which each was sent after the reply to
    * the one before. Requests that travel side by side count once, however long the server takes.
@@ -122,6 +126,8 @@ export async function startTcpProxy(options: { targetPort: number; delayMs?: num
     get replyBytes() {
       return network.replyBytes;
     },
+    record: () => void (network.recorded = []),
+    sent: () => Buffer.concat(network.recorded ?? []),
     async roundTripsOf(operation) {
       const chain = (network.chain = { length: 0 });
       await operation();
@@ -187,6 +193,7 @@ interface Network {
   answered: () => void;
   /** Called before a piece of a request is forwarded. */
   sent: (bytes: Buffer) => void;
+  recorded?: Buffer[];
   requests: number;
   replyBytes: number;
   /** The longest chain of answered requests. Each count has its own, so that it ignores replies to earlier requests. */
@@ -245,7 +252,10 @@ function openLink(
       if (client.destroyed && (upstream === undefined || upstream.destroyed)) destroy();
     });
   };
-  client.on("data", () => network.requests++);
+  client.on("data", (bytes) => {
+    network.requests++;
+    network.recorded?.push(bytes);
+  });
   listenTo(client, toServer);
   toServer.push({ kind: "open" });
   return {
