@@ -86,11 +86,11 @@ function replyOf(error: unknown): Reply | undefined {
 function neverConnected(error: unknown): boolean {
   return causes(error).some((each) => {
     const code = fieldOf(each, "code");
-    const labels = fieldOf(each, "errorLabelSet");
+    const labels = fieldOf(each, "errorLabels");
     return (
       (typeof code === "string" &&
         /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH)$/.test(code)) ||
-      (labels instanceof Set && labels.has("HandshakeError"))
+      (Array.isArray(labels) && labels.includes("HandshakeError"))
     );
   });
 }
