@@ -148,7 +148,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "the renewal worker uses a different clock",
-    file: "src/locker/hold/lease-clock",
+    file: EXTENDER,
     find: "return after(at, aheadMs);",
     put: "return after(at, aheadMs + 300);",
     profile: "blocking",

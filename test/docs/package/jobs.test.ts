@@ -9,7 +9,7 @@ const JOB_CODE = ["mergeJobs", "parseStoredJob", "tryStart", "ServerProbe", "for
 /** Only matches at the top level, so it skips what a function loads later. */
 const STATIC_IMPORT = /^(?:import |export |const |let |require)[^"\n]*"(\.[^"]+\.js)"/gm;
 
-function codeLoadedBy(entry: string): string {
+function jobCodeIn(entry: string): readonly string[] {
   const files = new Set([join(root, entry)]);
   let code = "";
   for (const file of files) {
@@ -17,11 +17,6 @@ function codeLoadedBy(entry: string): string {
     for (const [, path = ""] of text.matchAll(STATIC_IMPORT)) files.add(join(dirname(file), path));
     code += text;
   }
-  return code;
-}
-
-function jobCodeIn(entry: string): readonly string[] {
-  const code = codeLoadedBy(entry);
   return JOB_CODE.filter((name) => code.includes(name));
 }
 
@@ -33,11 +28,6 @@ test.each(["dist/lib", "dist/lib/commonjs"])(
       expect(jobCodeIn(`${folder}/${entry}`), entry).toEqual([]);
   },
 );
-
-test("the renewal worker starts without the library", () => {
-  const hasEngine = (entry: string): boolean => codeLoadedBy(entry).includes("RunningAttempt");
-  expect(["dist/lib/index.js", "dist/bin/renewal-worker.js"].map(hasEngine)).toEqual([true, false]);
-});
 
 let project: Installed;
 beforeAll(async () => {

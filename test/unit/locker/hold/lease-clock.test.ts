@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { leaseClock } from "../../../../src/locker/hold/lease-clock.js";
+import { leaseClock } from "../../../../src/locker/hold/worker-extender.js";
 import { LeaseTable } from "../../../../src/locker/hold/lease-table.js";
 import { processSystem } from "../../../../src/locker/time/system.js";
 import { instant } from "../../../../src/protocol/time.js";
