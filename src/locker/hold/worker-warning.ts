@@ -13,6 +13,8 @@ export const MIN_PROTECTED_TTL_MS: number = 2 * BLOCKED_MS;
 export type Obstacle =
   /** There are no threads, or the worker's script or a client package is missing. */
   | { readonly kind: "cannot-run"; readonly reason: string }
+  /** An adapter or a client was there when the lease began, but failed to load in the worker. */
+  | { readonly kind: "cannot-load"; readonly reason: string }
   /** Without these backends, the worker lacks a quorum. */
   | { readonly kind: "cannot-open"; readonly backends: readonly string[] }
   /** During a block, the worker got no reply from a quorum. */
@@ -37,7 +39,12 @@ function textOf(obstacle: Obstacle): { readonly problem: string; readonly remedy
         problem: `cannot run (${obstacle.reason.split("\n")[0]})`,
         remedy:
           "Allow threads (--allow-worker), keep quorum-lock and its client packages out of the bundle and deploy them " +
-          "in node_modules (Next.js: serverExternalPackages and outputFileTracingIncludes)",
+          "in node_modules (Next.js: serverExternalPackages and outputFileTracingIncludes) for as long as the process runs",
+      };
+    case "cannot-load":
+      return {
+        problem: `could not load an adapter or its client (${obstacle.reason.split("\n")[0]})`,
+        remedy: "Keep a release's node_modules until its processes have exited",
       };
     case "cannot-open":
       return {

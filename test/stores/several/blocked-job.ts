@@ -1,5 +1,6 @@
 /** Jobs that block the event loop for longer than their locks last, in processes of their own. */
 import { spawn } from "node:child_process";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
@@ -8,6 +9,7 @@ import { createLocker } from "../../../src/index.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 
 export const SCRIPT = fileURLToPath(new URL("blocked-process.mjs", import.meta.url));
+export const SCRIPT_PATH = "test/stores/several/blocked-process.mjs";
 /** Long enough for a busy machine to load the clients in another thread. */
 export const TTL_MS = 10_000;
 export const BLOCK_MS = 14_000;
@@ -28,20 +30,26 @@ interface Options {
   readonly client?: string;
   readonly call?: "withLock" | "runOnce" | "runAsLeader";
   readonly maxBlockMs?: number;
+  readonly ttlMs?: number;
   readonly blockMs?: number;
   /** The job is killed as soon as the other host has the lock. */
   readonly isKilled?: boolean;
   /** The whole process is stopped until the other host has the lock. */
   readonly isStopped?: boolean;
+  /** A copy of this repository, from which the job runs. The job renames it to `RELEASE.removed` before it blocks. */
+  readonly release?: string;
+  /** Default: this Node. */
+  readonly node?: string;
 }
 
 /** Runs the job, and another host that wants the same lock. Returns what the job said, and when the other one had it. */
 export async function play(
   options: Options,
 ): Promise<{ readonly said: readonly Said[]; readonly nextAtMs: number }> {
-  const { urls } = options;
+  const { urls, release, node = process.execPath } = options;
+  const script = release === undefined ? SCRIPT : join(release, SCRIPT_PATH);
   const argument = JSON.stringify({ ttlMs: TTL_MS, blockMs: BLOCK_MS, ...options });
-  const child = spawn(process.execPath, [SCRIPT, argument], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(node, [script, argument], { stdio: ["ignore", "pipe", "inherit"] });
   const said: Said[] = [];
   const reading = (async () => {
     for await (const line of createInterface({ input: child.stdout })) said.push(JSON.parse(line) as Said);

@@ -1,10 +1,12 @@
 // A process whose job blocks the event loop under a lock. Its argument says how. It prints a line of JSON when the
 // job starts, and another when it finishes.
+import { renameSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createLocker } from "../../../dist/index.js";
 import { loadConfig } from "../../../dist/config/index.js";
 import { createJobs } from "../../../dist/jobs/index.js";
 
-const { urls, client, call = "withLock", blockMs, ttlMs, maxBlockMs } = JSON.parse(process.argv[2]);
+const { urls, client, call = "withLock", blockMs, ttlMs, maxBlockMs, release } = JSON.parse(process.argv[2]);
 const say = (what) => console.log(JSON.stringify({ ...what, atMs: Date.now() }));
 
 /** The user's own client at a URL, instead of that of a configuration. */
@@ -85,8 +87,16 @@ function job(lease) {
   say({ event: "ends", isHeld: lease.remainingMs > 0, isAborted: signal.aborted });
 }
 
+/** The promise is about a lease that has lasted a few seconds. */
+async function jobAfterDeployment(lease) {
+  await sleep(4_000);
+  renameSync(release, `${release}.removed`);
+  job(lease);
+}
+
 const calls = {
-  withLock: () => locker.withLock("job", { waitMs: 10_000 }, job),
+  withLock: () =>
+    locker.withLock("job", { waitMs: 10_000 }, release === undefined ? job : jobAfterDeployment),
   runOnce: () => createJobs(locker).runOnce("job", { everyMs: 3_600_000 }, ({ lease }) => job(lease)),
   runAsLeader: () => locker.runAsLeader("job", {}, job),
 };
@@ -95,7 +105,7 @@ const outcome = await calls[call]().then(
   ({ code, message }) => ({ code, message }),
 );
 // The warning comes with the next turn of the event loop.
-await new Promise((resolve) => setTimeout(resolve, 300));
+await sleep(300);
 await locker.close();
 await config?.close();
 say({ event: "closed", ...outcome, warnings });

@@ -1,10 +1,11 @@
 /** The renewal worker warns before a job starts whenever it can't protect that job. */
 import { EventEmitter } from "node:events";
+import fs from "node:fs";
 import threads from "node:worker_threads";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { memory } from "../../../../src/backends/memory.js";
 import { createLocker, type Backend, type Locker, type LockerOptions } from "../../../../src/index.js";
-import { SLOTS } from "../../../../src/locker/hold/lease-table.js";
+import { LeaseTable, SLOTS } from "../../../../src/locker/hold/lease-table.js";
 import type { BackendData } from "../../../../src/store/backend.js";
 import type { VirtualTime } from "../../../../src/testing/index.js";
 import { drain } from "../stage.js";
@@ -147,6 +148,25 @@ test.each([
     if (hasRecovered) thread?.emit("message", { locker: 0, obstacle: undefined });
     await drain();
     expect(warnings).toHaveLength(count);
+  },
+);
+
+test.each([
+  [false, [expect.stringMatching(/cannot run \(ENOENT/)]],
+  [true, []],
+])(
+  "if the release is deleted, and the thread has loaded its clients (%s), a new lease warns of %j",
+  async (isLoaded, expected) => {
+    const { run, warnings } = await withNewWorker();
+    await run();
+    if (isLoaded) startedThreads()[0]?.emit("message", { locker: 0, isLoaded });
+    using _ = vi.spyOn(fs, "accessSync").mockImplementation(() => expect.fail("ENOENT"));
+    await time.advance(IDLE_TIMEOUT_MS / 2);
+
+    const [{ workerData }] = vi.mocked(threads.Worker).mock.lastCall?.slice(1) as [threads.WorkerOptions];
+    const table = new LeaseTable(workerData as SharedArrayBuffer);
+    const handedOver = await run(() => [...table.held(table.aliveAt)].length);
+    expect([warnings, handedOver]).toEqual([expected, 1]);
   },
 );
 
