@@ -18,6 +18,3 @@ spec:
           env:
             - name: QUORUM_LOCK_BACKENDS
               value: redis://redis-a,redis://redis-b,redis://redis-c
-            # Without backends, each pod would only lock against itself. This setting makes it fail at startup instead.
-            - name: QUORUM_LOCK_REQUIRE_SHARED
-              value: "true"

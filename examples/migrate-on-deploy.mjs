@@ -8,7 +8,7 @@
  * database that already has the lock table; see docs/locking/recipes.md.
  *
  * To try it on one host, use sqlite:locks.db as the backend. If a single command runs your migrations, you
- * don't need a script: `quorum-lock run --key migrate --wait 10m --require-shared -- npx prisma migrate deploy`
+ * don't need a script: `quorum-lock run --key migrate --wait 10m -- npx prisma migrate deploy`
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { openLocker } from "quorum-lock/config";

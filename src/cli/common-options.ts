@@ -2,6 +2,7 @@
 import { readEnvironment } from "../config/environment.js";
 import { type Entry, NOTHING, type RawConfig, urlList } from "../config/entry.js";
 import { readFile } from "../config/file.js";
+import { SINGLE_HOST_URL } from "../config/kinds/sqlite.js";
 import { readConfig, type Config } from "../config/read-config.js";
 import { flagOf, SETTING_NAMES } from "../config/schema.js";
 import { splitList } from "../config/url.js";
@@ -19,6 +20,15 @@ export async function readCommonOptions(
   const { env } = process;
   const sources = [argumentsOf(args), readEnvironment(env), await readFile(entryOf(args, "--config"), env)];
   return readConfig(sources, minTtlMs);
+}
+
+/** There is no default backend. With a local one, a host that lacks its configuration would run its job beside all others. */
+export function requireBackends({ backends }: Config): void {
+  if (backends.length > 0) return;
+  const line =
+    "no backend is configured: set QUORUM_LOCK_BACKENDS or pass --backend, for example redis://localhost. " +
+    `To lock on a single host only, use a file such as ${SINGLE_HOST_URL}`;
+  throw new CommandLineError(EXIT.usage, line);
 }
 
 export function readKey(args: Arguments): string {

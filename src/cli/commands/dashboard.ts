@@ -7,7 +7,7 @@ import type { Arguments } from "../command-spec.js";
 import { readCommonOptions } from "../common-options.js";
 import { createDashboardServer } from "../dashboard/server.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
-import { scopeText, withLocker } from "../open-locker.js";
+import { withLocker } from "../open-locker.js";
 import { print, printErrorIfTerminal } from "../output/terminal.js";
 import { usage } from "../parse-arguments.js";
 import { signalled } from "../signals.js";
@@ -21,10 +21,7 @@ export async function dashboard(args: Arguments): Promise<number> {
   const isDemo = args.has("demo");
 
   const serve = async (locker: Locker): Promise<number> => {
-    const { server, token } = createDashboardServer(
-      locker,
-      isDemo ? "demo with sample data" : scopeText().trim(),
-    );
+    const { server, token } = createDashboardServer(locker, isDemo ? "demo with sample data" : "");
 
     const ending = signalled();
     print(`http://${HOST}:${await listen(server, wantedPort)}/?token=${token}`);

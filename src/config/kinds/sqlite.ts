@@ -9,6 +9,9 @@ import { given, type Kind } from "../kind.js";
 /** The constructor that all three drivers provide. */
 type DatabaseClass = new (path: string) => SqliteLike;
 
+/** The example in errors. With a relative path, the lock would depend on the working directory. */
+export const SINGLE_HOST_URL = "sqlite:/var/lib/app/locks.db";
+
 export const sqliteKind: Kind = {
   kind: "sqlite",
   schemes: { sqlite: { tls: false } },

@@ -192,8 +192,8 @@ test("a pod without backends refuses to migrate", async () => {
       readFileSync(join(root, "docs/locking/recipes.md"), "utf8").split("\n## Run migrations")[1] ?? "",
     ) ?? [];
   const args = [join(root, "./dist/bin/main.js"), ...flags.split(" "), "true"];
-  const env = { QUORUM_LOCK_BACKENDS: undefined, XDG_STATE_HOME: project.dir };
-  await expect(project.run(process.execPath, args, env)).rejects.toThrow("none is configured");
+  const env = { QUORUM_LOCK_BACKENDS: undefined };
+  await expect(project.run(process.execPath, args, env)).rejects.toThrow("no backend is configured");
 });
 
 test("Next.js keeps its locker across reloads, but not a failure to open it", async () => {

@@ -1,19 +1,21 @@
-// Without a configuration, processes of one host share a file of this user.
+// The command line without a server: with no backend at all, or with a SQLite file.
 import { spawnSync, type SpawnSyncReturns } from "node:child_process";
-import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { runtime } from "../../scripts/runtimes.mjs";
+import { COMMANDS } from "../../src/cli/command-table.js";
 import { DEPENDENCIES, linkPackages } from "../docs/package/installed.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { MAIN, test } from "./running-cli.js";
 
-const SAYS =
-  /^quorum-lock: no backend is configured, so this lock only applies to this user's processes on this host \(\S+\/quorum-lock\/locks\.db\); set QUORUM_LOCK_BACKENDS or pass --backend, or make this an error with --require-shared\n$/;
-
 /** Without the configuration of this process. */
 function envOf(folder: string): Record<string, string> {
-  return { HOME: folder, XDG_STATE_HOME: "", QUORUM_LOCK_BACKENDS: "", QUORUM_LOCK_CONFIG: "" };
+  return { HOME: folder, QUORUM_LOCK_BACKENDS: "", QUORUM_LOCK_CONFIG: "" };
+}
+
+function withFile(folder: string): Record<string, string> {
+  return { ...envOf(folder), QUORUM_LOCK_BACKENDS: `sqlite:${join(folder, "locks.db")}` };
 }
 
 /** Adds a line at its begin and its end. No other process may write in between. */
@@ -22,36 +24,31 @@ function section(log: string, seconds = "0.05"): readonly string[] {
   return ["sh", "-c", script, log];
 }
 
-test("a command runs with nothing configured, says once where the lock is, and leaves a folder for this user alone", async ({
-  cli,
-  folder,
-}) => {
-  const expectFree = async (): Promise<void> => {
-    const inspected = cli(["inspect", "hello"], { env: envOf(folder), cwd: folder });
-    expect(await inspected.exited).toBe(0);
-    expect(inspected.stdout()).toMatch(/^hello is free on this host \(no backend is configured\)/);
-  };
-  await expectFree();
-  const run = cli(["run", "--key", "hello", "--", "echo", "locked"], { env: envOf(folder), cwd: folder });
-  expect([await run.exited, run.stdout()]).toEqual([0, "locked\n"]);
-  expect(run.stderr()).toMatch(SAYS);
-  await expectFree();
-  const state = join(folder, ".local", "state", "quorum-lock");
-  expect(statSync(state).mode & 0o777).toBe(0o700);
-  const xdg = cli(["run", "--key", "hello", "--", "true"], {
-    env: { ...envOf(folder), XDG_STATE_HOME: join(folder, "xdg") },
-    cwd: folder,
-  });
-  expect(await xdg.exited).toBe(0);
-  expect(statSync(join(folder, "xdg", "quorum-lock")).mode & 0o777).toBe(0o700);
-});
+const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
+  run: ["--key", "k", "--", "echo", "started"],
+  inspect: ["k"],
+  release: ["k", "--force"],
+  "raise-token": ["k", "--at-least", "5"],
+  quarantine: ["a"],
+};
+
+test.concurrent.for(COMMANDS.filter(({ options }) => "backend" in options).map(({ name }) => name))(
+  "without a backend, %s fails, creates nothing, and shows the URL for a single host",
+  async (name, { cli, folder }) => {
+    const run = cli([name, ...(REQUIRED_ARGUMENTS[name] ?? [])], { env: envOf(folder), cwd: folder });
+    expect([await run.exited, run.stdout(), readdirSync(folder)]).toEqual([64, "", []]);
+    expect(run.stderr()).toMatch(
+      /^quorum-lock: no backend is configured: .*QUORUM_LOCK_BACKENDS.* sqlite:\/\S+\n$/,
+    );
+  },
+);
 
 test("after kill -9 of a holder, its command is terminated, the lock expires, and the next token is higher", async ({
   cli,
   folder,
 }) => {
   const log = join(folder, "log");
-  const options = { env: envOf(folder), cwd: folder };
+  const options = { env: withFile(folder), cwd: folder };
   const holder = cli(["run", "--key", "k", "--ttl", "8s", "--", ...section(log, "60")], options);
   await waitUntil({ what: "a holder", timeoutMs: 20_000, detail: holder.stderr }, async () => {
     return linesOf(log).length === 1;
@@ -68,43 +65,7 @@ test("after kill -9 of a holder, its command is terminated, the lock expires, an
   expect(BigInt(second.replace("in ", ""))).toBeGreaterThan(BigInt(first.replace("in ", "")));
 });
 
-test("--require-shared refuses it, also as a variable or in a file, and nothing is made", async ({
-  cli,
-  folder,
-}) => {
-  const env = envOf(folder);
-  writeFileSync(join(folder, "quorum-lock.yaml"), "requireShared: true\n");
-  const ways: readonly (readonly [
-    args: readonly string[],
-    extra: Record<string, string>,
-    cwd: string,
-    place: string,
-  ])[] = [
-    [["--require-shared"], {}, "/", "option --require-shared"],
-    [[], { QUORUM_LOCK_REQUIRE_SHARED: "true" }, "/", "variable QUORUM_LOCK_REQUIRE_SHARED"],
-    [[], {}, folder, "quorum-lock.yaml:1:16: requireShared"],
-  ];
-  for (const [args, extra, cwd, place] of ways) {
-    const run = cli(["run", ...args, "--key", "k", "--", "true"], { env: { ...env, ...extra }, cwd });
-    expect(await run.exited).toBe(64);
-    expect(run.stderr()).toMatch(/^quorum-lock: [^\n]+; got true, but none is configured\n$/);
-    expect(run.stderr()).toContain(`${place} must be used with a shared backend`);
-  }
-  expect(() => statSync(join(folder, ".local"))).toThrow("ENOENT");
-});
-
-test("a folder in which others may write is refused", async ({ cli, folder }) => {
-  const state = join(folder, ".local", "state", "quorum-lock");
-  mkdirSync(state, { recursive: true });
-  chmodSync(state, 0o777);
-  const run = cli(["run", "--key", "k", "--", "true"], { env: envOf(folder), cwd: folder });
-  expect(await run.exited).toBe(64);
-  expect(run.stderr()).toMatch(
-    /variable HOME must be a path where only this user can write to the lock directory .*chmod 700/,
-  );
-});
-
-test("on a Node with node:sqlite it needs no package, and prints no warning of Node's", async ({
+test("on a Node with node:sqlite, a file needs no package, and prints no warning of Node's", async ({
   folder,
 }) => {
   const node = await runtime("node");
@@ -113,24 +74,12 @@ test("on a Node with node:sqlite it needs no package, and prints no warning of N
     spawnSync(node, [main, "run", "--key", "k", "--", "echo", "locked"], {
       encoding: "utf8",
       cwd: folder,
-      env: { ...process.env, ...envOf(folder) },
+      env: { ...process.env, ...withFile(folder) },
       timeout: 30_000,
     });
   const { stdout, stderr, status } = run();
-  expect([status, stdout]).toEqual([0, "locked\n"]);
-  expect(stderr).toMatch(SAYS);
+  expect([status, stdout, stderr]).toEqual([0, "locked\n", ""]);
 }, 400_000);
-
-test.for([[["jobs"]], [["inspect", "k"]], [["run", "--key", "k", "--", "true"]]] as const)(
-  "without a backend or a SQLite driver, %j first says to configure a backend",
-  async ([args], { cli, folder }) => {
-    const run = cli(args, { env: withoutNodeSqlite(folder), cwd: folder, main: await bare(folder) });
-    expect(await run.exited).toBe(64);
-    expect(run.stderr()).toMatch(
-      /^quorum-lock: no backend is configured: set QUORUM_LOCK_BACKENDS .* or pass --backend\. To lock on this host only, use Node 22\.13 or newer .* npm install libsql.*\n$/,
-    );
-  },
-);
 
 test("with a SQLite backend but no driver, one line says how to get a driver", async ({ cli, folder }) => {
   const run = cli(["run", "--backend", `sqlite:${folder}/locks.db`, "--key", "k", "--", "true"], {
@@ -156,7 +105,7 @@ test("on Windows, run exits before it opens a backend or starts the command", as
   const run = cli(["run", "--key", "k", "--", "echo", "started"], { env: asWindows(folder), cwd: folder });
   expect([await run.exited, run.stdout()]).toEqual([64, ""]);
   expect(run.stderr()).toMatch(/^quorum-lock: run is not supported on Windows.* WSL.*\n$/);
-  expect(existsSync(join(folder, ".local"))).toBe(false);
+  expect(existsSync(join(folder, "locks.db"))).toBe(false);
 });
 
 /** Skips the build, which has already happened. */
@@ -187,7 +136,7 @@ function withoutNodeSqlite(folder: string): Record<string, string> {
 function withPreload(folder: string, code: string): Record<string, string> {
   const file = join(folder, "preload.cjs");
   writeFileSync(file, code);
-  return { ...envOf(folder), NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
+  return { ...withFile(folder), NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
 }
 
 /** A copy of the command line without any database client. */
