@@ -42,7 +42,7 @@ export interface Finding {
     | "replication";
   /** The server answers reads, but this problem keeps it from granting locks. */
   readonly rejectsWrites?: true;
-  /** One sentence, without trailing punctuation. */
+  /** One sentence, without trailing punctuation. It must not promise a quarantine, which `restartGuard: "off"` disables. */
   readonly text: string;
   /** How to fix it. Undefined if there is nothing to do. */
   readonly remedy?: string | undefined;

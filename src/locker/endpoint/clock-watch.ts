@@ -1,6 +1,6 @@
 /** Warns about wrong wall clocks, using replies that the locker gets anyway. */
 import { formatList } from "../../errors/format.js";
-import { RESTART_FOR_CLOCK } from "../../errors/remedies.js";
+import { ONE_AT_A_TIME, RESTART_FOR_CLOCK } from "../../errors/remedies.js";
 import { majority } from "../../protocol/quorum.js";
 import type { ClockReading, System } from "../../protocol/time.js";
 import { hostWrongByMs, wrongByMs, type ClockOffset } from "../../protocol/wall-clocks.js";
@@ -80,6 +80,6 @@ export class ClockWatch {
     const synchronize = "synchronize it with NTP (chrony, ntpd)";
     if (this.#readAtStart.includes(whose)) return RESTART_FOR_CLOCK;
     if (whose !== HOST || this.#readAtStart.length === 0) return synchronize;
-    return `${synchronize}. If it is right, restart ${formatList(this.#readAtStart)}, a minute apart, because they only read the time of day when they start`;
+    return `${synchronize}. If it is right, restart ${formatList(this.#readAtStart)}, ${ONE_AT_A_TIME}, because they only read the time of day when they start`;
   }
 }
