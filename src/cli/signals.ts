@@ -4,9 +4,18 @@ import { once } from "node:events";
 /** These abort a wait for the lock, and are forwarded to a running command. */
 export const ENDING_SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 /** Forwarded to the command's whole process group, as a terminal would do. */
-export const GROUP_SIGNALS: readonly NodeJS.Signals[] = [...ENDING_SIGNALS, "SIGCONT", "SIGWINCH"];
-/** Forwarded to the command only, because they would kill child processes that don't handle them. */
-export const LEADER_SIGNALS: readonly NodeJS.Signals[] = ["SIGUSR1", "SIGUSR2"];
+export const GROUP_SIGNALS: readonly NodeJS.Signals[] = [
+  "SIGINT",
+  "SIGHUP",
+  "SIGQUIT",
+  "SIGCONT",
+  "SIGWINCH",
+];
+/**
+ * Forwarded to the command only, as tini does, because they would kill child processes that don't handle them. After
+ * SIGTERM, a command may want to wait for its children.
+ */
+export const LEADER_SIGNALS: readonly NodeJS.Signals[] = ["SIGTERM", "SIGUSR1", "SIGUSR2"];
 /** Ctrl-Z. It is ignored, because a stopped holder cannot renew its lock. */
 export const PAUSE_SIGNAL: NodeJS.Signals = "SIGTSTP";
 export const PAUSE_REFUSED =

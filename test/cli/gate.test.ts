@@ -60,11 +60,36 @@ test.each([{ "with-dash": "1" }, {}] as Record<string, string>[])(
     const command = await startGated({ name: process.execPath, args, env }, join(folder, "no-shell"));
     command.open();
     await vi.waitUntil(() => existsSync(ready), { timeout: 30_000 });
-    process.kill(command.pid, "SIGUSR1");
+    command.signal("SIGUSR1");
     expect(await command.ended).toBe(9);
     rmSync(folder, { recursive: true });
   },
 );
+
+test("a SIGTERM before the gate opens keeps the relay from starting the command", async () => {
+  const command = await startGated({ name: "true", args: [], env: { "with-dash": "1" } });
+  command.signal("SIGTERM");
+  command.open();
+  expect(await command.ended).toBe(143);
+});
+
+test("the relay doesn't repeat a SIGTERM that the whole group got", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "quorum-lock-gate-"));
+  const log = join(folder, "log");
+  // With the relay stopped, its copy can't merge with the command's own.
+  const script = `trap 'echo TERM >> "$0"' TERM; trap 'n=1' USR1; : > "$0"; until [ "$n" ]; do sleep 0.05; done 2> /dev/null; sleep 0.05`;
+  const command = await startGated({ name: "sh", args: ["-c", script, log], env: { "with-dash": "1" } });
+  command.open();
+  await vi.waitUntil(() => existsSync(log), { timeout: 30_000 });
+  process.kill(command.pid, "SIGSTOP");
+  process.kill(-command.pid, "SIGTERM");
+  await vi.waitUntil(() => readFileSync(log, "utf8") !== "", { timeout: 30_000 });
+  process.kill(command.pid, "SIGCONT");
+  command.signal("SIGUSR1");
+  await command.ended;
+  expect(readFileSync(log, "utf8")).toBe("TERM\n");
+  rmSync(folder, { recursive: true });
+});
 
 test.each([
   [127, "missing", "/bin/no-such-shell\r"],

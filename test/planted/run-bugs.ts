@@ -46,6 +46,11 @@ export const RUN_BUGS: Readonly<Record<string, Edit>> = {
     find: 'if (cause === "lock") return EXIT.lost.code;',
     put: "",
   },
+  "SIGTERM is forwarded to the whole group": {
+    file: SUPERVISE,
+    find: "if (!LEADER_SIGNALS.includes(signal))",
+    put: 'if (signal === "SIGTERM" || !LEADER_SIGNALS.includes(signal))',
+  },
   "the watchdog only acts once quorum-lock is dead": {
     file: WATCHDOG,
     find: "isAlone || msUntil(orders.terminateAt) <= -lagMs(orders)",

@@ -12,6 +12,7 @@ import type { Writable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { helperEnvironment } from "../../locker/hold/helper-environment.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
+import { send } from "./process-group.js";
 
 export interface Command {
   readonly name: string;
@@ -25,6 +26,8 @@ export interface GatedCommand {
   /** Resolves to the exit code, or 128 + n after signal n. Never rejects. */
   readonly ended: Promise<number>;
   open(): void;
+  /** Signals the command alone. Don't call it after the exit, when the process id may have been reused. */
+  signal(name: NodeJS.Signals): void;
 }
 
 const SHELL = "/bin/sh";
@@ -59,10 +62,17 @@ export async function startGated(command: Command, shell: string = SHELL): Promi
     const gate = child.stdio[3] as Writable;
     // A signal may have killed the process already. `ended` reports that.
     gate.on("error", () => undefined);
+    const pid = child.pid as number;
+    let isOpen = false;
     const open = (): void => {
-      if (!gate.writableEnded) gate.end(`${word}\n`);
+      if (!isOpen) gate.write(`${word}\n`);
+      isOpen = true;
     };
-    return { pid: child.pid ?? 0, ended, open };
+    const signal = (name: NodeJS.Signals): void => {
+      if (isOpen && !isForShell) gate.write(`${name}\n`);
+      else send(pid, name);
+    };
+    return { pid, ended, open, signal };
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const why = code === "E2BIG" ? "its arguments and environment are too long" : message;

@@ -16,7 +16,7 @@ import type { MultiLease } from "../../recipes/several-keys.js";
 import { formatMs } from "../../config/duration.js";
 import { endingInstants, type EndingInstants, type EndingTimes } from "./kill-deadlines.js";
 import type { GatedCommand } from "./gate.js";
-import { groupOf, livingGroups, send, signalAll, signalGroup, terminateAll } from "./process-group.js";
+import { groupOf, livingGroups, signalAll, signalGroup, terminateAll } from "./process-group.js";
 import { before, earlier, instantIn, msUntil, type SharedInstant } from "./shared-clock.js";
 import { LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIGNAL } from "../signals.js";
 import { printError } from "../output/terminal.js";
@@ -126,7 +126,7 @@ export class Supervisor implements WatchdogEvents {
     if (signal === "SIGINT") return this.#handleCtrlC();
 
     if (!LEADER_SIGNALS.includes(signal)) signalGroup(this.#group, signal);
-    else if (this.#exitCode === undefined) send(this.#group.id, signal);
+    else if (this.#exitCode === undefined) this.#parts.command.signal(signal);
   }
 
   /** Forwards the first Ctrl-C, and kills the command on the second. */

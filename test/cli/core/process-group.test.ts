@@ -91,7 +91,7 @@ test("another user's group counts as alive even if /proc hides it", () => {
 test("the supervisor sends nothing to the ids of a command that has exited, since they may be reused", async () => {
   // At first, another process of its group is still there.
   const kill = vi.spyOn(process, "kill").mockImplementation(failWith("EPERM"));
-  const command = { pid: UNUSED_PID, ended: Promise.resolve(0) };
+  const command = { pid: UNUSED_PID, ended: Promise.resolve(0), signal: vi.fn() };
   const supervisor = new Supervisor({
     command,
     locker: { on: () => vi.fn() },
@@ -101,11 +101,11 @@ test("the supervisor sends nothing to the ids of a command that has exited, sinc
   } as unknown as Supervised);
   await command.ended;
   supervisor.signal("SIGUSR1");
-  expect(kill).not.toHaveBeenCalledWith(UNUSED_PID, "SIGUSR1");
+  expect(command.signal).not.toHaveBeenCalled();
 
   kill.mockImplementation(failWith("ESRCH"));
   await supervisor.outcome;
   kill.mockClear();
-  supervisor.signal("SIGTERM");
+  supervisor.signal("SIGHUP");
   expect(kill).not.toHaveBeenCalled();
 });

@@ -30,6 +30,12 @@ const PROPERTIES: Readonly<Record<string, (history: History, scenario: Scenario)
     return !isLate || faults.some(stopsHolder);
   },
 
+  "a forwarded SIGTERM spares the children of a running command": ({ attempts, faults }, { timeoutMs }) => {
+    const isOnlyForwarded =
+      timeoutMs === undefined && faults.every((each) => "signal" in each && each.signal !== "SIGKILL");
+    return !isOnlyForwarded || !attempts.some(({ childSignals }) => childSignals.includes("SIGTERM"));
+  },
+
   "only another user's process is reported as unkillable": ({ hasGivenUp }, { child }) =>
     !hasGivenUp || child?.is === "another user's",
 

@@ -55,6 +55,22 @@ test.each<readonly [string, Partial<Scenario> & Oddities, exitCode: number | und
     /gets SIGINT\n +1\.\d+s +the command dies of SIGKILL/,
   ],
   [
+    "sends SIGTERM to the command alone, and to its child once the command has exited",
+    {
+      command: { runsMs: 10_000, onSignal: { exitsAfterMs: 2_000 }, exitCode: 0 },
+      child: { runsMs: 10_000, onSignal: "dies", is: "in the group" },
+      faults: [{ ...at(500), kind: "signal", signal: "SIGTERM" }],
+    },
+    0,
+    /the command gets SIGTERM\n.*the command exits with 0[^]*its child .* dies of SIGTERM/,
+  ],
+  [
+    "sends Ctrl-C to the whole group",
+    { child: { runsMs: 10_000, onSignal: "dies", is: "in the group" }, faults: [ctrlC(500)] },
+    0,
+    /its child .* dies of SIGINT/,
+  ],
+  [
     "doesn't report success if the lock is lost before the run is recorded",
     {
       mode: ONCE,

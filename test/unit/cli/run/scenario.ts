@@ -95,8 +95,20 @@ const FATAL_FAULTS: readonly Fault[] = [
   { ...MIDWAY, kind: "lost requests", servers: "AB", key: 1, forMs: 7_000 },
 ];
 
+/** A command that drains after SIGTERM, and a child that wouldn't survive one. */
+const DRAINING: Scenario = {
+  mode: "--key a --leader",
+  ttlMs: 3_000,
+  killGrace: undefined,
+  timeoutMs: undefined,
+  rival: undefined,
+  command: { runsMs: 6_000, onSignal: { exitsAfterMs: 2_000 }, exitCode: 0 },
+  child: { runsMs: 6_000, onSignal: "dies", is: "in the group" },
+  faults: [{ ...MIDWAY, kind: "signal", signal: "SIGTERM", times: 1 }],
+};
+
 /** Every mode meets every fatal fault, with the command that is hardest to stop. Chance would rarely bring the three together. */
-export const WORST_CASES: readonly Scenario[] = MODES.flatMap((mode, index) =>
+const FATAL_CASES: readonly Scenario[] = MODES.flatMap((mode, index) =>
   FATAL_FAULTS.map((fatal) => ({
     mode,
     ttlMs: 3_000,
@@ -112,3 +124,5 @@ export const WORST_CASES: readonly Scenario[] = MODES.flatMap((mode, index) =>
         : [{ ...MIDWAY, afterMs: MIDWAY.afterMs - 100, kind: "killed watchdog", times: 1 }, fatal],
   })),
 );
+
+export const WORST_CASES: readonly Scenario[] = [...FATAL_CASES, DRAINING];

@@ -21,6 +21,8 @@ interface Attempt {
   readonly owners: ReadonlyMap<string, string | undefined>;
   /** The signals that were sent to the command's own process. */
   readonly signals: NodeJS.Signals[];
+  /** Those that were sent to its child while the command itself was running. */
+  readonly childSignals: NodeJS.Signals[];
   ended?: { readonly atMs: number; readonly code: number };
 }
 
@@ -199,7 +201,13 @@ class World {
       keys.map((key) => [key, this.#holdersOf(key).find((each) => !each.endsWith(":rival"))]),
     );
     const processes = [leader];
-    const attempt: Attempt = { startedMs: this.#time.trueMs(), processes, owners, signals: [] };
+    const attempt: Attempt = {
+      startedMs: this.#time.trueMs(),
+      processes,
+      owners,
+      signals: [],
+      childSignals: [],
+    };
     if (this.#attempts.push(attempt) === 1) this.#planFaults({ isFromLaunch: false });
 
     leader.on("signal", (signal: NodeJS.Signals) => attempt.signals.push(signal));
@@ -216,6 +224,7 @@ class World {
         isForeign: child.is === "another user's",
       });
       processes.push(started);
+      started.on("signal", (signal: NodeJS.Signals) => leader.isAlive && attempt.childSignals.push(signal));
       this.#behave(`its child (${child.is})`, started, { ...child, exitCode: 0 });
     }
     this.#checkLocks();
