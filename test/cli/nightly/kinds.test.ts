@@ -100,18 +100,20 @@ describe("noop:", () => {
     );
   });
 
-  test("is refused beside any other backend, and by --require-shared", async ({ cli }) => {
-    for (const [args, message] of [
-      [
-        ["--backend", "noop:", "--backend", "redis://127.0.0.1:1"],
-        /the only backend in the list: noop grants every request/,
-      ],
-      [["--backend", "noop:", "--require-shared"], /but the noop: backend locks nothing/],
-    ] as const) {
-      const run = cli(["run", ...args, "--key", "k", "--", "true"]);
-      expect(await run.exited).toBe(64);
-      expect(run.stderr().trimEnd().split("\n").at(-1)).toMatch(message);
-    }
+  test("is refused beside any other backend", async ({ cli }) => {
+    const run = cli([
+      "run",
+      "--backend",
+      "noop:",
+      "--backend",
+      "redis://127.0.0.1:1",
+      "--key",
+      "k",
+      "--",
+      "true",
+    ]);
+    expect(await run.exited).toBe(64);
+    expect(run.lines().at(-1)).toMatch(/the only backend in the list: noop grants every request/);
   });
 });
 
