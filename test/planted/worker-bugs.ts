@@ -23,6 +23,12 @@ export const WORKER_BUGS: Readonly<Record<string, Edit & { readonly test: string
     put: "void 0;",
     test: "times to open a locker",
   },
+  "a failed worker isn't replaced": {
+    file: "src/locker/hold/renewal-worker",
+    find: "this.#replaceAt <= at",
+    put: "false",
+    test: "is replaced under a held lease",
+  },
   "a running worker gets no lease while files are missing": {
     file: "src/locker/hold/renewal-worker",
     find: "obstacle !== undefined && this.#worker === undefined",

@@ -57,7 +57,7 @@ test("tries again after a pause if loading has failed", async () => {
 });
 
 test("keeps its thread awake until a try is over, even if the lease has ended", async () => {
-  let finish = (_: boolean): void => undefined;
+  let finish: (isLoaded: boolean) => void = () => undefined;
   const { preloader, hold, pollAfter } = preloaderWith(new Promise((resolve) => (finish = resolve)));
   const lease = hold(0, "a");
   for (const ms of [0, LOAD_AFTER_MS]) await pollAfter(ms);

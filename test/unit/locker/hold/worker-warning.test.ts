@@ -163,12 +163,49 @@ test.each([
     using _ = vi.spyOn(fs, "accessSync").mockImplementation(() => expect.fail("ENOENT"));
     await time.advance(IDLE_TIMEOUT_MS / 2);
 
-    const [{ workerData }] = vi.mocked(threads.Worker).mock.lastCall?.slice(1) as [threads.WorkerOptions];
+    const workerData: unknown = vi.mocked(threads.Worker).mock.lastCall?.[1]?.workerData;
     const table = new LeaseTable(workerData as SharedArrayBuffer);
     const handedOver = await run(() => [...table.held(table.aliveAt)].length);
     expect([warnings, handedOver]).toEqual([expected, 1]);
   },
 );
+
+test.each<readonly [string, (thread: IdleThread) => unknown]>([
+  ["has crashed", (thread) => [thread.emit("error", new Error("gone")), thread.emit("exit")]],
+  [
+    "has failed to load a client",
+    (thread) => thread.emit("message", { locker: 0, obstacle: { kind: "cannot-load", reason: "gone" } }),
+  ],
+])("a thread that %s is replaced under a held lease, once the files are back", async (_, fail) => {
+  using sent = vi.spyOn(IdleThread.prototype, "postMessage");
+  const { run, warnings } = await withNewWorker();
+  const threadCounts = await run(async () => {
+    const missing = vi.spyOn(fs, "accessSync").mockImplementation(() => expect.fail("ENOENT"));
+    fail(startedThreads()[0] as IdleThread);
+    await time.sleep(5_000);
+    const whileMissing = startedThreads().length;
+    missing.mockRestore();
+    await time.sleep(500);
+    return [whileMissing, startedThreads().length];
+  });
+
+  expect(threadCounts).toEqual([1, 2]);
+  expect(sent.mock.contexts, "each thread learns of the locker").toEqual(startedThreads());
+  expect(warnings).toEqual([expect.stringContaining("gone")]);
+});
+
+test("a client that never loads costs ever fewer threads", async () => {
+  const { run } = await withNewWorker();
+  await run(async () => {
+    for (let seconds = 0; seconds < 300; seconds++) {
+      startedThreads()
+        .at(-1)
+        ?.emit("message", { locker: 0, obstacle: { kind: "cannot-load", reason: "broken" } });
+      await time.sleep(1_000);
+    }
+  });
+  expect(startedThreads().length).toBeLessThan(15);
+});
 
 test("keeps the thread during a long job, stops it when idle, and replaces it when it has stopped", async () => {
   const { run } = await withNewWorker();
