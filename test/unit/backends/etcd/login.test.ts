@@ -7,7 +7,9 @@ const INVALID = new Error("16 UNAUTHENTICATED: etcdserver: invalid auth token");
 function setUp() {
   const auth = { username: "app", password: "first" };
   let logins = 0;
-  const authenticate = vi.fn(async (_: object) => ({ token: `token-${++logins}` }));
+  const authenticate = vi.fn<(request: object) => Promise<{ token: string }>>(async () => ({
+    token: `token-${++logins}`,
+  }));
   const client = { options: { auth }, auth: { authenticate } } as unknown as EtcdLike;
   const login = new Login(client);
 
