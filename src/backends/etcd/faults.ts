@@ -10,6 +10,8 @@ const NOT_SENT =
   /14 UNAVAILABLE: (No connection established|Name resolution failed|Channel closed before call)/;
 
 const REPLIES: readonly (readonly [says: RegExp, code: BackendErrorCode, what: string])[] = [
+  // The call has been repeated after a successful login, so the password is right. See `login.ts`.
+  [/^invalid auth token$/, "BACKEND_BUSY", "it has refused a token that it had just issued"],
   [
     /authentication failed|user name is empty|invalid auth token|auth: |authentication is not enabled|16 UNAUTHENTICATED/,
     "BACKEND_AUTH",
