@@ -52,7 +52,7 @@ export async function describeRefusals(product: MysqlServerName): Promise<void> 
       await admin.query("SET GLOBAL read_only = 1");
       const readonly = await expectFault(acquire(right, "k"), "BACKEND_READONLY", /read-only/);
       expect(readonly.effect).toBe("none");
-      expect((await right.inspect("held")).counter, "a replica can be inspected").toBeGreaterThan(0n);
+      await expectFault(right.inspect("held"), "BACKEND_READONLY", /read-only/);
       expect((await right.checkHealth()).findings).toContainEqual(
         expect.objectContaining({ level: "problem", topic: "role" }),
       );
