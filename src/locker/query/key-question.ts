@@ -85,9 +85,11 @@ export class KeyQuestion {
     const stores = resolved.backends.map(({ capabilities }) => capabilities);
     if (didLookNew && !needsBootstrapPause(resolved.deployment.restartGuard, stores)) return { kind: "free" };
 
+    const wasFree = this.#isFreeBesideEmptyServers();
     await sleep(system, bootstrapPauseMs(resolved.deployment, clockBounds.driftPpm), this.#interruption);
     verdict = await this.#ask();
-    return verdict.kind === "unknown" && didLookNew && this.#lookNew() ? { kind: "free" } : verdict;
+    const isFree = (didLookNew && this.#lookNew()) || (wasFree && this.#isFreeBesideEmptyServers());
+    return verdict.kind === "unknown" && isFree ? { kind: "free" } : verdict;
   }
 
   /** One round of requests. Rejects with `CLOSED` or `ABORTED`. */
@@ -174,6 +176,17 @@ export class KeyQuestion {
     );
     return (
       !hasLock && this.#statuses()?.every((status, i) => isEmpty(status) && !mustWait(status, i)) === true
+    );
+  }
+
+  /** True if all backends have replied, and only an empty one, such as a new spare, could be part of another deployment. */
+  #isFreeBesideEmptyServers(): boolean {
+    const { endpoints, membership } = this.#core;
+    return (
+      this.#statuses() !== undefined &&
+      membership.problem() === undefined &&
+      !endpoints.some(({ index }) => membership.view.isForeign(index)) &&
+      lockVerdict(...sightingsOf(this.#core, this.#counted())).kind === "free"
     );
   }
 

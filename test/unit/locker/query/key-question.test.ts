@@ -158,6 +158,14 @@ test("needs a majority of its own list, and counts spares towards it", async () 
   expect((await stage.error(locker.isLocked("k"))).code).toBe("NO_QUORUM");
 });
 
+test("answers beside a spare that no client has used yet, and leaves it empty", async () => {
+  const stage = createStage({ n: 4 });
+  await startedClient(stage, { of: [0, 1, 2] });
+  const page = stage.client();
+  expect(await stage.wait(page.locker.isLocked("k"))).toBe(false);
+  expect(writesOf(page)).toBe(0);
+});
+
 test("doesn't take a short list for a quorum", async () => {
   const { stage } = await startedStage();
   expect((await stage.error(stage.client({ of: [0] }).locker.isLocked("k"))).code).toBe(
