@@ -3,7 +3,7 @@ import { Console } from "node:console";
 import { Writable } from "node:stream";
 import { pino } from "pino";
 import { expect, test } from "vitest";
-import { createLogger, format, transports } from "winston";
+import winston, { createLogger, format, transports } from "winston";
 import type { Logger } from "../../../../src/options/locker.js";
 import { startedStage } from "../stage.js";
 
@@ -19,6 +19,10 @@ test.for<[string, (stream: Writable) => Logger]>([
   ["console", (stream) => new Console(stream)],
   ["winston with JSON", winstonTo],
   ["winston with plain text", (stream) => winstonTo(stream, format.combine(format.splat(), format.simple()))],
+  [
+    "winston's default logger",
+    (stream) => (winston.configure({ transports: [new transports.Stream({ stream })] }), winston),
+  ],
   ["a child of winston", (stream) => winstonTo(stream).child({ part: "locks" })],
   ["a logger that takes the text first", (stream) => textFirst((text) => stream.write(`[locks] ${text}`))],
 ])("%s reports a lost lock once, in words", async ([, open]) => {
