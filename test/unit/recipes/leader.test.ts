@@ -218,19 +218,20 @@ describe("a leader", () => {
     expect(await stage.owners("a")).toEqual([undefined, undefined, undefined]);
   });
 
-  test.for([false, true])(
-    "rejects with the error with which it has given up (later: %s)",
-    async (isLater) => {
-      const { stage, locker } = await startedStage();
-      const [stop, error] = [new AbortController(), new RangeError("the API key is wrong")];
-      const led = locker.runAsLeader("a", { signal: stop.signal }, async () => {
-        stop.abort(error);
-        if (isLater) await stage.time.sleep(10);
-        throw error;
-      });
-      expect(await stage.error(led)).toBe(error);
-    },
-  );
+  test.for([
+    { name: "RangeError", isLater: false },
+    { name: "RangeError", isLater: true },
+    { name: "AbortError", isLater: false },
+  ])("rejects with the $name with which it has given up (later: $isLater)", async ({ name, isLater }) => {
+    const { stage, locker } = await startedStage();
+    const [stop, error] = [new AbortController(), Object.assign(new Error("the API has failed"), { name })];
+    const led = locker.runAsLeader("a", { signal: stop.signal }, async () => {
+      stop.abort(error);
+      if (isLater) await stage.time.sleep(10);
+      throw error;
+    });
+    expect(await stage.error(led)).toBe(error);
+  });
 
   test.for([undefined, "SIGTERM", new Error("shutting down")])(
     "may end with the error of the signal that asked it to: %s",
@@ -246,6 +247,18 @@ describe("a leader", () => {
       await stage.wait(led);
     },
   );
+
+  test("may end with the error of a call to which it has passed the caller's signal", async () => {
+    const { stage, locker } = await startedStage();
+    const stop = new AbortController();
+    await stage.wait(stage.client().locker.acquire("b"));
+    const led = locker.runAsLeader("a", { signal: stop.signal }, async () => {
+      await locker.acquire("b", { signal: stop.signal });
+    });
+    await stage.time.advance(100);
+    stop.abort(new Error("shutting down"));
+    await stage.wait(led);
+  });
 
   test("is asked to end by a drain, so that the next one leads within a second", async () => {
     const stage = createStage();
