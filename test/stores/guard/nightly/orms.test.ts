@@ -52,7 +52,7 @@ function exampleOf(orm: string): string {
 function listenersModule(): string {
   const page = readFileSync(join(root, "docs/locking/fencing.md"), "utf8");
   const [, code = ""] = /^```js\n(.*?)^```$/ms.exec(page.split("\n## ORMs\n")[1] ?? "") ?? [];
-  return `export function addListeners(pool) {\n${code}}`;
+  return `export function addListeners(pool) {\n${code.slice(code.indexOf("pool.on("))}}`;
 }
 
 /** The change that the page describes for MySQL. */
