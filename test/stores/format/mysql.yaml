@@ -43,6 +43,8 @@ data:
     columns:
       - k varbinary(512) NOT NULL PRIMARY KEY
       - token bigint NOT NULL
+      - guards bigint NOT NULL
     rows:
       - k: held
         token: "42"
+        guards: "1"

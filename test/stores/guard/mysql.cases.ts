@@ -118,8 +118,8 @@ export async function describeMysqlGuard(name: MysqlServerName): Promise<void> {
     });
 
     test("refuses every token if the mark is too high to be one", async () => {
-      await pool.query("CREATE TABLE odd_marks (k VARBINARY(512) PRIMARY KEY, token BIGINT NOT NULL)");
-      await pool.query(`INSERT INTO odd_marks VALUES ('k', ${2n ** 62n})`);
+      await pool.query(mysqlMarksSchema({ table: "odd_marks" }));
+      await pool.query(`INSERT INTO odd_marks (k, token) VALUES ('k', ${2n ** 62n})`);
       await expect(
         mysqlMarks(pool, { table: "odd_marks" }).advance({ key: "k", token: 1 }),
       ).rejects.toMatchObject({
