@@ -232,7 +232,7 @@ await describeWithServer("mongodb-8", "errors of the driver and the server", () 
       "none",
     ],
     [
-      { name: "MongoNetworkError", errorLabelSet: new Set(["HandshakeError"]), message: "x" },
+      { name: "MongoNetworkError", errorLabels: ["HandshakeError"], message: "x" },
       "BACKEND_NOT_CONNECTED",
       "none",
     ],
