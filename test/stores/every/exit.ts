@@ -79,9 +79,6 @@ export async function healthyMajority(after: After): Promise<readonly string[]> 
 }
 
 export function itLetsScriptsExitDespiteFaults(store: StoreOfKind): void {
-  // A file has no network.
-  if (store.server === undefined) return;
-
   async function setUp({ after, session, proxyTo }: Pick<Kit, "after" | "session" | "proxyTo">) {
     const server = await start(store);
     after(() => server.stop());
