@@ -90,7 +90,13 @@ export class ReadinessCheck {
 
   async #lockKey(key: string): Promise<WonAttempt> {
     this.#key = key;
-    const options = { ...resolveTry({}, this.#context.core.resolved), isQuiet: true, startsWork: true };
+    // Behind a burst of calls, the test would time out while the servers are granting locks, and on every replica at once.
+    const options = {
+      ...resolveTry({}, this.#context.core.resolved),
+      isQuiet: true,
+      startsWork: true,
+      isUrgent: true,
+    };
     return (await acquireLock(this.#context, key, options)).grant;
   }
 

@@ -120,6 +120,16 @@ test("a check is not a lock in events and metrics", async () => {
   expect(lockMetrics()).toEqual(before);
 });
 
+test("a check doesn't wait behind a burst of calls", async () => {
+  const { stage, locker, links, probe } = await setUp();
+  await probe();
+  for (const link of links) link.setDelay({ toMs: [400, 400], backMs: [0, 0] });
+  for (let i = 0; i < 600; i++) void locker.acquire(`order-${i}`, { waitMs: 60_000 });
+
+  await stage.wait(locker.checkReadiness({ timeoutMs: 1_000 }));
+  expect(locker.status().waiters).toBeGreaterThan(100);
+});
+
 test("a draining locker is unready at once", async () => {
   const { stage, locker, probe } = await setUp();
   await stage.wait(Promise.all([locker.acquire("key"), locker.checkReadiness()]));
