@@ -21,6 +21,8 @@ const SHARED_MS = 1_000;
 /** How long a caller waits for the backends outside the quorum, so that `status()` usually includes their votes. */
 const GRACE_MS = 250;
 const VOTE_POLL_MS = 10;
+/** How long after a refused write, or after the last test, a backend is tested again. */
+const RETEST_MS = 5_000;
 
 interface Test {
   readonly startedAt: Instant;
@@ -52,6 +54,19 @@ export class ReadinessCheck {
 
     if (draining.interrupted()) throw new ClosedError();
     if (grant === undefined) throw timeoutError(core, this.#key, timeoutMs);
+  }
+
+  /**
+   * Only a write ends the outage that a refused write has begun, and a call whose key is held makes none. Without a test, a
+   * standby would report the backend as out for as long as the leader lives.
+   */
+  retestRefusedWrites(): void {
+    const { endpoints, system } = this.#context.core;
+    const isDue = (since: Instant): boolean => elapsedMs(since, system.now()) >= RETEST_MS;
+    const isUntested = ({ health: { outage } }: Endpoint): boolean =>
+      (outage?.lacks === "grant" || outage?.lacks === "extend") && isDue(outage.at);
+    if (endpoints.some(isUntested) && (this.#latest === undefined || isDue(this.#latest.startedAt)))
+      this.#sharedTest();
   }
 
   #sharedTest(): Test {

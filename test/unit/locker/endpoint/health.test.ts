@@ -56,6 +56,25 @@ test.for([
   },
 );
 
+test.for(["read-only", "full"] as const)(
+  "a standby reports a %s backend for as long as that lasts",
+  async (ailment) => {
+    const { stage, locker, server, play, state, events } = await setUp();
+    server.ailment = ailment;
+    await play("lock");
+    void locker.runAsLeader("theirs", {}, () => undefined);
+    await stage.time.advance(20_000);
+    expect([state(), events("backendRecovered")]).toEqual(["faulty", []]);
+
+    server.ailment = undefined;
+    const grants = server.granted.length;
+    await stage.time.advance(7_000);
+    expect(state()).toBe("voting");
+    await stage.time.advance(20_000);
+    expect(server.granted).toHaveLength(grants + 1);
+  },
+);
+
 test("a hung backend that no call waits for isn't voting once its vote would be too late", async () => {
   const { stage, locker, links, state } = await setUp();
   links[0]?.hang();
