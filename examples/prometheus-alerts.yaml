@@ -4,7 +4,8 @@ groups:
   - name: quorum-lock
     rules:
       # No lock can be acquired, even a free one, because too few backends are voting or their settings differ. Either all
-      # calls fail, or processes are waiting while at most half of their backends vote.
+      # calls fail, or processes are waiting in vain without the backends that a lock needs: a majority of the members,
+      # and a majority of their list, in which spares count too.
       - alert: LocksUnavailable
         expr: >
           (
@@ -12,7 +13,11 @@ groups:
             unless sum by (job) (increase(dlock_lock_acquired_total[3m])) > 0
           ) or sum by (job) (
             sum by (job, instance) (dlock_lock_waiters) > 0
-            and 2 * sum by (job, instance) (dlock_backend_state{dlock_state="voting"}) <= sum by (job, instance) (dlock_backend_state)
+            and (
+              2 * sum by (job, instance) (dlock_backend_state{dlock_state="voting"}) <= max by (job, instance) (dlock_servers)
+              or 2 * sum by (job, instance) (dlock_backend_state{dlock_state=~"voting|spare"}) <= sum by (job, instance) (dlock_backend_state)
+            )
+            unless sum by (job, instance) (increase(dlock_lock_acquired_total[1m])) > 0
           )
         for: 1m
         labels:

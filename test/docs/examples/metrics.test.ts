@@ -88,7 +88,12 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     folder = await mkdtemp(join(tmpdir(), "quorum-lock-alerts-"));
     const fast = join(folder, "alerts.yaml");
     // So that the locks of the other tests are long ago.
-    await writeFile(fast, readFileSync(ALERTS, "utf8").replaceAll("[3m]", "[3s]").replace("> 300", "> 3"));
+    await writeFile(
+      fast,
+      readFileSync(ALERTS, "utf8")
+        .replaceAll(/\[[13]m\]/g, "[3s]")
+        .replace("> 300", "> 3"),
+    );
     prometheus = await startPrometheus((server.address() as AddressInfo).port, fast);
   });
   afterAll(async () => {
@@ -123,30 +128,48 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
     expect(execFileSync(promtool, ["check", "rules", ALERTS], { encoding: "utf8" })).toMatch(/7 rules found/);
   });
 
-  test("a backend that only votes now and then counts as down", async () => {
+  /** Expects whether an alert fires after six minutes of these series, which have a value for every 15 seconds. */
+  async function expectAlert(alert: string, fires: boolean, input: Readonly<Record<string, string>>) {
     const found = await resolveServer(name);
     if ("missing" in found) throw new Error(found.missing);
-    const flapping = {
+    const scenario = {
       interval: "15s",
-      input_series: [
-        {
-          series: 'dlock_backend_state{dlock_backend="a",dlock_state="faulty"}',
-          values: "1 1 0 ".repeat(10).trim(),
-        },
-      ],
+      input_series: Object.entries(input).map(([series, values]) => ({ series, values })),
       promql_expr_test: [
         {
-          expr: 'count(ALERTS{alertname="LockServerDown",alertstate="firing"})',
+          expr: `count(ALERTS{alertname="${alert}",alertstate="firing"})`,
           eval_time: "6m",
-          exp_samples: [{ labels: "{}", value: 1 }],
+          exp_samples: fires ? [{ labels: "{}", value: 1 }] : [],
         },
       ],
     };
-    const file = join(folder, "flapping.json");
-    await writeFile(file, JSON.stringify({ rule_files: [ALERTS], tests: [flapping] }));
+    const file = join(folder, "scenario.json");
+    await writeFile(file, JSON.stringify({ rule_files: [ALERTS], tests: [scenario] }));
     const promtool = join(dirname(found.command), "promtool");
     expect(execFileSync(promtool, ["test", "rules", file], { encoding: "utf8" })).toContain("SUCCESS");
-  });
+  }
+
+  test("a backend that only votes now and then counts as down", () =>
+    expectAlert("LockServerDown", true, {
+      'dlock_backend_state{dlock_backend="a",dlock_state="faulty"}': "1 1 0 ".repeat(10).trim(),
+    }));
+
+  test.each([
+    { members: 1, voting: 1, spare: 2, faulty: 0, locks: 0, fires: false },
+    { members: 3, voting: 2, spare: 3, faulty: 1, locks: 0, fires: false },
+    { members: 1, voting: 0, spare: 2, faulty: 1, locks: 0, fires: true },
+    { members: 1, voting: 1, spare: 0, faulty: 2, locks: 0, fires: true },
+    { members: 3, voting: 1, spare: 0, faulty: 2, locks: 9, fires: false },
+  ])("a waiter's alert follows the rule for a lock: %o", ({ members, voting, spare, faulty, locks, fires }) =>
+    expectAlert("LocksUnavailable", fires, {
+      dlock_lock_waiters: "1x30",
+      dlock_lock_acquired_total: `0+${locks}x30`,
+      dlock_servers: `${members}x30`,
+      'dlock_backend_state{dlock_state="voting"}': `${voting}x30`,
+      'dlock_backend_state{dlock_state="spare"}': `${spare}x30`,
+      'dlock_backend_state{dlock_state="faulty"}': `${faulty}x30`,
+    }),
+  );
 
   test("Prometheus counts as many locks as this test", async () => {
     for (let i = 0; i < 50; i++) await cycle();
