@@ -582,6 +582,23 @@ const PLANTED: readonly Planted[] = [
     worlds: 100,
   },
   {
+    name: "a restarted server votes before a lock has been copied",
+    file: METADATA,
+    find: "0 : nowMs + quarantineMs",
+    put: "0 : nowMs + 20",
+    profile: "uncopied",
+    worlds: 200,
+  },
+  {
+    name: "a late copy gets no release",
+    file: RUNNING_ATTEMPT,
+    find: "locks.untouched = difference(locks.untouched, due);",
+    put: "if (!this.hasWon) locks.untouched = difference(locks.untouched, due);",
+    seenBy: ["leaks"],
+    profile: "deferred",
+    worlds: 200,
+  },
+  {
     name: "a switchover ends a quarantine",
     file: METADATA,
     find: "{ ...found, incarnation:",
