@@ -30,6 +30,7 @@ export async function applyLoad(plan, { lockers, keyPrefix, recorder, interrupte
       await locker.withLock(`${keyPrefix}${randomInt(plan.keys)}`, { signal }, async (lease) => {
         wasGranted = true;
         recorder.enter(lease, performance.now() - arrivedAt);
+        if (performance.now() > endsAt) recorder.grantedLate++;
         await pause(plan.holdMs, signal);
         recorder.leave(lease);
       });
@@ -48,13 +49,12 @@ export async function applyLoad(plan, { lockers, keyPrefix, recorder, interrupte
   }
 
   /**
-   * A Poisson process, as in `pgbench --rate`. Waits count from the schedule. If they counted from the actual call,
+   * Waits count from the schedule, as in `pgbench --rate`. If they counted from the actual call,
    * a stall of this process would hide the waits of all the calls that it has delayed ("coordinated omission").
    */
   async function callAtRate() {
-    const gapMs = () => (-Math.log(1 - Math.random()) * 1_000) / plan.rate;
     const pending = new Set();
-    for (let dueAt = performance.now(); dueAt < endsAt; dueAt += gapMs()) {
+    for (const dueAt of arrivals(plan, endsAt)) {
       await pauseUntil(dueAt, signal);
       if (signal.aborted) break;
 
@@ -75,6 +75,16 @@ export async function applyLoad(plan, { lockers, keyPrefix, recorder, interrupte
       Array.from({ length: plan.callers }, (_, i) => callRepeatedly(lockers[i % lockers.length])),
     );
   clearTimeout(timer);
+}
+
+/** Poisson arrivals with a fixed total, so that even a short run offers the rate that was asked for. */
+function* arrivals({ rate, durationMs }, endsAt) {
+  let remainingMs = durationMs;
+  for (let calls = Math.ceil((rate * durationMs) / 1_000); calls > 0; calls--) {
+    // Draws the earliest of that many uniformly random times.
+    remainingMs *= Math.random() ** (1 / calls);
+    yield endsAt - remainingMs;
+  }
 }
 
 /** It loops because a timer can fire up to a millisecond early. */

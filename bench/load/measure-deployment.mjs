@@ -78,14 +78,16 @@ async function measure(lockers, plan) {
   await applyLoad(plan, { lockers, keyPrefix, recorder, interrupted });
   timers.forEach(clearInterval);
 
-  const { granted, refused, refusals, lost, overlaps, staleTokens, waits } = recorder;
+  const loadSeconds = rounded(Math.min(seconds(), plan.durationMs / 1_000));
+  const { granted, grantedLate, refused, refusals, lost, overlaps, staleTokens, waits } = recorder;
   return {
     plan,
     keyPrefix,
     interrupted: interrupted.aborted,
-    seconds: rounded(seconds()),
+    seconds: loadSeconds,
     granted,
-    locksPerSecond: rounded(granted / seconds()),
+    grantedLate,
+    locksPerSecond: rounded((granted - grantedLate) / loadSeconds),
     waitMs: waits.percentiles(),
     refused,
     refusals,
@@ -103,18 +105,19 @@ function interruption() {
   return controller.signal;
 }
 
-/** Samples the round trips that the lockers measure. A lock's votes wouldn't do: they omit replies after the quorum's. */
+/** Samples how long an operation takes on each server. A lock's votes wouldn't do: they omit replies after the quorum's. */
 function serverSampler(lockers) {
   const read = () => lockers.map((locker) => locker.status().backends);
   let latest = read();
-  const trips = latest[0].map(() => new Durations());
+  const durations = latest[0].map(() => new Durations());
   return {
     sample() {
       const previous = latest;
       latest = read();
       for (const [locker, backends] of latest.entries()) {
         for (const [i, { latencyMs }] of backends.entries()) {
-          if (latencyMs !== undefined && latencyMs !== previous[locker][i].latencyMs) trips[i].add(latencyMs);
+          if (latencyMs !== undefined && latencyMs !== previous[locker][i].latencyMs)
+            durations[i].add(latencyMs);
         }
       }
     },
@@ -122,8 +125,8 @@ function serverSampler(lockers) {
       latest[0].map(({ backend, state }, i) => ({
         backend,
         state,
-        samples: trips[i].count,
-        latencyMs: trips[i].percentiles(),
+        samples: durations[i].count,
+        latencyMs: durations[i].percentiles(),
       })),
   };
 }

@@ -6,6 +6,8 @@ const PERCENTILES = { p50: 50, p90: 90, p95: 95, p99: 99, max: 100 };
 
 export class Recorder {
   granted = 0;
+  /** Those of the grants that came after the duration. They don't count towards the rate. */
+  grantedLate = 0;
   /** Calls that got no lock, by error code. */
   refusals = {};
   /** Leases that ended before their release. */

@@ -3,17 +3,18 @@ import { table } from "../../dist/cli/output/table.js";
 import { formatMs } from "../../dist/config/duration.js";
 
 export function reportText(report) {
-  const { granted, seconds, locksPerSecond, refused, waitMs } = report;
+  const { granted, grantedLate, seconds, locksPerSecond, refused, waitMs } = report;
   const reasons = Object.entries(report.refusals).map(([code, count]) => `${count} ${code}`);
   const verdict = (violations) => {
     if (granted === 0) return "not checked, because no lock was granted";
     return violations === 0 ? "passed" : `FAILED for ${violations} of ${granted} locks`;
   };
 
+  const late = grantedLate === 0 ? "" : `, and ${grantedLate} later`;
   const totals = [
     [
       "Rate",
-      `${locksPerSecond} locks/s (${granted} in ${seconds}s${report.interrupted ? ", interrupted" : ""})`,
+      `${locksPerSecond} locks/s (${granted - grantedLate} in ${seconds}s${late}${report.interrupted ? ", interrupted" : ""})`,
     ],
     ["Refused calls", refused === 0 ? "0" : `${refused} (${reasons.join(", ")})`],
     ["Lost leases", `${report.lost}`],
@@ -22,7 +23,7 @@ export function reportText(report) {
     ["Milliseconds", ...Object.keys(waitMs), "samples"],
     rowOf("wait for a granted lock", waitMs, granted),
     ...report.servers.map(({ backend, state, latencyMs, samples }) =>
-      rowOf(`round trip to ${backend}${state === "voting" ? "" : ` (${state})`}`, latencyMs, samples),
+      rowOf(`operation on ${backend}${state === "voting" ? "" : ` (${state})`}`, latencyMs, samples),
     ),
   ];
   const checks = [

@@ -92,6 +92,21 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect((await keysOn(members)).filter((key) => !key.includes(report.keyPrefix))).toEqual(before);
   });
 
+  test("shows the rate of a load that is served, however long the last locks are held", async ({
+    bench,
+    members,
+  }) => {
+    const report = await reportOf(bench(members, "--rate 50 --duration 3s --hold 3s --keys 100000 --json"));
+    expect(report.locksPerSecond).toBeGreaterThan(40);
+    expect(report).toMatchObject({ granted: 150, seconds: 3 });
+  });
+
+  test("doesn't count a backlog that is served later towards the rate", async ({ bench, members }) => {
+    const report = await reportOf(bench(members, "--rate 10 --duration 1s --hold 300ms --keys 1 --json"));
+    expect(report.locksPerSecond).toBeLessThanOrEqual(4);
+    expect(report.grantedLate).toBeGreaterThan(0);
+  });
+
   test("counts waits from the schedule, even if the harness stalls", async ({ bench, members }) => {
     const run = bench(members, "--rate 100 --keys 100000 --duration 4s --json");
     await untilGranted(run);
