@@ -1,11 +1,13 @@
 /** Runs the benchmarks that start their own servers. */
-import { spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
 import { fileURLToPath } from "node:url";
 import { table } from "../dist/cli/output/table.js";
 import { CASES } from "./catalog.mjs";
 import { rounded } from "./measure.mjs";
+import { STOP_SIGNALS } from "./stop-with-npm.mjs";
 import { createTools } from "./tools.mjs";
 
 /** More than twice what the slowest case takes on an idle machine. */
@@ -14,6 +16,7 @@ const MAIN = fileURLToPath(new URL("run.mjs", import.meta.url));
 const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
 
 export async function runComparison({ quick }) {
+  exitOnSignals();
   console.error("Comparing lock libraries on three temporary Redis servers, which takes about a minute.");
   console.error("To measure your own servers instead, see npm run bench -- --help");
   const { comparison } = await import("./cases/latency.mjs");
@@ -22,6 +25,7 @@ export async function runComparison({ quick }) {
 }
 
 export async function runCases({ names, quick, save }) {
+  exitOnSignals();
   if (names.length > 1) return runSeparately(names, [quick && "--quick", save && "--save"].filter(Boolean));
 
   const [name] = names;
@@ -30,14 +34,24 @@ export async function runCases({ names, quick, save }) {
   if (save) await saveResult(name, result);
 }
 
+/** Servers and workers end with this process. Unlike death by a signal, an exit also runs the "exit" listeners. */
+function exitOnSignals() {
+  for (const name of STOP_SIGNALS) process.on(name, () => process.exit(130));
+}
+
 /** Runs each case in its own process, so that a failure or hang doesn't affect the others. */
-function runSeparately(names, flags) {
-  const failed = names.filter((name, i) => {
+async function runSeparately(names, flags) {
+  let child;
+  process.once("exit", () => child.kill());
+
+  const failed = [];
+  for (const [i, name] of names.entries()) {
     console.error(`\n${name}: case ${i + 1} of ${names.length}`);
     const args = [...process.execArgv, MAIN, name, ...flags];
-    const { status } = spawnSync(process.execPath, args, { stdio: "inherit", timeout: MAX_CASE_MS });
-    return status !== 0;
-  });
+    child = spawn(process.execPath, args, { stdio: "inherit", timeout: MAX_CASE_MS });
+    const [status] = await once(child, "exit");
+    if (status !== 0) failed.push(name);
+  }
   if (failed.length === 0) return;
   console.error(`\nThese cases failed, and keep their previous results: ${failed.join(", ")}`);
   process.exitCode = 1;

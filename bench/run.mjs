@@ -1,8 +1,12 @@
 /** `npm run bench`. See README.md, or pass `--help`. */
-import { printError } from "../dist/cli/output/terminal.js";
-import { readCommand, USAGE } from "./command.mjs";
-import { measureDeployment } from "./load/measure-deployment.mjs";
-import { runCases, runComparison } from "./run-cases.mjs";
+import { stopWithNpm } from "./stop-with-npm.mjs";
+
+// This comes before the slow imports, because it has to see npm alive.
+stopWithNpm();
+const { printError } = await import("../dist/cli/output/terminal.js");
+const { readCommand, USAGE } = await import("./command.mjs");
+const { measureDeployment } = await import("./load/measure-deployment.mjs");
+const { runCases, runComparison } = await import("./run-cases.mjs");
 
 try {
   await run(readCommand(process.argv.slice(2)));

@@ -6,6 +6,7 @@ import { printError } from "../../dist/cli/output/terminal.js";
 import { InvalidOptionError } from "../../dist/errors/errors.js";
 import { openLocker } from "../../dist/lib/config/index.js";
 import { rounded } from "../measure.mjs";
+import { STOP_SIGNALS } from "../stop-with-npm.mjs";
 import { applyLoad } from "./apply-load.mjs";
 import { Durations, Recorder } from "./recorder.mjs";
 import { planText, reportText } from "./report-text.mjs";
@@ -101,7 +102,7 @@ async function measure(lockers, plan) {
 /** The handlers stay, because Ctrl-C can arrive twice: from the terminal, and again from npm. */
 function interruption() {
   const controller = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(name, () => controller.abort());
+  for (const name of STOP_SIGNALS) process.on(name, () => controller.abort());
   return controller.signal;
 }
 

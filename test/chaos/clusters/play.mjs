@@ -71,6 +71,9 @@ export async function play(server, faults) {
 
   main ??= fileURLToPath(new URL("clusters/main.js", compile("test/chaos")));
   const args = [...OWN_NAMESPACES, process.execPath, main, JSON.stringify({ server, faults, folder })];
-  const { stdout } = await promisify(execFile)("unshare", args, { timeout: TIMEOUT_MS });
+  const playing = promisify(execFile)("unshare", args, { timeout: TIMEOUT_MS });
+  const stop = () => playing.child.kill();
+  process.once("exit", stop);
+  const { stdout } = await playing.finally(() => process.off("exit", stop));
   return { ...JSON.parse(stdout), folder };
 }
