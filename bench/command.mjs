@@ -10,7 +10,7 @@ const MAX = { durationMs: 600_000, rate: 10_000, callers: 1_000, keys: 100_000, 
 
 export const USAGE = `Usage:
   npm run -s bench -- --backend URL ...   measure your own servers
-  npm run -s bench                        compare Redis lock libraries (about a minute)
+  npm run -s bench                        compare lock libraries (up to three minutes)
   npm run -s bench -- CASE ...            measure tables from the docs
 
 Keep the -s. Without it, npm echoes your arguments to stdout, and may show a password.
@@ -51,7 +51,8 @@ ${Object.entries(CASES)
   all               every case
 
   --quick           only check that the cases run
-  --save            write the results to bench/results.json, for npm run docs
+  --save            write the results to bench/results.json, for npm run docs;
+                    a run that is too noisy isn't saved, and exits with 1
 
   The cases and the comparison start their own servers on 127.0.0.1. These are
   downloaded on Debian. Elsewhere, install them or Docker (see CONTRIBUTING.md).`;

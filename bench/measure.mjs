@@ -2,11 +2,13 @@
  * The method that every benchmark uses: run cycles for a fixed time, let the subjects take turns, and report
  * medians across rounds.
  */
+import { randomInt } from "node:crypto";
 import { performance } from "node:perf_hooks";
+import { median, quantile, ratioOf, summaryOf } from "./figures.mjs";
 
 /**
- * What a subject did in one turn. Times are in microseconds; `cpu` is the processor time of a cycle.
- * @typedef {{ p50: number, p99: number, perSecond: number, cpu: number, cycles: number, failed: number }} Run
+ * What a subject did in one turn. `times` are those of its cycles, in microseconds, and `failed` is a share of them.
+ * @typedef {{ p50: number, times: number[], perSecond: number, failed: number }} Run
  */
 
 /**
@@ -18,7 +20,6 @@ import { performance } from "node:perf_hooks";
 export async function measure(cycle, { ms, atOnce = 1, mayFail = false }) {
   const times = [];
   let failed = 0;
-  const cpuBefore = process.cpuUsage();
   const start = performance.now();
   const repeat = async () => {
     do {
@@ -34,24 +35,15 @@ export async function measure(cycle, { ms, atOnce = 1, mayFail = false }) {
   };
   await Promise.all(Array.from({ length: atOnce }, repeat));
   const seconds = (performance.now() - start) / 1_000;
-  const { user, system } = process.cpuUsage(cpuBefore);
-  const cycles = times.length;
-  return {
-    p50: quantile(times, 0.5),
-    p99: quantile(times, 0.99),
-    perSecond: cycles / seconds,
-    cpu: (user + system) / cycles,
-    cycles,
-    failed: failed / cycles,
-  };
+  return { p50: median(times), times, perSecond: times.length / seconds, failed: failed / times.length };
 }
 
 let next = 0;
 
 /**
- * Runs every subject once per round. The order varies, because each subject benefits from caches that the previous
- * one warmed. An extra first round is discarded as a warm-up, unless `warmUp` is false.
- * @template {Record<string, number>} T
+ * Runs every subject once per round. The order is random, because a turn inherits warm caches and background work from the
+ * previous one. An extra first round is discarded as a warm-up, unless `warmUp` is false.
+ * @template {Record<string, number | number[]>} T
  * @param {Readonly<Record<string, (round: number) => Promise<T>>>} subjects
  * @param {{ rounds: number, warmUp?: boolean }} plan
  */
@@ -60,32 +52,26 @@ export async function compare(subjects, { rounds, warmUp = true }) {
   /** @type {Record<string, T[]>} */
   const runs = Object.fromEntries(names.map((name) => [name, []]));
   for (let round = warmUp ? 0 : 1; round <= rounds; round++) {
-    for (let i = 0; i < names.length; i++) {
-      const name = names[(i + round) % names.length];
+    for (const name of shuffled(names)) {
       const run = await subjects[name](round);
       if (round > 0) runs[name].push(run);
     }
   }
+
+  const valuesOf = (name, field) => runs[name].flatMap((run) => run[field]);
+  const summary = (name, field) => summaryOf(valuesOf(name, field));
   return {
     /** The median over the rounds. */
-    of: (name, field) => median(runs[name].map((run) => run[field])),
-    /** The median ratio between two subjects within the same round. */
-    ratio: (name, other, field) => median(runs[name].map((run, i) => run[field] / runs[other][i][field])),
+    of: (name, field) => median(valuesOf(name, field)),
+    /** The same with its spread, for the main figure of a row. */
+    summary,
+    ratio: (name, other, field) => ratioOf(summary(name, field), summary(other, field)),
+    /** A quantile of the times of all rounds together. In a single short turn, it would just be the maximum. */
+    tail: (name, share) => quantile(valuesOf(name, "times"), share),
   };
 }
 
-/** @param {readonly number[]} values */
-export function median(values) {
-  return quantile(values, 0.5);
-}
-
-/** @param {readonly number[]} values @param {number} share */
-export function quantile(values, share) {
-  const sorted = [...values].sort((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
-}
-
-/** Rounds to three significant digits, which is already more than a second run would reproduce. */
-export function rounded(figure) {
-  return Number(figure.toPrecision(3));
+function shuffled(items) {
+  const left = [...items];
+  return items.flatMap(() => left.splice(randomInt(left.length), 1));
 }

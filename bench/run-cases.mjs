@@ -2,11 +2,12 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { cpus, loadavg } from "node:os";
+import { cpus } from "node:os";
 import { fileURLToPath } from "node:url";
 import { table } from "../dist/cli/output/table.js";
 import { CASES } from "./catalog.mjs";
-import { rounded } from "./measure.mjs";
+import { cellText, rounded } from "./figures.mjs";
+import { isNoisy, measureBusyPercent, NOISE_LIMITS, noiseOf } from "./noise.mjs";
 import { STOP_SIGNALS } from "./stop-with-npm.mjs";
 import { createTools } from "./tools.mjs";
 
@@ -17,11 +18,17 @@ const RESULTS = fileURLToPath(new URL("results.json", import.meta.url));
 
 export async function runComparison({ quick }) {
   exitOnSignals();
-  console.error("Comparing lock libraries on three temporary Redis servers, which takes about a minute.");
+  console.error("Comparing lock libraries on temporary servers, which takes up to three minutes.");
   console.error("To measure your own servers instead, see npm run bench -- --help");
-  const { comparison } = await import("./cases/latency.mjs");
-  await measure(comparison, { quick });
-  console.log("\nThe figures are per lock, on a free key. A ratio above 1 means that quorum-lock is slower.");
+  const { COMPARISON } = await import("./comparison.mjs");
+  const tools = await createTools({ quick });
+  for (const [title, part] of Object.entries(COMPARISON)) {
+    console.log(`\n${title}`);
+    await measure(part, tools);
+  }
+  console.log(
+    "\nParentheses show the spread between rounds. If ours ÷ theirs is above 1, quorum-lock is slower.",
+  );
 }
 
 export async function runCases({ names, quick, save }) {
@@ -30,8 +37,13 @@ export async function runCases({ names, quick, save }) {
 
   const [name] = names;
   const cases = await import(`./cases/${CASES[name].file}.mjs`);
-  const result = await measure(cases[name], { quick });
-  if (save) await saveResult(name, result);
+  const { result, isTooNoisy } = await measure(cases[name], await createTools({ quick }));
+  if (!save) return;
+
+  if (isTooNoisy) {
+    console.error("The results weren't saved. Run the case again on a quiet machine.");
+    process.exitCode = 1;
+  } else await saveResult(name, result);
 }
 
 /** Servers and workers end with this process. Unlike death by a signal, an exit also runs the "exit" listeners. */
@@ -53,25 +65,35 @@ async function runSeparately(names, flags) {
     if (status !== 0) failed.push(name);
   }
   if (failed.length === 0) return;
-  console.error(`\nThese cases failed, and keep their previous results: ${failed.join(", ")}`);
+  console.error(
+    `\nThese cases failed or were too noisy, and keep their previous results: ${failed.join(", ")}`,
+  );
   process.exitCode = 1;
 }
 
-/** Prints the table of a case, and resolves to its entry for results.json. */
-async function measure(runCase, options) {
-  const tools = await createTools(options);
-  const [load = 0] = loadavg();
+/** Prints the table of a case. `result` is its entry for results.json. */
+async function measure(runCase, tools) {
+  const busyBefore = await measureBusyPercent();
+  if (busyBefore > NOISE_LIMITS.busyPercent)
+    tools.progress("the machine is busy, so this run will be too noisy");
   const startedAt = performance.now();
   const { columns, rows: exact } = await runCase(tools).finally(tools.close);
   tools.progress(`finished after ${Math.round((performance.now() - startedAt) / 1_000)} s\n`);
+  const busyPercent = Math.max(busyBefore, await measureBusyPercent());
 
   const rows = exact.map((row) => row.map((cell) => (typeof cell === "number" ? rounded(cell) : cell)));
-  console.log(table([columns, ...rows.map((row) => row.map((cell) => String(cell ?? "–")))]));
+  const lines = rows.map((row) => [...row.map(cellText), row.some(isNoisy) ? "noisy" : ""]);
+  console.log(table([[...columns, ""], ...lines]));
+  const noise = noiseOf(rows, busyPercent);
+  const isTooNoisy = noise.length > 0;
+  if (isTooNoisy) console.log(`\nThis run is too noisy to rely on: ${noise.join(", and ")}.`);
+  if (tools.quick)
+    console.log("\nThese figures mean little, because --quick only checks that the case runs.");
 
   const day = new Date().toISOString().slice(0, 10);
-  const machine = `${cpus()[0]?.model.trim()} (${cpus().length} logical CPUs, load ${load.toFixed(1)})`;
+  const machine = `${cpus()[0]?.model.trim()} (${cpus().length} logical CPUs, otherwise ${Math.round(busyPercent)}% busy)`;
   const software = [`Node ${process.versions.node}`, ...tools.versions].join(", ");
-  return { measured: `${day} on ${machine} with ${software}`, columns, rows };
+  return { result: { measured: `${day} on ${machine} with ${software}`, columns, rows }, isTooNoisy };
 }
 
 async function saveResult(name, result) {

@@ -5,7 +5,7 @@ import { versionOf, LIBRARIES } from "./libraries.mjs";
 
 /**
  * A case's result. Column names appear in the docs verbatim, and include their unit.
- * @typedef {{ columns: readonly string[], rows: readonly (readonly (string | number | null)[])[] }} Table
+ * @typedef {{ columns: readonly string[], rows: readonly (readonly import("./figures.mjs").Cell[])[] }} Table
  */
 
 /** @typedef {Awaited<ReturnType<typeof createTools>>} Tools */

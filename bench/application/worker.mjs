@@ -1,6 +1,6 @@
 /** An application's process, with one lock. Its work under the lock is a timer, which stands for a query or an API call. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { median, quantile } from "../measure.mjs";
+import { median } from "../figures.mjs";
 import { serve } from "../serve.mjs";
 import { DRIVERS, openLock } from "./locks.mjs";
 
@@ -32,7 +32,7 @@ async function hold(workMs) {
   return residentMb();
 }
 
-/** Each caller locks one free key after another. The percentiles are those of the added latency. */
+/** Each caller locks one free key after another. The times are the added latencies. */
 async function runCallers({ callers, workMs, ms }) {
   const [until, cpuBefore] = [performance.now() + ms, cpuMs()];
   const addedMs = [];
@@ -49,7 +49,7 @@ async function runCallers({ callers, workMs, ms }) {
   await untilIdle();
 
   const locks = addedMs.length;
-  return { p50: median(addedMs), p95: quantile(addedMs, 0.95), cpuMs: (cpuMs() - cpuBefore) / locks, locks };
+  return { p50: median(addedMs), times: addedMs, cpuMs: (cpuMs() - cpuBefore) / locks, locks };
 }
 
 /** Makes each call at its time, whether or not earlier ones have finished. Resolves to how long each has waited. */

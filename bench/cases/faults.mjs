@@ -2,44 +2,67 @@
  * Compares each library with one of three servers slow, hung or dead against the same library on three healthy
  * servers.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { LIBRARIES } from "../libraries.mjs";
 import { compare } from "../measure.mjs";
 
 const HEALTHY = "healthy";
+/** The proxy's timers add a little more, so the table doesn't name this figure. */
 const SLOW_MS = 5;
 /** Without a timeout, some of the other libraries wait indefinitely. */
 const COMMAND_TIMEOUT_MS = 500;
+const WARM_UP_MS = 1_500;
+
+const CONDITIONS = {
+  [HEALTHY]: {},
+  slow: { delayMs: SLOW_MS },
+  hung: { takeDown: (server) => server.freeze() },
+  dead: { takeDown: (server) => server.kill() },
+};
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function faults({ quick, startRedises, startDetour, startWorker }) {
-  const conditions = {
-    [HEALTHY]: () => undefined,
-    [`slow by ${SLOW_MS} ms`]: () => undefined,
-    hung: (server) => server.freeze(),
-    dead: (server) => server.kill(),
-  };
+export function faults(tools) {
+  return measureConditions(Object.keys(CONDITIONS), tools);
+}
+
+/** The part of {@link faults} for a run without arguments. */
+export function hungServer(tools) {
+  return measureConditions([HEALTHY, "hung"], tools);
+}
+
+async function measureConditions(conditions, { quick, startRedises, startDetour, startWorker }) {
+  async function turn(worker, condition) {
+    const run = await worker.measure({ as: condition, ms: quick ? 20 : 200, mayFail: true });
+    const medianMs = run.p50 / 1_000;
+    // A library that doesn't wait for the third server leaves requests behind, whose timeouts would disturb the next turn.
+    if (CONDITIONS[condition].takeDown && medianMs < COMMAND_TIMEOUT_MS) await sleep(COMMAND_TIMEOUT_MS);
+    return { ...run, medianMs };
+  }
+
   const workers = LIBRARIES.map((library) => ({ library, worker: startWorker() }));
   const turns = {};
-  for (const [condition, begin] of Object.entries(conditions)) {
+  for (const condition of conditions) {
+    const { delayMs, takeDown } = CONDITIONS[condition];
     const servers = await startRedises(3);
-    const third = condition.startsWith("slow") ? await startDetour(servers[2], SLOW_MS) : servers[2];
+    const third = delayMs === undefined ? servers[2] : await startDetour(servers[2], delayMs);
     const ports = [servers[0].port, servers[1].port, third.port];
     for (const { library, worker } of workers) {
-      const as = condition;
-      await worker.open({ as, library, ports, commandTimeout: COMMAND_TIMEOUT_MS });
-      turns[`${library}, ${condition}`] = () => worker.measure({ as, ms: quick ? 20 : 300, mayFail: true });
+      await worker.open({ as: condition, library, ports, commandTimeout: COMMAND_TIMEOUT_MS });
+      turns[`${library}, ${condition}`] = () => turn(worker, condition);
     }
-    await begin(third);
+    await takeDown?.(third);
   }
-  const seen = await compare(turns, { rounds: quick ? 1 : 5 });
-  const rows = Object.keys(conditions).flatMap((condition) =>
+  if (!quick) for (const { worker } of workers) await worker.measure({ as: HEALTHY, ms: WARM_UP_MS });
+
+  const { of, summary, ratio, tail } = await compare(turns, { rounds: quick ? 1 : 5, warmUp: false });
+  const rows = conditions.flatMap((condition) =>
     LIBRARIES.map((library) => {
       const name = `${library}, ${condition}`;
-      const [p50, p99, failed] = ["p50", "p99", "failed"].map((field) => seen.of(name, field));
-      const against = seen.ratio(name, `${library}, ${HEALTHY}`, "p50");
-      return [condition, library, p50 / 1_000, p99 / 1_000, against, failed * 100];
+      const timesMs = [summary(name, "medianMs"), tail(name, 0.99) / 1_000];
+      const against = condition === HEALTHY ? null : ratio(name, `${library}, ${HEALTHY}`, "medianMs");
+      return [condition, library, ...timesMs, against, of(name, "failed") * 100];
     }),
   );
   const columns = ["third server", "library", "median, ms", "p99, ms", "ratio to healthy", "failed, %"];
-  return { columns, rows: rows.filter(([condition]) => condition !== HEALTHY) };
+  return { columns, rows };
 }

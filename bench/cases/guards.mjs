@@ -81,8 +81,8 @@ export async function guards(tools) {
     const seen = await compare(turns, { rounds: tools.quick ? 1 : 11 });
     rows.push([
       name,
-      seen.of("plain", "p50"),
-      seen.of("guarded", "p50"),
+      seen.summary("plain", "p50"),
+      seen.summary("guarded", "p50"),
       seen.ratio("guarded", "plain", "p50"),
     ]);
   }

@@ -9,9 +9,11 @@ import { counted } from "../tools.mjs";
 const CALLERS = [1, 32, 128];
 const WORK_MS = 20;
 const TURN_MS = 300;
+/** Keeps a run without arguments under three minutes. */
+const SHORT_TURN_MS = 200;
 const ROUNDS = 5;
-const WARM_UP = { callers: 32, workMs: 2, ms: 1_500 };
-const STARTS = 3;
+/** For each number of callers. Short work means many locks, so that V8 soon optimizes the code. */
+const WARM_UP = { workMs: 1, ms: 700 };
 const LONG_JOB_MS = 5_000;
 const LATENCY_COLUMNS = [
   "callers",
@@ -28,9 +30,10 @@ export async function latency(tools) {
   return { columns: ["servers", ...LATENCY_COLUMNS], rows: await onEverySetup(measureLatency, tools) };
 }
 
-/** The part of {@link latency} that only needs Redis, for a run without arguments. @param {Tools} tools */
-export async function comparison(tools) {
-  return { columns: LATENCY_COLUMNS, rows: await onSetup("three Redis", measureLatency, tools) };
+/** The part of {@link latency} for one setup. @param {keyof typeof SETUPS} setup @param {Tools} tools */
+export async function latencyOn(setup, tools) {
+  const measureBriefly = (started) => measureLatency(started, tools, SHORT_TURN_MS);
+  return { columns: LATENCY_COLUMNS, rows: await onSetup(setup, measureBriefly, tools) };
 }
 
 /** @param {Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
@@ -55,43 +58,41 @@ function onSetup(name, measureSetup, tools) {
   );
 }
 
-async function measureLatency({ kinds, locks, running, variantsOf, startApplication }, { quick, progress }) {
-  const nameOf = ({ library, pipelining }) => (pipelining ? `${library}, pipelined` : library);
-  const applications = new Map();
-  for (const variant of locks.flatMap(variantsOf))
-    applications.set(nameOf(variant), await startApplication(variant));
-
+async function measureLatency(
+  { kinds, locks, running, variantsOf, startApplication },
+  { quick },
+  turnMs = TURN_MS,
+) {
   const countsRequests = kinds.every((kind) => kind === "redis");
   const readsPerServer = async () => (countsRequests ? (await counted(running)).reads / running.length : 0);
   async function turn({ ask }, callers) {
     const before = await readsPerServer();
-    const run = await ask("runCallers", { callers, workMs: WORK_MS, ms: quick ? 100 : TURN_MS });
+    const run = await ask("runCallers", { callers, workMs: WORK_MS, ms: quick ? 100 : turnMs });
     return { ...run, requests: ((await readsPerServer()) - before) / run.locks };
   }
 
-  const rows = [];
-  for (const callers of CALLERS) {
-    progress(`${callers} at a time`);
-    // V8 optimizes a busy process within seconds. With a single caller that takes minutes, so it is measured first.
-    if (callers === WARM_UP.callers && !quick) {
-      for (const { ask } of applications.values()) await ask("runCallers", WARM_UP);
-    }
-    const turns = [...applications].map(([name, application]) => [name, () => turn(application, callers)]);
-    const { of, ratio } = await compare(Object.fromEntries(turns), {
-      rounds: quick ? 1 : ROUNDS,
-      warmUp: !quick,
-    });
-
-    for (const lock of locks) {
-      const [best] = variantsOf(lock)
-        .map(nameOf)
-        .toSorted((a, b) => of(a, "p50") - of(b, "p50"));
-      const times = ["p50", "p95", "cpuMs"].map((field) => of(best, field));
-      const requests = countsRequests ? of(best, "requests") : null;
-      rows.push([callers, lock, ...times, requests, lock === OURS ? null : ratio(OURS, best, "p50")]);
+  // Every round covers every number of callers, so that those rows can be compared too.
+  const nameOf = ({ library, pipelining = false }, callers) => [library, pipelining, callers].join();
+  const turns = {};
+  for (const variant of locks.flatMap(variantsOf)) {
+    const application = await startApplication(variant);
+    for (const callers of CALLERS) {
+      if (!quick) await application.ask("runCallers", { callers, ...WARM_UP });
+      turns[nameOf(variant, callers)] = () => turn(application, callers);
     }
   }
-  return rows;
+  const { of, summary, ratio, tail } = await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false });
+
+  function rowOf(callers, lock) {
+    const [best] = variantsOf(lock)
+      .map((variant) => nameOf(variant, callers))
+      .toSorted((a, b) => of(a, "p50") - of(b, "p50"));
+    const ours = nameOf({ library: OURS }, callers);
+    const times = [summary(best, "p50"), tail(best, 0.95), of(best, "cpuMs")];
+    const requests = countsRequests ? of(best, "requests") : null;
+    return [callers, lock, ...times, requests, lock === OURS ? null : ratio(ours, best, "p50")];
+  }
+  return CALLERS.flatMap((callers) => locks.map((lock) => rowOf(callers, lock)));
 }
 
 async function measureStartup({ locks, startApplication }, { quick }) {
@@ -102,11 +103,12 @@ async function measureStartup({ locks, startApplication }, { quick }) {
     return applications[library].startup;
   }
   const turns = Object.fromEntries(locks.map((lock) => [lock, () => restart(lock)]));
-  const { of } = await compare(turns, { rounds: quick ? 1 : STARTS, warmUp: false });
+  const { of, summary } = await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false });
 
   const rowOf = async (lock) => [
     lock,
-    ...["firstLockMs", "cpuMs", "residentMb"].map((field) => of(lock, field)),
+    summary(lock, "firstLockMs"),
+    ...["cpuMs", "residentMb"].map((field) => of(lock, field)),
     await applications[lock].ask("hold", quick ? 50 : LONG_JOB_MS),
   ];
   return Promise.all(locks.map(rowOf));

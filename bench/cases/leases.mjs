@@ -35,8 +35,8 @@ export async function leases({ quick, startRedises, after, progress }) {
 
     extended = 0;
     const [from, cpuBefore] = [performance.now(), process.cpuUsage()];
-    // An extension is due after nine seconds, so this window covers one for nearly every lease.
-    await sleep(quick ? 1_000 : 10_000);
+    // An extension is due after nine seconds, so this window covers one for each lease.
+    await sleep(quick ? 1_000 : 9_000);
     const { user, system } = process.cpuUsage(cpuBefore);
     const seconds = (performance.now() - from) / 1_000;
     const figures = [extended / seconds, (user + system) / 1e4 / seconds, lost];

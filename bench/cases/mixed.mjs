@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import Benchmark from "benchmark";
 import { openLocker } from "../../dist/lib/config/index.js";
 import * as alternatives from "../alternatives.mjs";
+import { summaryOf } from "../figures.mjs";
 import { compare, measure } from "../measure.mjs";
 
 /** @typedef {import("../tools.mjs").Tools} Tools */
@@ -16,7 +17,7 @@ const HEALTHY = "all three";
 const AT_ONCE = [1, 32];
 const WARM_UP_MS = 1_500;
 const TURN_MS = 300;
-const ROUNDS = 9;
+const ROUNDS = 7;
 /** A release can be this many times as fast as an acquire before the leases run out. */
 const RELEASES_PER_ACQUIRE = 5;
 /** The leases outlast the measurement, so that none needs a renewal. */
@@ -36,11 +37,11 @@ export async function mixedOperations(tools) {
   const rows = [];
   for (const [name, backends] of Object.entries(setups)) {
     const times = await tools.scope(async () => timeOperations(await open(backends, tools), tools));
-    rows.push([name, ...times.map(({ mean }) => mean * 1e6), Math.max(...times.map(({ rme }) => rme))]);
+    rows.push([name, ...times.map(({ sample }) => summaryOf(sample.map((seconds) => seconds * 1e6)))]);
     tools.progress(name);
   }
   return {
-    columns: ["backends", "acquire, µs", "extend, µs", "release, µs", "largest margin of error, %"],
+    columns: ["backends", "acquire, µs", "extend, µs", "release, µs"],
     rows,
   };
 }
@@ -101,19 +102,22 @@ export async function mixedQuorum(tools) {
 
   const run = (cycle, ms, atOnce) =>
     measure((number) => cycle(`key-${number}`), { ms: quick ? 50 : ms, atOnce });
-  const rows = [];
+  const turns = {};
   for (const atOnce of AT_ONCE) {
-    for (const cycle of Object.values(cycles)) await run(cycle, WARM_UP_MS, atOnce);
-    const turns = Object.entries(cycles).map(([name, cycle]) => [name, () => run(cycle, TURN_MS, atOnce)]);
-    const { of, ratio } = await compare(Object.fromEntries(turns), {
-      rounds: quick ? 1 : ROUNDS,
-      warmUp: false,
-    });
-    for (const name of Object.keys(cycles)) {
-      const figures = ["perSecond", "p50", "p99"].map((field) => of(name, field));
-      rows.push([atOnce, name, ...figures, name === slowest ? null : ratio(name, slowest, "perSecond")]);
+    for (const [setup, cycle] of Object.entries(cycles)) {
+      await run(cycle, WARM_UP_MS, atOnce);
+      turns[`${setup}, ${atOnce}`] = () => run(cycle, TURN_MS, atOnce);
     }
   }
+  const { of, summary, ratio, tail } = await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false });
+
+  const rows = AT_ONCE.flatMap((atOnce) =>
+    Object.keys(cycles).map((setup) => {
+      const name = `${setup}, ${atOnce}`;
+      const against = setup === slowest ? null : ratio(name, `${slowest}, ${atOnce}`, "perSecond");
+      return [atOnce, setup, summary(name, "perSecond"), of(name, "p50"), tail(name, 0.99), against];
+    }),
+  );
   return { columns: ["at a time", "setup", "locks/s", "p50, µs", "p99, µs", "ours ÷ etcd3's"], rows };
 }
 

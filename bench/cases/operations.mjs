@@ -5,9 +5,11 @@
 import { Redis } from "ioredis";
 import { createLocker } from "../../dist/lib/index.js";
 import { redis } from "../../dist/lib/backends/redis.js";
+import { compare } from "../measure.mjs";
 import { counted } from "../tools.mjs";
 import { initIfNew } from "../init-if-new.mjs";
 
+const OPERATIONS = ["acquire, free", "extend", "acquire, held", "release"];
 const TOGETHER = [1, 100];
 /** Unbatched operations are spread over this many connections, as if they came from separate processes. */
 const LANES = 16;
@@ -15,7 +17,7 @@ const LANES = 16;
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
 export async function operations({ quick, startRedises, after }) {
   const servers = await startRedises(3);
-  const count = quick ? 500 : 20_000;
+  const count = quick ? 500 : 2_000;
 
   /** Opens lockers that each have their own connections and have already granted a lock. */
   async function open(lanes) {
@@ -32,7 +34,8 @@ export async function operations({ quick, startRedises, after }) {
     return lockers;
   }
 
-  async function measured(together) {
+  /** Resolves to a turn, which takes every key through all the operations. */
+  async function prepareTurn(together) {
     const lanes = together === 1 ? LANES : 1;
     const [holders, others] = [await open(lanes), await open(lanes)];
     const keys = Array.from({ length: count }, (_, i) => `account:${together}:${i}`);
@@ -44,8 +47,8 @@ export async function operations({ quick, startRedises, after }) {
       "acquire, held": (key, lane) => others[lane].tryAcquire(key),
       release: (key) => leases.get(key).release(),
     };
-    const rows = [];
-    for (const [operation, step] of Object.entries(steps)) {
+
+    async function costOf(step) {
       const before = await counted(servers);
       const cpuBefore = process.cpuUsage();
       const lane = async (_, number) => {
@@ -57,16 +60,36 @@ export async function operations({ quick, startRedises, after }) {
       const { user, system } = process.cpuUsage(cpuBefore);
       const after = await counted(servers);
       const each = (field) => (after[field] - before[field]) / count / servers.length;
-      const ofServer = [each("requests"), each("bytes"), each("cpu"), 1e6 / each("cpu")];
-      rows.push([operation, together, ...ofServer, (user + system) / count]);
+      return {
+        requests: each("requests"),
+        bytes: each("bytes"),
+        cpu: each("cpu"),
+        clientCpu: (user + system) / count,
+      };
     }
-    return rows;
+
+    return async () => {
+      const run = {};
+      for (const operation of OPERATIONS) {
+        const cost = await costOf(steps[operation]);
+        for (const [field, value] of Object.entries(cost)) run[`${operation}: ${field}`] = value;
+      }
+      return run;
+    };
   }
 
-  // Warm up, so that only optimized code is measured.
-  for (const together of TOGETHER) await measured(together);
-  const rows = [];
-  for (const together of TOGETHER) rows.push(...(await measured(together)));
+  const turns = {};
+  for (const together of TOGETHER) turns[together] = await prepareTurn(together);
+  const { summary } = await compare(turns, { rounds: quick ? 1 : 5 });
+
+  const rows = TOGETHER.flatMap((together) =>
+    OPERATIONS.map((operation) => {
+      const [requests, bytes, cpu, clientCpu] = ["requests", "bytes", "cpu", "clientCpu"].map((field) =>
+        summary(together, `${operation}: ${field}`),
+      );
+      return [operation, together, requests.median, bytes.median, cpu, 1e6 / cpu.median, clientCpu];
+    }),
+  );
   const ofServer = ["requests", "bytes", "CPU time, µs", "max. operations/s"];
   return { columns: ["operation", "batch size", ...ofServer, "client CPU time, µs"], rows };
 }

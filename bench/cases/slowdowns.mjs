@@ -19,15 +19,7 @@ export async function slowdowns(tools) {
   await Promise.all(Array.from({ length: AT_ONCE }, work));
 
   return {
-    columns: [
-      "store",
-      "condition",
-      "locks/s",
-      "plain lock, locks/s",
-      "ours ÷ plain",
-      "failed calls",
-      "leases lost, of 3",
-    ],
+    columns: ["store", "condition", "locks/s", "plain lock, locks/s", "failed calls", "leases lost, of 3"],
     rows: MEASURED.flatMap((store) => rowsByStore.get(store) ?? []),
   };
 }
@@ -46,7 +38,6 @@ async function rowsOf(store, tools) {
     conditions[i],
     ours,
     plain,
-    plain > 0 ? ours / plain : null,
     failedCalls,
     lostLeases,
   ]);

@@ -19,7 +19,7 @@ const AT_ONCE = [1, 32];
 /** Lets V8 and ZooKeeper's JVM compile the hot code, and fills the connection pools. */
 const WARM_UP_MS = 1_500;
 const TURN_MS = 300;
-const ROUNDS = 9;
+const ROUNDS = 7;
 const RATE_COLUMNS = AT_ONCE.flatMap((n) => [`locks/s, ${n} at a time`, `ours ÷ theirs, ${n} at a time`]);
 
 const server = (name) => (tools) => tools.startServer(name);
@@ -52,45 +52,46 @@ export async function stores(tools) {
   };
 }
 
-function ratesOf(name, comparisons) {
-  return comparisons.flatMap(({ of, ratio }) => [
-    of(name, "perSecond"),
-    name === OURS ? null : ratio(OURS, name, "perSecond"),
-  ]);
-}
-
 /** One row for quorum-lock, and one for each alternative. */
 async function measureStore({ start, open }, tools) {
   const started = await start(tools);
   const rates = await tools.scope(() => measureRates(started, open, tools));
   const trips = started.port === undefined ? {} : await measureRoundTrips(started, open, tools);
 
-  return rates[0].names.map((name) => [
+  return Object.keys(rates).map((name) => [
     name,
     trips[name]?.knownKey ?? null,
     trips[name]?.newKey ?? null,
-    ...ratesOf(name, rates),
+    ...rates[name],
   ]);
 }
 
-/** One comparison for each level of concurrency. Every cycle takes a new key. */
+/** Resolves to each lock's cells for the rate columns. Every cycle takes a new key. */
 async function measureRates(started, open, { quick, after }) {
   const url = new URL(started.url);
   const ours = await openOurs(url, after);
-  const comparisons = [];
+  const names = new Set();
+  const turns = {};
   for (const atOnce of AT_ONCE.toReversed()) {
     const cycles = { [OURS]: ours, ...(await open(url, { after, atOnce })) };
     const run = (cycle, ms) => measure((number) => cycle(`key-${number}`), { ms: quick ? 50 : ms, atOnce });
 
     // The highest concurrency comes first, because it warms up the fastest. The others find the code compiled.
-    const warmUpMs = comparisons.length === 0 ? WARM_UP_MS : TURN_MS;
-    for (const cycle of Object.values(cycles)) await run(cycle, warmUpMs);
-
-    const names = Object.keys(cycles);
-    const turns = Object.fromEntries(names.map((name) => [name, () => run(cycles[name], TURN_MS)]));
-    comparisons.unshift({ names, ...(await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false })) });
+    const warmUpMs = atOnce === AT_ONCE.at(-1) ? WARM_UP_MS : TURN_MS;
+    for (const [name, cycle] of Object.entries(cycles)) {
+      await run(cycle, warmUpMs);
+      names.add(name);
+      turns[`${name}, ${atOnce}`] = () => run(cycle, TURN_MS);
+    }
   }
-  return comparisons;
+  const { summary, ratio } = await compare(turns, { rounds: quick ? 1 : ROUNDS, warmUp: false });
+
+  const cellsOf = (name) =>
+    AT_ONCE.flatMap((atOnce) => [
+      summary(`${name}, ${atOnce}`, "perSecond"),
+      name === OURS ? null : ratio(`${OURS}, ${atOnce}`, `${name}, ${atOnce}`, "perSecond"),
+    ]);
+  return Object.fromEntries([...names].map((name) => [name, cellsOf(name)]));
 }
 
 /** The same locks again, through a proxy that counts their round trips. */

@@ -6,7 +6,7 @@ import { createVirtualTime } from "../../dist/lib/testing/index.js";
 import { ADVISORY } from "../application/locks.mjs";
 import { startSetup } from "../application/setups.mjs";
 import { OURS } from "../libraries.mjs";
-import { median, quantile } from "../measure.mjs";
+import { median, quantile } from "../figures.mjs";
 
 const HOSTS = 3;
 const WAIT_MS = 500;
@@ -59,9 +59,19 @@ const WORKLOADS = [
 ];
 
 /** @param {import("../tools.mjs").Tools} tools @returns {Promise<import("../tools.mjs").Table>} */
-export async function traffic(tools) {
+export function traffic(tools) {
+  return measureWorkloads(WORKLOADS, tools);
+}
+
+/** The part of {@link traffic} for a run without arguments: a mutex that is held 80% of the time. */
+export function busyKey(tools) {
+  const [mutex] = WORKLOADS;
+  return measureWorkloads([{ ...mutex, rates: [40] }], tools);
+}
+
+async function measureWorkloads(workloads, tools) {
   const rows = [];
-  for (const workload of WORKLOADS) {
+  for (const workload of workloads) {
     const runs = await tools.scope(() => measureWorkload(workload, tools));
     for (const [method, title] of Object.entries(workload.titles)) {
       for (const { rate, library, outcomes } of runs) {

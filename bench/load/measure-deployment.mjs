@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { printError } from "../../dist/cli/output/terminal.js";
 import { InvalidOptionError } from "../../dist/errors/errors.js";
 import { openLocker } from "../../dist/lib/config/index.js";
-import { rounded } from "../measure.mjs";
+import { rounded } from "../figures.mjs";
 import { STOP_SIGNALS } from "../stop-with-npm.mjs";
 import { applyLoad } from "./apply-load.mjs";
 import { Durations, Recorder } from "./recorder.mjs";

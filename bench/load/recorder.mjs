@@ -1,6 +1,6 @@
 /** Counts what happens in a run. Its memory doesn't grow with the number of calls. */
 import { createHistogram } from "node:perf_hooks";
-import { rounded } from "../measure.mjs";
+import { rounded } from "../figures.mjs";
 
 const PERCENTILES = { p50: 50, p90: 90, p95: 95, p99: 99, max: 100 };
 

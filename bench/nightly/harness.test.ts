@@ -1,9 +1,11 @@
 /** `npm run bench`, as a process against real servers. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import { cpus } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { expect } from "vitest";
+import { Worker } from "node:worker_threads";
+import { expect, onTestFinished } from "vitest";
 import { backendsOf, test as cliTest, type RunningCli } from "../../test/cli/running-cli.js";
 import { initServers } from "../../test/tools/init-servers.js";
 import { eventually } from "../../test/tools/kit.js";
@@ -12,6 +14,8 @@ import { describeWithServer } from "../../test/tools/servers/needs.js";
 import type { RunningRedis } from "../../test/tools/servers/redis-server.js";
 
 const main = fileURLToPath(new URL("../run.mjs", import.meta.url));
+const RESULTS = new URL("../results.json", import.meta.url);
+const saved = () => readFileSync(RESULTS, "utf8");
 const PASSWORD = "s3cr3t-Zq";
 
 type Three = [RunningRedis, RunningRedis, RunningRedis];
@@ -186,8 +190,36 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(run.stdout()).toMatch(/No holders overlapped +passed\nFencing tokens rose +FAILED/);
   });
 
+  test("prints a run on a busy machine, but refuses to save it", async ({ bench }) => {
+    const before = saved();
+    const hogs = cpus().map(() => new Worker("for (;;);", { eval: true }));
+    const stopHogs = () => Promise.all(hogs.map((hog) => hog.terminate()));
+    onTestFinished(async () => {
+      await stopHogs();
+      if (saved() !== before) writeFileSync(RESULTS, before);
+    });
+
+    const run = bench([], "operations --save");
+    await eventually("a warning", async () => run.stderr().includes("the machine is busy"));
+    await stopHogs();
+    expect(await run.exited, run.stderr()).toBe(1);
+    expect(run.stdout()).toMatch(/acquire, free.*too noisy.*other programs used/s);
+    expect(saved()).toBe(before);
+  });
+
+  test("compares a mixed quorum, a busy key and a hung server by default", async ({ bench }) => {
+    const run = bench([], "--quick");
+    expect(await run.exited, run.stderr()).toBe(0);
+    for (const row of [
+      /^32 +bare majority lock +\d/m,
+      /^32 +redlock +\d/m,
+      /^Mutex .* quorum-lock +\d/m,
+      /^hung +quorum-lock +\d/m,
+    ])
+      expect(run.stdout()).toMatch(row);
+  });
+
   test("saves no results without --save", async ({ bench }) => {
-    const saved = () => readFileSync(new URL("../results.json", import.meta.url), "utf8");
     const before = saved();
     const run = bench([], "operations --quick");
     expect(await run.exited, run.stderr()).toBe(0);

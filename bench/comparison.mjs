@@ -1,0 +1,11 @@
+/** The tables of a run without arguments. Each is a part of a case. */
+import { hungServer } from "./cases/faults.mjs";
+import { latencyOn } from "./cases/latency.mjs";
+import { busyKey } from "./cases/traffic.mjs";
+
+export const COMPARISON = {
+  "A free key on Redis, etcd and memcached": (tools) => latencyOn("mixed quorum", tools),
+  "A free key on three Redis servers": (tools) => latencyOn("three Redis", tools),
+  "Three processes compete for one key": busyKey,
+  "One of three Redis servers hangs": hungServer,
+};
