@@ -58,13 +58,15 @@ async function timeOperations(locker, { quick }) {
   let turn = 0;
   const extending = await timeWithBenchmark(() => leases[turn++ % leases.length].extend(), quick);
 
-  const needed = RELEASES_PER_ACQUIRE * leases.length;
-  while (leases.length < needed) await Promise.all(Array.from({ length: 32 }, acquire));
-  const releasing = await timeWithBenchmark(
-    async () => assert.equal(await leases.pop().release(), "released"),
-    quick,
-  );
-  return [acquiring, extending, releasing];
+  async function release() {
+    if (leases.length > 0) assert.equal(await leases.pop().release(), "released");
+  }
+  // If the leases run out, the last samples have timed nothing, so it starts again with more.
+  for (let needed = RELEASES_PER_ACQUIRE * leases.length; ; needed *= 2) {
+    while (leases.length < needed) await Promise.all(Array.from({ length: 32 }, acquire));
+    const releasing = await timeWithBenchmark(release, quick);
+    if (leases.length > 0) return [acquiring, extending, releasing];
+  }
 }
 
 /** Resolves to benchmark.js's statistics, in seconds. */
