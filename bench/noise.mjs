@@ -43,7 +43,8 @@ export async function measureBusyPercent() {
     await sleep(CPU_SAMPLE_MS);
     samples.push((100 * (busyMsPerCpu() - before)) / (performance.now() - startedAt));
   }
-  return median(samples);
+  // The kernel counts in ticks, so a sample can overshoot.
+  return Math.min(100, median(samples));
 }
 
 function busyMsPerCpu() {

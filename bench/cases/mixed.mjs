@@ -74,6 +74,8 @@ function timeWithBenchmark(operation, quick) {
   return new Promise((resolve, reject) => {
     const benchmark = new Benchmark({
       defer: true,
+      // A sample counts as a round, so it lasts about as long as a turn.
+      minTime: quick ? 0.05 : 0.2,
       maxTime: quick ? 0.1 : 2,
       fn: (deferred) => void operation().then(() => deferred.resolve(), reject),
       onComplete: () => resolve(benchmark.stats),

@@ -10,7 +10,7 @@ import { backendsOf, test as cliTest, type RunningCli } from "../../test/cli/run
 import { initServers } from "../../test/tools/init-servers.js";
 import { eventually } from "../../test/tools/kit.js";
 import { freePort } from "../../test/tools/servers/free-port.js";
-import { describeWithServer } from "../../test/tools/servers/needs.js";
+import { describeWithAllServers, describeWithServer } from "../../test/tools/servers/needs.js";
 import type { RunningRedis } from "../../test/tools/servers/redis-server.js";
 
 const main = fileURLToPath(new URL("../run.mjs", import.meta.url));
@@ -190,35 +190,6 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(run.stdout()).toMatch(/No holders overlapped +passed\nFencing tokens rose +FAILED/);
   });
 
-  test("prints a run on a busy machine, but refuses to save it", async ({ bench }) => {
-    const before = saved();
-    const hogs = cpus().map(() => new Worker("for (;;);", { eval: true }));
-    const stopHogs = () => Promise.all(hogs.map((hog) => hog.terminate()));
-    onTestFinished(async () => {
-      await stopHogs();
-      if (saved() !== before) writeFileSync(RESULTS, before);
-    });
-
-    const run = bench([], "operations --save");
-    await eventually("a warning", async () => run.stderr().includes("the machine is busy"));
-    await stopHogs();
-    expect(await run.exited, run.stderr()).toBe(1);
-    expect(run.stdout()).toMatch(/acquire, free.*too noisy.*other programs used/s);
-    expect(saved()).toBe(before);
-  });
-
-  test("compares a mixed quorum, a busy key and a hung server by default", async ({ bench }) => {
-    const run = bench([], "--quick");
-    expect(await run.exited, run.stderr()).toBe(0);
-    for (const row of [
-      /^32 +bare majority lock +\d/m,
-      /^32 +redlock +\d/m,
-      /^Mutex .* quorum-lock +\d/m,
-      /^hung +quorum-lock +\d/m,
-    ])
-      expect(run.stdout()).toMatch(row);
-  });
-
   test("saves no results without --save", async ({ bench }) => {
     const before = saved();
     const run = bench([], "operations --quick");
@@ -227,3 +198,38 @@ await describeWithServer("redis-7", "on Redis", () => {
     expect(saved()).toBe(before);
   });
 });
+
+await describeWithAllServers(
+  ["redis-7", "etcd-3.5", "memcached-1.6.38", "postgres", "mariadb"],
+  "on its own servers",
+  () => {
+    test("prints a run on a busy machine, but refuses to save it", async ({ bench }) => {
+      const before = saved();
+      const hogs = cpus().map(() => new Worker("for (;;);", { eval: true }));
+      const stopHogs = () => Promise.all(hogs.map((hog) => hog.terminate()));
+      onTestFinished(async () => {
+        await stopHogs();
+        if (saved() !== before) writeFileSync(RESULTS, before);
+      });
+
+      const run = bench([], "guards --save");
+      await eventually("a warning", async () => run.stderr().includes("the machine is busy"));
+      await stopHogs();
+      expect(await run.exited, run.stderr()).toBe(1);
+      expect(run.stdout()).toMatch(/guardRedis.*too noisy.*other programs used/s);
+      expect(saved()).toBe(before);
+    });
+
+    test("compares a mixed quorum, a busy key and a hung server by default", async ({ bench }) => {
+      const run = bench([], "--quick");
+      expect(await run.exited, run.stderr()).toBe(0);
+      for (const row of [
+        /^32 +bare majority lock +\d/m,
+        /^32 +redlock +\d/m,
+        /^Mutex .* quorum-lock +\d/m,
+        /^hung +quorum-lock +\d/m,
+      ])
+        expect(run.stdout()).toMatch(row);
+    });
+  },
+);
