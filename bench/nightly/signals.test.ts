@@ -38,10 +38,11 @@ await describeWithServer("redis-7", "a signal to npm", () => {
 
 function startNpm(args: readonly string[]) {
   // Every descendant inherits this variable, which identifies it even after its parent has died.
+  // Redis overwrites its environment, but its guard stands in for it: that ignores SIGTERM, and only ends with the server.
   const id = randomUUID();
   const pids = () => readdirSync("/proc").filter((pid) => readProc(pid, "environ").includes(id));
   const commands = () => pids().map((pid) => readProc(pid, "cmdline"));
-  onTestFinished(() => pids().forEach((pid) => sendSignal(Number(pid), "SIGKILL")));
+  onTestFinished(() => pids().forEach((pid) => sendSignal(Number(pid), "SIGTERM")));
 
   // --ignore-scripts skips the build, which would replace dist/ under other tests.
   const npm = spawn("npm", ["run", "-s", "--ignore-scripts", "bench", "--", ...args], {
