@@ -5,6 +5,7 @@ import { diagnose, findingsOf } from "../../../../src/summary/diagnose.js";
 import { ANY_DEPLOYMENT, createStage, type Client, type Stage } from "../stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0, waitMs: 10_000 } as const;
+const UNGUARDED = { ...QUICK, restartGuard: "off" } as const;
 
 interface AcquireFailure {
   readonly name: string;
@@ -18,8 +19,8 @@ interface AcquireFailure {
 }
 
 /** A client of these backends that has already had a lock. */
-async function used(stage: Stage, of: readonly number[]): Promise<Client> {
-  const client = stage.client({ ...QUICK, of });
+async function used(stage: Stage, of: readonly number[], options = QUICK): Promise<Client> {
+  const client = stage.client({ ...options, of });
   await stage.wait(client.locker.withLock("warm", () => undefined));
   return client;
 }
@@ -136,6 +137,18 @@ const REFUSALS: readonly AcquireFailure[] = [
     follow: (stage, refused) => quarantine(stage, refused, "b2"),
   },
   {
+    name: "servers that were tried alone, with the restart guard off",
+    arrange: async (stage) => {
+      for (const i of [0, 1]) await used(stage, [i], UNGUARDED);
+      return stage.client(UNGUARDED);
+    },
+    says: "only used for a test, stop that test's clients and delete the backend's metadata record",
+    follow: (stage, refused) => {
+      stage.memoryBackends[1]?.restart("lost");
+      return Promise.resolve(refused);
+    },
+  },
+  {
     name: "a server that was tried alone, while another one is dead",
     arrange: triedAlone,
     says: "For each one that was only used for a test, run quorum-lock quarantine",
@@ -159,6 +172,19 @@ const REFUSALS: readonly AcquireFailure[] = [
     follow: async (stage, refused) => {
       await quarantine(stage, refused, "b1");
       return stage.client({ ...QUICK, of: [0] });
+    },
+  },
+  {
+    name: "such a removed server, with the restart guard off",
+    arrange: async (stage) => {
+      const { locker } = await used(stage, [0, 1], UNGUARDED);
+      await stage.wait(locker.admin.changeServers({ without: ["b1"] }));
+      return stage.client({ ...UNGUARDED, of: [0] });
+    },
+    says: "stop the clients, delete the metadata record on each remaining backend",
+    follow: (stage) => {
+      stage.memoryBackends[0]?.restart("lost");
+      return Promise.resolve(stage.client({ ...UNGUARDED, of: [0] }));
     },
   },
   {
