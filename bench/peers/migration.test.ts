@@ -88,10 +88,20 @@ await describeWithServer("redis-7", "the migration guide", () => {
       const [setup] = program(library, "", server).split("const releases");
       const script = `${setup}
         const job = () => client.del("vanishing").then(() => "done");
-        console.log(await withOldAndNew("vanishing", job).catch((error) => error.name));
+        for (const run of [withOldAndNew, tryWithOld])
+          console.log(await run("vanishing", job).catch((error) => error.name));
         process.exit();`;
       await project.write("vanishing.mjs", script);
-      expect(await project.run(process.execPath, ["vanishing.mjs"])).toBe("done\n");
+      expect(await project.run(process.execPath, ["vanishing.mjs"])).toBe("done\ndone\n");
+    });
+
+    test("the callback gets a signal", async () => {
+      const [setup] = program(library, "", server).split("const releases");
+      const script = `${setup}
+        console.log(await withOldAndNew("signal", (signal) => signal.constructor.name));
+        process.exit();`;
+      await project.write("signal.mjs", script);
+      expect(await project.run(process.execPath, ["signal.mjs"])).toBe("AbortSignal\n");
     });
 
     /** For each pair of releases, how often a job runs if the second is triggered during or after the first's run. */
