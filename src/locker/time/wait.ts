@@ -17,6 +17,10 @@ export class Wait {
     this.#startedAt = system.nowIncludingSuspend();
   }
 
+  get startedAt(): Instant {
+    return this.#startedAt;
+  }
+
   waitedMs(at: Instant = this.#system.nowIncludingSuspend()): number {
     return elapsedMs(this.#startedAt, at);
   }
