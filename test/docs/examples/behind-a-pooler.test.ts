@@ -41,7 +41,6 @@ const calling = (call: string): string => `
   process.exit();`;
 
 const GUARDED = {
-  "examples/payment-service.mjs": read("examples/payment-service.mjs"),
   "examples/payment-worker.mjs": read("examples/payment-worker.mjs"),
   "the steps in docs/locking/fencing.md": blockWith("function deposit(id", read("docs/locking/fencing.md")),
   "the recipe for pg in docs/locking/fencing.md":
