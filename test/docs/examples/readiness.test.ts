@@ -4,7 +4,6 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { compileFunction } from "node:vm";
-import ts from "typescript-6";
 import { expect } from "vitest";
 import { openLocker } from "../../../src/config/index.js";
 import { captureWarnings } from "../../tools/capture-warnings.js";
@@ -14,8 +13,7 @@ import { describeWithAllServers } from "../../tools/servers/needs.js";
 import { root } from "../package/installed.js";
 
 const page = readFileSync(`${root}docs/operating/monitoring.md`, "utf8");
-const [, recipe = ""] = /^## Readiness$.*?^```ts\n(.*?)^```$/ms.exec(page) ?? [];
-const compiled = ts.transpile(recipe, { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 });
+const [, recipe = ""] = /^## Readiness$.*?^```javascript\n(.*?)^```$/ms.exec(page) ?? [];
 
 await describeWithAllServers(["redis-7"], "the readiness endpoint", () => {
   test("follows the quorum through a full and a dead server", async ({ server, after }) => {
@@ -28,11 +26,10 @@ await describeWithAllServers(["redis-7"], "the readiness endpoint", () => {
     const locker = await openLocker({ backends });
     after(() => locker.close());
     const log: string[] = [];
-    const readyz = compileFunction(`${compiled}; return readyz;`, ["exports", "console"])(
-      {},
-      { error: (line: string) => log.push(line) },
-    );
-    const http = createServer((_, response) => readyz(locker, response)).listen(0, "127.0.0.1");
+    const getReadiness = compileFunction(`return ${recipe}`, ["locker", "logger"])(locker, {
+      warn: (line: string) => log.push(line),
+    });
+    const http = createServer(getReadiness).listen(0, "127.0.0.1");
     after(() => http.close());
     await once(http, "listening");
     const probe = async (): Promise<string> => {

@@ -13,13 +13,26 @@ import { startRedises, type RunningRedis } from "../../tools/servers/redis-serve
 import { waitUntil } from "../../tools/servers/wait-until.js";
 
 const page = readFileSync(`${root}docs/locking/shutting-down.md`, "utf8");
-const programs = [...page.matchAll(/^## (\w+)\n\n```mjs\n([\s\S]*?)^```$/gm)].map(
-  ([, name = "", code = ""]) => ({ name, code }),
-);
+const blockOf = (language: string): string =>
+  page.split(`\`\`\`${language}\n`)[1]?.split("```")[0] ?? expect.fail(`the page has no ${language} block`);
 
-test("the page shows Express and Fastify", () => {
-  expect(programs.map(({ name }) => name)).toEqual(["Express", "Fastify"]);
-});
+/** The page only quotes the handler of the example service, whose own work can't be made to get stuck. */
+const EXPRESS = `
+  import { setTimeout as sleep } from "node:timers/promises";
+  import express from "express";
+  import { openLocker } from "quorum-lock/config";
+  const [locker, logger, stopping] = [await openLocker(), console, new AbortController()];
+  const app = express().post("/reports/:name", async (request, response) => {
+    await locker.withLock(request.params.name, () => sleep(500));
+    response.send("written\\n");
+  });
+  const server = app.listen(process.env.PORT, "127.0.0.1");
+  process.once("SIGTERM", ${blockOf("javascript")});`;
+
+const programs = [
+  { name: "Express", code: EXPRESS },
+  { name: "Fastify", code: blockOf("mjs") },
+];
 
 const [, scheduler = ""] =
   /```ts\n([\s\S]*?)^```$/m.exec(readFileSync(`${root}docs/jobs/scheduled-jobs.md`, "utf8")) ?? [];
@@ -39,7 +52,9 @@ const stuckPrograms = [...programs, { name: "schedule", code: scheduler }].map((
 
 test("no other example closes the locker in a signal handler", () => {
   const examples = docsPages().flatMap((file) => readFileSync(`${root}${file}`, "utf8").split("```"));
-  const closing = examples.filter((code) => /process\.on(ce)?\([\s\S]*\.close\(/.test(code));
+  const closing = examples.filter((code) =>
+    /(process\.on(ce)?|function shutDown)\([\s\S]*\.close\(/.test(code),
+  );
   // A copy of a handler that is tested below needs no test of its own.
   const [handler = "?"] = /^ *process\.once\(.*$/m.exec(scheduler) ?? [];
   const others = closing.filter((code) => code.includes(scheduler) || !code.includes(handler));
