@@ -101,11 +101,11 @@ async function moveMoneyOnce(tx, { id, payer, payee, cents }) {
 async function payScheduledTransfers({ signal }) {
   logger.info("leading");
   while (!signal.aborted) {
-    // A larger batch would keep requests waiting for the pool.
     const { rows } = await pool.query(
       "SELECT * FROM scheduled_transfers WHERE outcome IS NULL AND due_at <= now() ORDER BY due_at LIMIT 100",
     );
-    await Promise.all(rows.map((transfer) => payScheduledTransfer(transfer, signal)));
+    // One at a time, or requests would wait for the pool behind the whole batch.
+    for (const transfer of rows) await payScheduledTransfer(transfer, signal);
     await sleep(1_000, undefined, { signal });
   }
 }
