@@ -39,6 +39,7 @@ const PATTERNS = {
   patroni: /^test\/chaos\/patroni\//,
   clusters: /^test\/chaos\/clusters\//,
   soak: /^test\/chaos\/soak\./,
+  service: /^test\/chaos\/service\//,
   chaos: /^test\/chaos\//,
   exhaustive: /^test\/exhaustive\//,
   specification: /^test\/docs\/specification\/|\/specification-rules\./,

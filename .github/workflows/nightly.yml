@@ -24,6 +24,7 @@ jobs:
           - patroni
           - clusters
           - soak
+          - service
           - chaos
           - exhaustive
           - specification

@@ -3,17 +3,17 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { openLocker } from "../../src/config/index.js";
 import type { Locker } from "../../src/index.js";
-import { blocksOf, QUORUM } from "../docs/package/first-pages.js";
+import { QUORUM } from "../docs/package/first-pages.js";
 import { describeWithAllServers } from "../tools/servers/needs.js";
-import { startServer, type RunningServer } from "../tools/servers/start-server.js";
+import type { RunningServer } from "../tools/servers/start-server.js";
 import { storedBytes } from "../tools/servers/stored-bytes.js";
+import { startAsDocumented } from "./service/start-as-documented.js";
 
 /** The retention can't be shorter than the quarantine, which the other two determine. */
 const SHORTENED = { tokenRetentionMs: 11_000, maxValidityMs: 5_000, clockSkewMs: 500 };
-const COMPACTION = "3s";
 /** A phase takes a minute, or longer on a busy machine. */
 const PHASE_LOCKS = 6_000;
 const AT_ONCE = 10;
@@ -51,20 +51,6 @@ await describeWithAllServers(QUORUM, "the README's setup", () => {
     expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "voting", "voting"]);
   });
 });
-
-/** With the flags of the start page that concern storage. The harness chooses ports and folders. */
-async function startAsDocumented(name: (typeof QUORUM)[number]): Promise<RunningServer> {
-  const lines = blocksOf("docs/start.md", "sh", []).join("").split("\n");
-  const command = lines.find((line) => line.startsWith(name.replace(/-.*/, ""))) ?? "";
-  const flags = command.match(/--maxmemory \S+|--auto-compaction\S+|-m \d+|-[MF]\b/g) ?? [];
-  const args = flags.flatMap((flag) => flag.replace("=1h", `=${COMPACTION}`).split(" "));
-
-  const server = await startServer(name, {
-    args: name === "redis-7" ? [...args, "--appendonly", "no"] : args,
-  });
-  onTestFinished(() => server.stop());
-  return server;
-}
 
 /** The mean of each server, and then that of the heap. Single samples depend on what is in flight or has just expired. */
 async function meanBytesOfPhase(

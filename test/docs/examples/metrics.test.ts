@@ -94,7 +94,7 @@ await describeWithServer("prometheus", "the dashboard and the alerts", (name) =>
         .replaceAll(/\[[13]m\]/g, "[3s]")
         .replace("> 300", "> 3"),
     );
-    prometheus = await startPrometheus((server.address() as AddressInfo).port, fast);
+    prometheus = await startPrometheus([(server.address() as AddressInfo).port], fast);
   });
   afterAll(async () => {
     await prometheus?.stop();

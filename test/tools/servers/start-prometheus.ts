@@ -1,4 +1,4 @@
-// A Prometheus that reads one page every half second, and evaluates rules as often.
+// A Prometheus that reads its pages every half second, and evaluates rules as often.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { startKind, type RunningServer, type Seat } from "./running-server.js";
@@ -10,7 +10,10 @@ export interface RunningPrometheus extends RunningServer {
 }
 
 /** `rules`: the path of a file. */
-export async function startPrometheus(pagePort: number, rules: string): Promise<RunningPrometheus> {
+export async function startPrometheus(
+  pagePorts: readonly number[],
+  rules: string,
+): Promise<RunningPrometheus> {
   const conf = (seat: Seat): string => join(seat.dir, "prometheus.json");
   const { running } = await startKind({
     server: "prometheus",
@@ -31,7 +34,10 @@ export async function startPrometheus(pagePort: number, rules: string): Promise<
           global: { scrape_interval: "500ms", scrape_timeout: "500ms", evaluation_interval: "500ms" },
           rule_files: [rules],
           scrape_configs: [
-            { job_name: seat.token, static_configs: [{ targets: [`127.0.0.1:${pagePort}`] }] },
+            {
+              job_name: seat.token,
+              static_configs: [{ targets: pagePorts.map((port) => `127.0.0.1:${port}`) }],
+            },
           ],
         }),
       ),

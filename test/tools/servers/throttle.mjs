@@ -6,15 +6,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** A request of this size costs twice as much as an empty one, so batching helps, but isn't free. */
 const DOUBLE_COST_BYTES = 2_000;
 
-export async function startThrottle({ url, port }, { after }) {
+const weightBySize = (bytes) => 1 + bytes.length / DOUBLE_COST_BYTES;
+
+export async function startThrottle({ url, port }, { after, weightOf = weightBySize }) {
   const throttle = { url, costMs: 0 };
   let queue = Promise.resolve();
 
   const listener = createServer({ noDelay: true }, (client) => {
     const server = connect({ host: "127.0.0.1", port, noDelay: true });
     const forward = async (bytes) => {
-      if (throttle.costMs > 0 && !client.destroyed)
-        await sleep(throttle.costMs * (1 + bytes.length / DOUBLE_COST_BYTES));
+      if (throttle.costMs > 0 && !client.destroyed) await sleep(throttle.costMs * weightOf(bytes));
       server.write(bytes);
     };
     client.on("data", (bytes) => (queue = queue.then(() => forward(bytes))));

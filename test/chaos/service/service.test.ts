@@ -1,0 +1,183 @@
+/** A bad day for examples/payment-service.mjs. Each phase has its own servers and replicas, so `-t` can run it alone. */
+import { execFile } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import mysql from "mysql2/promise";
+import { expect, onTestFinished, test } from "vitest";
+import { QUORUM } from "../../docs/package/first-pages.js";
+import { root } from "../../docs/package/installed.js";
+import { figure } from "../../tools/kit.js";
+import { describeWithAllServers } from "../../tools/servers/needs.js";
+import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
+import { startThrottle } from "../../tools/servers/throttle.mjs";
+import { MINUTE_MS, PAID, startService, variablesOf, type Service } from "./service.js";
+import { startAsDocumented } from "./start-as-documented.js";
+
+const UNAVAILABLE = "503 try-again";
+/** About two seconds of work for the slow servers. Hundreds would test the processors of this machine instead. */
+const BURST = 60;
+const SCHEDULED = 100;
+const OVERLOAD = { factor: 4, lastsMs: 40_000, minGoodput: 0.4, recoveryMs: 10_000 };
+
+await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "the example service", () => {
+  test("stays ready during a burst", async () => {
+    // Far slower servers would need too long for the first attempts of a burst, which no limit holds back.
+    const service = await startOnSlowServers({ msPerKey: 5 });
+    service.startProbes();
+
+    const responses = await Promise.all(Array.from({ length: BURST }, () => service.transfer()));
+    expect(responses).toContain(PAID);
+    expect(responses.filter((response) => response !== PAID && response !== UNAVAILABLE)).toEqual([]);
+
+    await service.expectRecovery();
+    expect(service.failedProbes).toEqual([]);
+  });
+
+  test("keeps paying, and stays ready, during a lasting overload", async () => {
+    const service = await startOnSlowServers({ msPerKey: 15 });
+    service.startProbes();
+    await measureCapacity(service); // new replicas are slow at first
+    const capacity = await measureCapacity(service);
+
+    const responses = await service.trafficDuring(sleep(OVERLOAD.lastsMs), OVERLOAD.factor * capacity);
+    // The first requests find the queues empty, and the last ones have no successors to compete with.
+    const middle = responses.slice(responses.length / 4, -responses.length / 4);
+    const goodput = (OVERLOAD.factor * middle.filter((response) => response === PAID).length) / middle.length;
+    figure(
+      "goodput in an overload",
+      `${Math.round(100 * goodput)}% of ${Math.round(capacity)} transfers a second`,
+    );
+    expect.soft(goodput).toBeGreaterThan(OVERLOAD.minGoodput);
+    expect(responses).toContain(UNAVAILABLE);
+
+    // The servers stay slow, and the load drops to about half of their capacity.
+    await service.trafficDuring(sleep(OVERLOAD.recoveryMs));
+    await service.expectRecovery();
+    expect(service.failedProbes).toEqual([]);
+  });
+
+  test("warns about one dead server, and only pages for a second", async () => {
+    const [redis, etcd, memcached] = await startQuorum();
+    const service = await startService([redis, etcd, memcached]);
+    service.startProbes();
+    const untilFired = (name: string): Promise<void> =>
+      service.until(name, async () => (await service.alerts.fired()).includes(name));
+    const readiness = (): Promise<boolean[]> =>
+      Promise.all(service.replicas.map((replica) => replica.isReady()));
+
+    await redis.kill();
+    await service.expectAllPaidDuring(untilFired("LockServerDown"));
+    expect(await service.alerts.fired()).toEqual(["LockServerDown"]);
+    expect(service.failedProbes).toEqual([]);
+
+    await etcd.kill();
+    const responses = await service.trafficDuring(
+      Promise.all(["LocksUnavailable", "LockLost"].map(untilFired)),
+    );
+    expect([...new Set(responses)]).toEqual([UNAVAILABLE]);
+    expect(await readiness()).toEqual([false, false, false]);
+
+    await Promise.all([redis.restart("lost"), etcd.restart("kept")]);
+    await service.until("ready replicas", async () => !(await readiness()).includes(false));
+    await service.expectRecovery(["LockLost", "LockServerDown", "LocksUnavailable"]);
+  });
+
+  // A read-only MariaDB even refuses an attempt on a held key, so the standbys notice. There are no
+  // customers or probes either, because any lock that a standby is granted would clear its alert.
+  test("has no alert left after a read-only moment", async () => {
+    const database = await startMariadb();
+    // A standby takes several real seconds to notice the recovery, which must be less than a minute of the rules.
+    const service = await startService([database], 4 * MINUTE_MS);
+    const standbys = service.replicas.filter(({ log }) => !log.includes("leading"));
+
+    await database.setReadOnly(true);
+    await service.until("a standby's refused attempt", () =>
+      standbys.some(({ log }) => /read-only/.test(log.join())),
+    );
+    await database.setReadOnly(false);
+
+    await service.untilAlertsClear();
+    await service.expectRecovery();
+  });
+
+  test("fails no request during a rolling deployment", async () => {
+    const servers = await startQuorum();
+    const service = await startService(servers);
+    service.startProbes();
+
+    // The first leader is stopped in the middle of these.
+    await service.ledger.schedule(SCHEDULED);
+    await service.until("the first scheduled transfer", async () => (await service.ledger.due()) < SCHEDULED);
+    await service.expectAllPaidDuring(service.deploy(servers));
+
+    await service.expectRecovery();
+    expect(service.failedProbes).toEqual([]);
+  });
+
+  test("fails no request during the runbook's change from one server to three", async () => {
+    const servers = await startQuorum();
+    const [redis, ...added] = servers;
+    const service = await startService([redis]);
+    service.startProbes();
+    const command = (...args: string[]) =>
+      promisify(execFile)(process.execPath, [`${root}dist/bin/main.js`, ...args], {
+        env: variablesOf(servers),
+      });
+
+    async function prepare({ url }: RunningServer): Promise<void> {
+      const { stdout } = await command("quarantine", url.replace("://", ":"), "--yes");
+      const [, seconds] = /quarantined for ([\d.]+)s/.exec(stdout) ?? expect.fail(stdout);
+      await sleep(1_000 * Number(seconds));
+    }
+    await service.expectAllPaidDuring(Promise.all(added.map(prepare)));
+    await service.expectAllPaidDuring(service.deploy(servers));
+
+    // The new servers are now spares. The operator waits for a quiet time, in which no granted lock suppresses an alert.
+    await sleep(3 * MINUTE_MS);
+    expect(await service.alerts.active()).toEqual([]);
+    await service.expectAllPaidDuring(command("change-servers", "--yes"));
+
+    await service.expectRecovery();
+    expect(service.failedProbes).toEqual([]);
+  });
+});
+
+function startQuorum(): Promise<[RunningServer, RunningServer, RunningServer]> {
+  const [redis, etcd, memcached] = QUORUM;
+  return Promise.all([startAsDocumented(redis), startAsDocumented(etcd), startAsDocumented(memcached)]);
+}
+
+/** A request's cost depends on its keys, so batching doesn't raise the capacity, and a light load is enough to exceed it. */
+async function startOnSlowServers({ msPerKey }: { readonly msPerKey: number }): Promise<Service> {
+  const weightOf = (bytes: Buffer): number => new Set(bytes.toString("latin1").match(/account:\d+/g)).size;
+  const servers = await startQuorum();
+  const throttles = await Promise.all(
+    servers.map((server) => startThrottle(server, { after: onTestFinished, weightOf })),
+  );
+  const service = await startService(throttles);
+  for (const throttle of throttles) throttle.costMs = msPerKey;
+  return service;
+}
+
+/** Transfers per second, from a few customers who each wait for their response. */
+async function measureCapacity(service: Service): Promise<number> {
+  const [customers, transfersEach] = [6, 8];
+  const customer = async (): Promise<void> => {
+    for (let i = 0; i < transfersEach; i++) expect(await service.transfer()).toBe(PAID);
+  };
+  const startMs = performance.now();
+  await Promise.all(Array.from({ length: customers }, customer));
+  return (1_000 * customers * transfersEach) / (performance.now() - startMs);
+}
+
+/** With a user of its own, because `read_only` doesn't apply to an administrator. */
+async function startMariadb() {
+  const server = await startServer("mariadb");
+  onTestFinished(() => server.stop());
+  const admin = await mysql.createConnection(server.url);
+  onTestFinished(() => admin.end());
+
+  const url = Object.assign(new URL(server.url), { username: "app", password: "secret" });
+  await admin.query(`GRANT ALL ON ${url.pathname.slice(1)}.* TO app@'%' IDENTIFIED BY 'secret'`);
+  return { url: url.href, setReadOnly: (isOn: boolean) => admin.query(`SET GLOBAL read_only = ${isOn}`) };
+}
