@@ -126,7 +126,7 @@ async function getReadiness(request, response) {
     response.writeHead(200).end("ready");
   } catch (error) {
     // The message names your servers, so it goes to the log and not to the caller.
-    logger.warn(`not ready: ${error}`);
+    logger.warn(`not ready: ${error.message}`);
     response.writeHead(503).end("not ready");
   }
 }
