@@ -11,14 +11,21 @@ const weightBySize = (bytes) => 1 + bytes.length / DOUBLE_COST_BYTES;
 export async function startThrottle({ url, port }, { after, weightOf = weightBySize }) {
   const throttle = { url, costMs: 0 };
   let queue = Promise.resolve();
+  let dueAtMs = 0;
 
   const listener = createServer({ noDelay: true }, (client) => {
     const server = connect({ host: "127.0.0.1", port, noDelay: true });
-    const forward = async (bytes) => {
-      if (throttle.costMs > 0 && !client.destroyed) await sleep(throttle.costMs * weightOf(bytes));
+    const forward = async (bytes, arrivedAtMs) => {
+      // Counting from the plan, and not from a late timer, keeps the capacity the same on a busy machine.
+      if (!client.destroyed) dueAtMs = Math.max(dueAtMs, arrivedAtMs) + throttle.costMs * weightOf(bytes);
+      const leftMs = dueAtMs - performance.now();
+      if (leftMs > 0) await sleep(leftMs);
       server.write(bytes);
     };
-    client.on("data", (bytes) => (queue = queue.then(() => forward(bytes))));
+    client.on("data", (bytes) => {
+      const arrivedAtMs = performance.now();
+      queue = queue.then(() => forward(bytes, arrivedAtMs));
+    });
     client.on("error", () => undefined).on("close", () => server.destroy());
     server.on("error", () => client.destroy()).pipe(client);
   });
