@@ -37,6 +37,8 @@ export class ReadinessCheck {
   #key = "";
   #latest: Test | undefined;
   #isTesting = false;
+  /** How many locks the locker has been granted. */
+  #grants = 0;
 
   constructor(context: AcquireContext) {
     this.#context = context;
@@ -48,12 +50,22 @@ export class ReadinessCheck {
     const { system, draining } = core;
     const wait = new Wait(system, timeoutMs);
 
+    // A backlog on the servers can make the test late, although they are granting other locks.
+    const grantsBefore = this.#grants;
+    const areLocksGranted = (): boolean => this.#grants > grantsBefore;
+
     const { locking, ended } = this.#sharedTest();
-    const grant = await within(system, timeoutMs, draining, locking);
+    const grant = await within(system, timeoutMs, draining, locking).catch((error: unknown) => {
+      if (!(error instanceof NoQuorumError && areLocksGranted())) throw error;
+    });
     if (wait.leftMs() > 0) await within(system, Math.min(GRACE_MS, wait.leftMs()), draining, ended);
 
     if (draining.interrupted()) throw new ClosedError();
-    if (grant === undefined) throw timeoutError(core, this.#key, timeoutMs);
+    if (grant === undefined && !areLocksGranted()) throw timeoutError(core, this.#key, timeoutMs);
+  }
+
+  onGrant(): void {
+    this.#grants++;
   }
 
   /**

@@ -49,6 +49,9 @@ await describeWithAllServers([...QUORUM, "postgres", "mariadb", "prometheus"], "
     );
     expect.soft(goodput).toBeGreaterThan(OVERLOAD.minGoodput);
     expect(responses).toContain(UNAVAILABLE);
+    // A check that waited behind the transfers would often take its whole five seconds.
+    const lateProbes = service.probesMs.filter((ms) => ms >= 5_000);
+    expect(lateProbes.length).toBeLessThan(service.probesMs.length / 10);
 
     // The servers stay slow, and the load drops to about half of their capacity.
     await service.trafficDuring(sleep(OVERLOAD.recoveryMs));

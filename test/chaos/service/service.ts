@@ -55,6 +55,7 @@ export class Service {
   readonly replicas: Replica[];
   /** The reason for each. */
   readonly failedProbes: string[] = [];
+  readonly probesMs: number[] = [];
   readonly #stopped: Replica[] = [];
   readonly #paidIds: string[] = [];
   /** Transfers and probes that await a response. */
@@ -70,7 +71,10 @@ export class Service {
   /** Probes every replica until the end of the test. */
   startProbes(): void {
     const probe = async (replica: Replica): Promise<void> => {
-      if (await this.#track(replica, replica.isReady())) return;
+      const startMs = performance.now();
+      const isReady = await this.#track(replica, replica.isReady());
+      this.probesMs.push(performance.now() - startMs);
+      if (isReady) return;
       this.failedProbes.push(
         replica.log.findLast((line) => line.startsWith("not ready")) ?? "nothing logged",
       );

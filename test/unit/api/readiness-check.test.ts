@@ -126,8 +126,19 @@ test("a check doesn't wait behind a burst of calls", async () => {
   for (const link of links) link.setDelay({ toMs: [400, 400], backMs: [0, 0] });
   for (let i = 0; i < 600; i++) void locker.acquire(`order-${i}`, { waitMs: 60_000 });
 
-  await stage.wait(locker.checkReadiness({ timeoutMs: 1_000 }));
+  expect(await stage.lasting(locker.checkReadiness())).toBeLessThan(1_000);
   expect(locker.status().waiters).toBeGreaterThan(100);
+});
+
+test("a late test lock doesn't matter if another lock is granted during the check", async () => {
+  const { stage, locker, links, probe } = await setUp();
+  await probe();
+  for (const link of links) link.setDelay({ toMs: [400, 400], backMs: [0, 0] });
+  void locker.acquire("order");
+  await stage.time.advance(300);
+
+  await stage.wait(locker.checkReadiness({ timeoutMs: 150 }));
+  expect((await stage.error(locker.checkReadiness({ timeoutMs: 150 }))).code).toBe("NO_QUORUM");
 });
 
 test("a draining locker is unready at once", async () => {
