@@ -12,4 +12,7 @@ CREATE TABLE scheduled_transfers (
 CREATE INDEX ON scheduled_transfers (due_at) WHERE outcome IS NULL;
 
 -- The guard's table.
-CREATE TABLE quorum_lock_marks (key bytea PRIMARY KEY, token bigint NOT NULL) WITH (fillfactor = 50);
+DO $make$ BEGIN
+  PERFORM pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('quorum-lock', 0));
+  CREATE TABLE IF NOT EXISTS "public"."quorum_lock_marks" (key pg_catalog.bytea PRIMARY KEY, token bigint NOT NULL) WITH (fillfactor = 50);
+END $make$;
