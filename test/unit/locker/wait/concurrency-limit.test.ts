@@ -21,7 +21,12 @@ function startLimit() {
     const sentAt = instant(nowMs);
     nowMs += tookMs;
     const attempt = { sentAt, answeredAt: instant(nowMs), allowedMs: 15_000, limit: limit.value, load };
-    limit.adapt(attempt, { hasQueue: load >= limit.value, inFlight, serverDelayMs: () => delayMs });
+    limit.adapt(attempt, {
+      hasQueue: load >= limit.value,
+      inFlight,
+      serverDelayMs: () => delayMs,
+      queueDelayMs: () => delayMs,
+    });
   }
   answer({ tookMs: 1, load: 1 });
   return { limit, answer };
@@ -55,7 +60,7 @@ test("an abort lowers the limit behind a backlog, but not on a server that is me
     limit: limit.value,
     load: 1,
   };
-  limit.adapt(attempt, { hasQueue: false, inFlight: 1, serverDelayMs: () => 150 });
+  limit.adapt(attempt, { hasQueue: false, inFlight: 1, serverDelayMs: () => 150, queueDelayMs: () => 150 });
 
   limit.onAbort(150);
   expect(limit.value).toBe(attempt.limit);
