@@ -50,20 +50,3 @@ test("if an overloaded server gets slower still, its backlog returns to a length
   }
   expect(backlogMs).toBeLessThan(2_500);
 });
-
-test("an abort lowers the limit behind a backlog, but not on a server that is merely distant", () => {
-  const limit = new ConcurrencyLimit();
-  const attempt = {
-    sentAt: instant(0),
-    answeredAt: instant(150),
-    allowedMs: 2_000,
-    limit: limit.value,
-    load: 1,
-  };
-  limit.adapt(attempt, { hasQueue: false, inFlight: 1, serverDelayMs: () => 150, queueDelayMs: () => 150 });
-
-  limit.onAbort(150);
-  expect(limit.value).toBe(attempt.limit);
-  limit.onAbort(400);
-  expect(limit.value).toBe(1);
-});

@@ -137,25 +137,29 @@ test("names the holder although a hung server's circuit breaker is open", async 
   expect(error).toMatchObject({ code: "LOCK_HELD", holder: { label: "web-1" } });
 });
 
-test("a wait that ends behind a semaphore's other waiters still gets a free permit", async () => {
-  const stage = createStage();
-  const [holder, stuck, caller] = [
-    await nearbyClient(stage),
-    await nearbyClient(stage),
-    await nearbyClient(stage),
-  ];
-  const permitOf = ({ locker }: Client, waitMs: number) =>
-    locker.semaphore("k", { permits: 9 }).acquire({ waitMs });
-  const held = await stage.wait(Promise.all(Array.from({ length: 9 }, () => permitOf(holder, 1_000))));
-  void permitOf(stuck, 60_000).catch(() => undefined);
-  await stage.time.advance(100);
-  stuck.process.stall(60_000);
+// The caller only queues for four of the permits.
+test.for([0, 1, 2, 3, 4])(
+  "a wait that ends behind a semaphore's other waiters still gets a free permit (%i)",
+  async (freed) => {
+    const stage = createStage();
+    const [holder, stuck, caller] = [
+      await nearbyClient(stage),
+      await nearbyClient(stage),
+      await nearbyClient(stage),
+    ];
+    const permitOf = ({ locker }: Client, waitMs: number) =>
+      locker.semaphore("k", { permits: 9 }).acquire({ waitMs });
+    const held = await stage.wait(Promise.all(Array.from({ length: 9 }, () => permitOf(holder, 1_000))));
+    void permitOf(stuck, 60_000).catch(() => undefined);
+    await stage.time.advance(100);
+    stuck.process.stall(60_000);
 
-  const waiting = permitOf(caller, 700);
-  await stage.time.advance(20);
-  void held[0]?.release();
-  expect(await stage.wait(waiting)).toHaveProperty("token");
-});
+    const waiting = permitOf(caller, 700);
+    await stage.time.advance(20);
+    void held[freed]?.release();
+    expect(await stage.wait(waiting)).toHaveProperty("token");
+  },
+);
 
 test.each([1, 3])(
   "while %i servers are silent, a stream of tries fails after about five seconds each",
