@@ -123,7 +123,8 @@ test("a check is not a lock in events and metrics", async () => {
 test("a check doesn't wait behind a burst of calls", async () => {
   const { stage, locker, links, probe } = await setUp();
   await probe();
-  for (const link of links) link.setDelay({ toMs: [400, 400], backMs: [0, 0] });
+  // A lock takes two requests here, a read and a write.
+  for (const link of links) link.setDelay({ toMs: [200, 200], backMs: [0, 0] });
   for (let i = 0; i < 600; i++) void locker.acquire(`order-${i}`, { waitMs: 60_000 });
 
   expect(await stage.lasting(locker.checkReadiness())).toBeLessThan(1_000);
@@ -133,7 +134,7 @@ test("a check doesn't wait behind a burst of calls", async () => {
 test("a late test lock doesn't matter if another lock is granted during the check", async () => {
   const { stage, locker, links, probe } = await setUp();
   await probe();
-  for (const link of links) link.setDelay({ toMs: [400, 400], backMs: [0, 0] });
+  for (const link of links) link.setDelay({ toMs: [200, 200], backMs: [0, 0] });
   void locker.acquire("order");
   await stage.time.advance(300);
 
