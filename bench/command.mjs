@@ -2,7 +2,7 @@
 import { parseArgs } from "node:util";
 import { formatMs, readDurationMs } from "../dist/config/duration.js";
 import { splitList } from "../dist/config/url.js";
-import { InvalidOptionError } from "../dist/errors/errors.js";
+import { InvalidOptionError } from "../dist/core/errors/errors.js";
 import { CASES } from "./catalog.mjs";
 
 const DEFAULTS = { duration: "10s", rate: "100", keys: "100", hold: "5ms" };

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { fileURLToPath } from "node:url";
-import { table } from "../dist/cli/output/table.js";
+import { table } from "../dist/operator/cli/output/table.js";
 import { CASES } from "./catalog.mjs";
 import { cellText, rounded } from "./figures.mjs";
 import { isNoisy, measureBusyPercent, NOISE_LIMITS, noiseOf } from "./noise.mjs";

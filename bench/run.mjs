@@ -3,7 +3,7 @@ import { stopWithNpm } from "./stop-with-npm.mjs";
 
 // This comes before the slow imports, because it has to see npm alive.
 stopWithNpm();
-const { printError } = await import("../dist/cli/output/terminal.js");
+const { printError } = await import("../dist/operator/cli/output/terminal.js");
 const { readCommand, USAGE } = await import("./command.mjs");
 const { measureDeployment } = await import("./load/measure-deployment.mjs");
 const { runCases, runComparison } = await import("./run-cases.mjs");

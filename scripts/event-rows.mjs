@@ -3,12 +3,14 @@ import { readFileSync } from "node:fs";
 import ts from "typescript-6";
 
 export function eventRows(typeName) {
-  const declarations = ["locker/report/events", "locker/report/warning", "jobs/records/job-events"].flatMap(
-    (name) => {
-      const text = readFileSync(new URL(`../src/${name}.ts`, import.meta.url), "utf8");
-      return [...ts.createSourceFile(`${name}.ts`, text, ts.ScriptTarget.Latest, true).statements];
-    },
-  );
+  const declarations = [
+    "core/locker/report/events",
+    "core/locker/report/warning",
+    "jobs/records/job-events",
+  ].flatMap((name) => {
+    const text = readFileSync(new URL(`../src/${name}.ts`, import.meta.url), "utf8");
+    return [...ts.createSourceFile(`${name}.ts`, text, ts.ScriptTarget.Latest, true).statements];
+  });
   const named = (name) => declarations.find((each) => each.name?.text === name);
   const fieldsOf = (type) => {
     if (ts.isIntersectionTypeNode(type)) return type.types.flatMap(fieldsOf);

@@ -15,12 +15,12 @@ const ESSENTIALS = ["createLocker", "Locker", "Lease"];
 const FIRST_SECTION = "Essentials";
 /** The other sections of the main page, each with the source files whose exports it lists. The first match counts. */
 const SECTIONS = {
-  Options: /^src\/options\//,
-  "Semaphores, leader election and other locks": /^src\/recipes\//,
+  Options: /^src\/core\/options\//,
+  "Semaphores, leader election and other locks": /^src\/core\/recipes\//,
   "Fencing guards": /^src\/guard\//,
-  Errors: /^src\/errors/,
-  "Results, status and events": /^src\/(api|locker)\//,
-  Administration: /^src\/admin\//,
+  Errors: /^src\/core\/errors/,
+  "Results, status and events": /^src\/core\/(api|locker)\//,
+  Administration: /^src\/core\/admin\//,
   "Backend and protocol types": /^src\//,
 };
 const KINDS = ["Functions", "Variables", "Interfaces", "Type Aliases", "Classes"];
@@ -62,7 +62,7 @@ const app = await Application.bootstrapWithPlugins({
 app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
   for (const [i, entry] of project.children.entries()) {
     // Use the name that users import.
-    entry.name = entry.name.replace("backends/", "").replace(/^index$/, MAIN);
+    entry.name = entry.name.replace(/^(backends|core|integrations|operator)\//, "").replace(/^index$/, MAIN);
     const [, about] = /^\/\*\*([\s\S]*?)\*\//.exec(readFileSync(entryPoints[i], "utf8"));
     const text = about.replaceAll(/\n \*/g, "\n").trim();
     // TypeDoc would treat it as the first export's comment.

@@ -2,13 +2,13 @@
  * CLI output for the docs. It is rendered by the CLI's own code from made-up server replies, so it stays up to
  * date.
  */
-import { reportText } from "../dist/cli/commands/inspect.js";
-import { diagnose } from "../dist/summary/diagnose.js";
-import { checkReportText } from "../dist/cli/check/report.js";
-import { jobListText } from "../dist/cli/output/job-text.js";
-import { jobRow } from "../dist/summary/job-summary.js";
+import { reportText } from "../dist/operator/cli/commands/inspect.js";
+import { diagnose } from "../dist/operator/diagnosis/diagnose.js";
+import { checkReportText } from "../dist/operator/cli/check/report.js";
+import { jobListText } from "../dist/operator/cli/output/job-text.js";
+import { jobRow } from "../dist/operator/diagnosis/job-summary.js";
 import { aclProbes, health } from "../dist/backends/redis/health-check.js";
-import { resolveOptions } from "../dist/options/locker.js";
+import { resolveOptions } from "../dist/core/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
 
 const TOKEN = 1796000000000000;

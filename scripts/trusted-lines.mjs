@@ -22,7 +22,7 @@ const read = (file) => readFileSync(new URL(file, SRC), "utf8");
 export function trustedLineRows() {
   return Object.entries(SETUPS).map(([name, kinds]) => {
     const locks = [...[1, 2, 3, 4].flatMap(filesOfPart), ...kinds.flatMap(filesOfAdapter)];
-    const guarded = [...locks, ...withImports("guard/postgres.ts"), "errors/validate.ts"];
+    const guarded = [...locks, ...withImports("guard/postgres.ts"), "core/errors/validate.ts"];
     return [name, ...[locks, guarded, [...guarded, ...filesOfPart(6)]].map(linesIn)];
   });
 }

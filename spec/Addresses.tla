@@ -31,30 +31,30 @@ Swap(s, t) == /\ s < t /\ swaps < Swaps /\ swaps' = swaps + 1
               /\ UNCHANGED <<stored, self, current, planned, wanted, lastId, losses>>
 
 (* The command's compare-and-swap fails after a restart. *)
-\* src/protocol/metadata.ts metadataOf
+\* src/core/protocol/metadata.ts metadataOf
 LoseData(s) == /\ stored[s] # 0 /\ losses < Losses /\ losses' = losses + 1 /\ wanted' = wanted \ {s}
                /\ stored' = [stored EXCEPT ![s] = 0] /\ self' = [self EXCEPT ![s] = 0] /\ planned' = [planned EXCEPT ![s] = 0]
                /\ UNCHANGED <<address, current, lastId, swaps>>
 
 (* A client repairs an empty server. *)
-\* src/protocol/membership-view.ts idIn
+\* src/core/protocol/membership-view.ts idIn
 Install(s) == \E id \in Ids :
   /\ stored[s] = 0 /\ current.addresses[id] = address[s]
   /\ Rule("an id that another server reports is taken") => \A t \in Server : self[t] # id
   /\ Store(s, id) /\ UNCHANGED <<address, current, planned, wanted, lastId, swaps, losses>>
 
 (* A client carries the newest membership to a server before the command does. *)
-\* src/protocol/membership.ts upgradeFor
+\* src/core/protocol/membership.ts upgradeFor
 Upgrade(s) == /\ stored[s] \notin {0, current.version} /\ Store(s, self[s])
               /\ UNCHANGED <<address, current, planned, wanted, lastId, swaps, losses>>
 
-\* src/admin/change-servers.ts assignId
+\* src/core/admin/change-servers.ts assignId
 AssignId(s) == /\ stored[s] = 0 /\ lastId' = lastId + 1
                /\ Store(s, IF Rule("a new server gets an unused id") THEN lastId' ELSE address[s])
                /\ UNCHANGED <<address, current, planned, wanted, swaps, losses>>
 
 (* Servers.tla shows which sets of servers may follow each other.  Here, any may. *)
-\* src/protocol/reconfiguration.ts nextMembership
+\* src/core/protocol/reconfiguration.ts nextMembership
 ChooseStep(goal) ==
   LET idOf(s) == IF s \in goal /\ ~Rule("a server keeps its id") THEN address[s] ELSE self[s]
       serverOf(id) == CHOOSE s \in goal : idOf(s) = id
@@ -64,7 +64,7 @@ ChooseStep(goal) ==
       /\ planned' = [s \in Server |-> IF s \in goal \/ self[s] \in Ids THEN idOf(s) ELSE 0] /\ wanted' = goal
       /\ UNCHANGED <<address, stored, self, lastId, swaps, losses>>
 
-\* src/admin/change-servers.ts switchTo
+\* src/core/admin/change-servers.ts switchTo
 Commit(s) == /\ planned[s] # 0 /\ stored[s] = current.version - 1 /\ Store(s, planned[s])
              /\ UNCHANGED <<address, current, planned, wanted, lastId, swaps, losses>>
 

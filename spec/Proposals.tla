@@ -11,13 +11,13 @@ vars == <<now, counter, newest, isOrdered, lock, quarantine, minted>>
 Less(n) == IF n > 0 THEN n - 1 ELSE 0
 Init == now = 3 * Skew /\ counter = 0 /\ newest = 0 /\ isOrdered = TRUE /\ lock = 0 /\ quarantine = 0 /\ minted = 0
 
-\* src/protocol/validity.ts quarantineMs
+\* src/core/protocol/validity.ts quarantineMs
 QuarantineTicks == Ttl + (IF Rule("two skews in the quarantine") THEN 2 * Skew ELSE 0)
 Clamped(proposal, clock) ==
   IF Rule("proposals are clamped") THEN ClampProposal(proposal, Grain * clock, Grain * Skew) ELSE proposal
 
 (* The token is the larger of what this server and another one have granted. *)
-\* src/protocol/tally.ts fixToken
+\* src/core/protocol/tally.ts fixToken
 Win(proposal) ==
   /\ lock = 0 /\ quarantine = 0 /\ minted < Grain - 1 /\ minted' = minted + 1 /\ lock' = Ttl
   /\ \E other \in now - Skew .. now + Skew :

@@ -18,7 +18,7 @@ Init == /\ record = [s \in Server |-> EmptyRecord] /\ grants = {} /\ raised = {}
         /\ token = [a \in Attempt |-> 0] /\ got = [a \in Attempt |-> [s \in Server |-> 0]]
         /\ before = [a \in Attempt |-> {}]
 
-\* src/protocol/tally.ts verdict
+\* src/core/protocol/tally.ts verdict
 Verdict(a) ==
   /\ token[a] > 0
   /\ LET known(s) == StateAfter(got[a][s], token[a]) = "known" \/ <<a, s>> \in raised
@@ -26,7 +26,7 @@ Verdict(a) ==
 Won == {a \in Attempt : Verdict(a)}
 
 (* At the q-th grant the token is the largest fence granted so far. *)
-\* src/protocol/tally.ts fixToken
+\* src/core/protocol/tally.ts fixToken
 FixToken(a) ==
   /\ token[a] = 0
   /\ \E G \in SUBSET {g \in grants : g[1] = a} :
@@ -36,13 +36,13 @@ FixToken(a) ==
   /\ UNCHANGED <<record, grants, raised, before>>
 
 (* A later grant.  The first one of a server is final. *)
-\* src/protocol/tally.ts countVote
+\* src/core/protocol/tally.ts countVote
 CountVote(a, s) ==
   /\ token[a] > 0 /\ got[a][s] = 0
   /\ \E g \in grants : g[1] = a /\ g[2] = s /\ got' = [got EXCEPT ![a][s] = g[3]]
   /\ UNCHANGED <<record, grants, raised, token, before>>
 
-\* src/store/session.ts acquire
+\* src/core/store/session.ts acquire
 Acquire(a, s) ==
   /\ \E proposal \in IF "proposals" \in Happens THEN 0..MaxFence ELSE {0} :
        LET step == AcquireKey(record[s], a, 1, proposal) IN
@@ -51,14 +51,14 @@ Acquire(a, s) ==
   /\ before' = IF \E g \in grants : g[1] = a THEN before ELSE [before EXCEPT ![a] = Won]
   /\ <<record', grants'>> # <<record, grants>> /\ UNCHANGED <<raised, token, got>>
 
-\* src/protocol/tally.ts dueRaises
+\* src/core/protocol/tally.ts dueRaises
 DueRaises(a, s) ==
   LET step == ExtendKey(record[s], a, Raise(got[a][s], token[a])) IN
   /\ got[a][s] > 0 /\ StateAfter(got[a][s], token[a]) = "behind" /\ step.answer = "extended"
   /\ record' = [record EXCEPT ![s] = step.next] /\ raised' = raised \cup {<<a, s>>}
   /\ <<record', raised'>> # <<record, raised>> /\ UNCHANGED <<grants, token, got, before>>
 
-\* src/locker/vote/extend.ts extendEverywhere
+\* src/core/locker/vote/extend.ts extendEverywhere
 Extend(a, s) ==
   LET step == ExtendKey(record[s], a, Extension(1, token[a], TRUE)) IN
   /\ "extensions" \in Happens /\ a \in Won /\ step.next # record[s] /\ record' = [record EXCEPT ![s] = step.next]

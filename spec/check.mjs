@@ -59,7 +59,7 @@ try {
 console.log(`${checks.size - failed} passed, ${failed} failed`);
 process.exitCode = failed === 0 ? 0 : 1;
 
-/** The functions of src/protocol and the operators of Protocol.tla. */
+/** The functions of src/core/protocol and the operators of Protocol.tla. */
 function sameAnswers() {
   writeFileSync(join(folder, "Answers.tla"), moduleOfAnswers());
   const text = tlc("SameAnswers", ['CONSTANTS Nobody = "nobody"', "Without = {}"], true);

@@ -2,8 +2,8 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { printError } from "../../dist/cli/output/terminal.js";
-import { InvalidOptionError } from "../../dist/errors/errors.js";
+import { printError } from "../../dist/operator/cli/output/terminal.js";
+import { InvalidOptionError } from "../../dist/core/errors/errors.js";
 import { openLocker } from "../../dist/lib/config/index.js";
 import { rounded } from "../figures.mjs";
 import { STOP_SIGNALS } from "../stop-with-npm.mjs";

@@ -1,5 +1,5 @@
 /** The report of a run, for people. */
-import { table } from "../../dist/cli/output/table.js";
+import { table } from "../../dist/operator/cli/output/table.js";
 import { formatMs } from "../../dist/config/duration.js";
 
 export function reportText(report) {

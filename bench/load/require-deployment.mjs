@@ -4,8 +4,8 @@
  * A client's first lock bootstraps empty servers. Suppose a user benchmarks only A, and later deploys on A, B and C.
  * A would then be the only member, and the application would depend on that one server.
  */
-import { isNew } from "../../dist/admin/check-health.js";
-import { isBootstrapped } from "../../dist/protocol/membership.js";
+import { isNew } from "../../dist/core/admin/check-health.js";
+import { isBootstrapped } from "../../dist/core/protocol/membership.js";
 
 const IF_NEW =
   "Check the URLs, including their database and prefix. If the servers really are new, " +

@@ -1,5 +1,5 @@
 /** "Did you mean" suggestions for misspelled names. */
-import { InvalidConfigError, formatValue, placeText, type ConfigPlace } from "../errors/errors.js";
+import { InvalidConfigError, formatValue, placeText, type ConfigPlace } from "../core/errors/errors.js";
 import { FIELD_NAMES, type FieldName } from "./schema.js";
 
 export function unknownName(place: ConfigPlace, name: string, known: readonly string[]): InvalidConfigError {

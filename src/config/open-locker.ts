@@ -1,9 +1,9 @@
 /** `openLocker`: a locker from the environment, which owns its clients. */
-import { outsideCaller } from "../async-context.js";
-import { openLockerOwning } from "../api/create-locker.js";
-import type { Locker } from "../api/locker.js";
-import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { Logger } from "../options/locker.js";
+import { outsideCaller } from "../core/runtime/async-context.js";
+import { openLockerOwning } from "../core/api/create-locker.js";
+import type { Locker } from "../core/api/locker.js";
+import { optionNames, rejectUnknownOptions } from "../core/errors/validate.js";
+import type { Logger } from "../core/options/locker.js";
 import { loadConfig, LOAD_CONFIG_NAMES, type LoadConfigOptions } from "./load-config.js";
 
 /** Options for {@link openLocker}. They override environment variables, which override the file. */

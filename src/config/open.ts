@@ -1,17 +1,17 @@
 /** Opens the configured backends, each with its own client. */
-import type { Backend, BackendData } from "../store/backend.js";
+import type { Backend, BackendData } from "../core/store/backend.js";
 import {
   InvalidConfigError,
   InvalidOptionError,
   QuorumLockError,
   describeError,
   formatValue,
-} from "../errors/errors.js";
+} from "../core/errors/errors.js";
 import { currentTls } from "./current-tls.js";
 import { NOT_SHOWN } from "./entry.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, Kind, OpenedBackend } from "./kind.js";
-import { realTime } from "../real-time.js";
+import { realTime } from "../core/runtime/real-time.js";
 
 export interface OpenBackends {
   readonly backends: readonly Backend[];

@@ -4,7 +4,7 @@
  * In `a,b,c?prefix=shop`, the prefix belongs to the last URL. That client recognizes only C, and is refused. But once C
  * restarts empty, the client finds three empty places, and can bootstrap a second deployment beside the real one.
  */
-import { InvalidConfigError } from "../errors/errors.js";
+import { InvalidConfigError } from "../core/errors/errors.js";
 import { kindOf } from "./kinds.js";
 import type { BackendSettings, NamespaceField } from "./kind.js";
 

@@ -6,7 +6,7 @@
  */
 import { fstatSync, lstatSync, realpathSync, statSync, type Stats } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { InvalidConfigError, type ConfigPlace } from "../errors/errors.js";
+import { InvalidConfigError, type ConfigPlace } from "../core/errors/errors.js";
 
 const GROUP_WRITES = 0o020;
 const ALL_WRITE = 0o002;

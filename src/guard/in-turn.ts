@@ -2,8 +2,8 @@
  * Runs the guarded transactions of one lease one at a time, in the order of their calls. They would take turns at the mark anyway, but
  * each would occupy a connection while it waited, and one `Promise.all` could empty the pool.
  */
-import { GuardBlockedError } from "../errors/errors.js";
-import { realTime } from "../real-time.js";
+import { GuardBlockedError } from "../core/errors/errors.js";
+import { realTime } from "../core/runtime/real-time.js";
 import type { CheckedLease } from "./lease.js";
 
 interface Turn {

@@ -3,8 +3,8 @@
  * such as `async (text) => sql.raw(text)` only builds its statement, and would let every stale holder pass.
  */
 import { types } from "node:util";
-import { InvalidOptionError } from "../errors/errors.js";
-import { tokenIn } from "../protocol/token.js";
+import { InvalidOptionError } from "../core/errors/errors.js";
+import { tokenIn } from "../core/protocol/token.js";
 
 /** Runs a statement. Also throws an error that a wrapper returns as a value: by itself, or as in `{ error }` and `[error, rows]`. */
 export async function resultOf(

@@ -1,7 +1,7 @@
 /** `createJobs`: adds jobs to a locker. */
-import type { Locker } from "../api/locker.js";
-import { optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import { internalsOf } from "../locker/hold/internals.js";
+import type { Locker } from "../core/api/locker.js";
+import { optionNames, rejectUnknownOptions } from "../core/errors/validate.js";
+import { internalsOf } from "../core/locker/hold/internals.js";
 import { attachedJobs, attachJobs } from "./attached-jobs.js";
 import type { Jobs } from "./jobs.js";
 import { LockerJobs } from "./locker-jobs.js";

@@ -1,7 +1,7 @@
 /** Implements `Jobs`. All it needs from the lock is the core, and a way to acquire. */
-import { InvalidOptionError } from "../errors/errors.js";
-import { notAFunctionError } from "../errors/validate.js";
-import type { LockerInternals } from "../locker/hold/internals.js";
+import { InvalidOptionError } from "../core/errors/errors.js";
+import { notAFunctionError } from "../core/errors/validate.js";
+import type { LockerInternals } from "../core/locker/hold/internals.js";
 import { forgetJob, getJob, listJobs } from "./admin/jobs.js";
 import type { Jobs } from "./jobs.js";
 import { copyRecord } from "./records/copy-record.js";

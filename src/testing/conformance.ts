@@ -1,5 +1,5 @@
 /**
- * The conformance suite: the contract of `store/backend.ts` as test cases, for any adapter and any test runner. A
+ * The conformance suite: the contract of `core/store/backend.ts` as test cases, for any adapter and any test runner. A
  * case resolves, or rejects with a {@link ConformanceFailure}.
  */
 import { acquireCases } from "./conformance/acquire-cases.js";

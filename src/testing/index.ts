@@ -17,4 +17,4 @@ export type { CallCounts, FaultyBackend, FaultyOptions, NetworkDelay, Operation 
 export { ConformanceFailure } from "./conformance.js";
 export { runConformance } from "./run-conformance.js";
 export type { BackendUnderTest, ConformanceOptions, ConformanceReport } from "./run-conformance.js";
-export type { Instant, System, Timer, TimerPurpose } from "../protocol/time.js";
+export type { Instant, System, Timer, TimerPurpose } from "../core/protocol/time.js";

@@ -1,8 +1,8 @@
 /** Runs the conformance suite against an adapter, in real time and without a test runner. */
-import { InvalidOptionError, messageOf } from "../errors/errors.js";
-import { checkInteger, optionNames, rejectUnknownOptions } from "../errors/validate.js";
-import type { Backend, BackendSession, Deployment } from "../store/backend.js";
-import { openSession } from "../store/session.js";
+import { InvalidOptionError, messageOf } from "../core/errors/errors.js";
+import { checkInteger, optionNames, rejectUnknownOptions } from "../core/errors/validate.js";
+import type { Backend, BackendSession, Deployment } from "../core/store/backend.js";
+import { openSession } from "../core/store/session.js";
 import { conformanceCases, ConformanceFailure, missingNeeds } from "./conformance.js";
 import type { ConformanceCase, ConformanceContext } from "./conformance.js";
 

@@ -1,6 +1,6 @@
 /** One simulated client process: its clocks, timers and random numbers, and the faults of real processes. */
-import { instant, type Instant, type System, type Timer, type TimerPurpose } from "../protocol/time.js";
-import { nextProposal } from "../protocol/token.js";
+import { instant, type Instant, type System, type Timer, type TimerPurpose } from "../core/protocol/time.js";
+import { nextProposal } from "../core/protocol/token.js";
 import type { Happening } from "./event-queue.js";
 import { randomHex } from "./random.js";
 import { createClocks, VirtualTimeError, type VirtualClockOptions, type World } from "./virtual-clock.js";

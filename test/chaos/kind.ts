@@ -1,5 +1,5 @@
 /** The interface of a kind of backend. Each has a small file in kinds/. */
-import type { Backend } from "../../src/store/backend.js";
+import type { Backend } from "../../src/core/store/backend.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
 
 /** A running server with its faults. `RunningRedis` of test/tools/servers has them all. */

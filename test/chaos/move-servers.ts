@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 import { seededRandom } from "../../src/testing/random.js";
 import { respCall } from "../tools/servers/redis-server.js";
 import type { Phase } from "./phases.js";
-import { messageOf } from "../../src/errors/errors.js";
+import { messageOf } from "../../src/core/errors/errors.js";
 import { MOVING, type Stage, type StagePlan } from "./stage.js";
 
 type Counts = Record<string, number>;

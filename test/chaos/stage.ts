@@ -1,9 +1,9 @@
 /** The setup for one phase: backends, client processes, and a proxy between each client and each backend. */
-import { openSession } from "../../src/store/session.js";
-import type { BackendSession, PeekReply } from "../../src/store/backend.js";
-import { parseMembership } from "../../src/protocol/membership.js";
+import { openSession } from "../../src/core/store/session.js";
+import type { BackendSession, PeekReply } from "../../src/core/store/backend.js";
+import { parseMembership } from "../../src/core/protocol/membership.js";
 import type { Faketime } from "../../scripts/servers/faketime.mjs";
-import type * as Options from "../../src/options/locker.js";
+import type * as Options from "../../src/core/options/locker.js";
 import { startTcpProxy, type TcpProxy } from "../tools/servers/tcp-proxy.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { startClient, type ClientProcess } from "./client-process.js";
@@ -146,7 +146,7 @@ async function seatsOf(
   servers: readonly ChaosServer[],
   closing: Closing,
 ): Promise<readonly Seat[]> {
-  const { resolveOptions } = await library<typeof Options>("options/locker.js");
+  const { resolveOptions } = await library<typeof Options>("core/options/locker.js");
   const connected: Connected[] = [];
   for (const [index, { port }] of servers.entries()) {
     const each = await (plan.kinds[index] as Kind).connect({ port, name: `backend-${index}` });

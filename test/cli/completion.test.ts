@@ -3,8 +3,8 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import { COMMANDS } from "../../src/cli/command-table.js";
-import { bashCompletion, zshCompletion } from "../../src/cli/commands/completion.js";
+import { COMMANDS } from "../../src/operator/cli/command-table.js";
+import { bashCompletion, zshCompletion } from "../../src/operator/cli/commands/completion.js";
 import { inTerminal } from "./in-terminal.js";
 import { test } from "./running-cli.js";
 

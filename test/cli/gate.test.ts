@@ -5,9 +5,9 @@ import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test, vi } from "vitest";
-import type * as Gate from "../../src/cli/run/gate.js";
+import type * as Gate from "../../src/operator/cli/run/gate.js";
 
-const built: string = new URL("../../dist/cli/run/gate.js", import.meta.url).href;
+const built: string = new URL("../../dist/operator/cli/run/gate.js", import.meta.url).href;
 const { startGated } = (await import(built)) as typeof Gate;
 
 const SECRET = "CORRECT-HORSE";

@@ -1,10 +1,12 @@
 // Compares the output of --json with the fields in the docs.
 import { expect } from "vitest";
-import type { JsonFields } from "../../src/cli/output/json.js";
+import type { JsonFields } from "../../src/operator/cli/output/json.js";
 
 /** Fails unless the output has exactly the documented fields and types. */
 export async function expectDocumented(command: string, printed: unknown): Promise<void> {
-  const { fields } = (await import(`../../src/cli/commands/${command}.ts`)) as { fields: JsonFields<never> };
+  const { fields } = (await import(`../../src/operator/cli/commands/${command}.ts`)) as {
+    fields: JsonFields<never>;
+  };
   expect(problems("", printed, fields)).toEqual([]);
 }
 

@@ -4,7 +4,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "no
 import { join } from "node:path";
 import { expect } from "vitest";
 import { runtime } from "../../scripts/runtimes.mjs";
-import { COMMANDS } from "../../src/cli/command-table.js";
+import { COMMANDS } from "../../src/operator/cli/command-table.js";
 import { DEPENDENCIES, linkPackages } from "../docs/package/installed.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { MAIN, test } from "./running-cli.js";
@@ -145,7 +145,7 @@ async function bare(folder: string): Promise<string> {
   cpSync(join(MAIN, "..", ".."), join(target, "dist"), { recursive: true });
   writeFileSync(join(target, "package.json"), '{ "type": "module", "version": "0.0.0" }');
   await linkPackages(target, DEPENDENCIES);
-  return join(target, "dist", "cli", "main.js");
+  return join(target, "dist", "operator", "cli", "main.js");
 }
 
 function linesOf(log: string): readonly string[] {

@@ -94,10 +94,10 @@ await describeWithServer("redis-7", "the watchdog of quorum-lock run", (server) 
     const copy = mkdtempSync(join(cache, "without-watchdog-"));
     try {
       cpSync(dirname(dirname(MAIN)), join(copy, "dist"), { recursive: true });
-      writeFileSync(join(copy, "dist", "cli", "run", "watchdog-process.js"), "process.exit(1);");
+      writeFileSync(join(copy, "dist", "operator", "cli", "run", "watchdog-process.js"), "process.exit(1);");
       writeFileSync(join(copy, "package.json"), '{ "type": "module" }');
       const ran = join(folder, "ran");
-      const main = join(copy, "dist", "cli", "main.js");
+      const main = join(copy, "dist", "operator", "cli", "main.js");
       const run = cli(["run", "--backend", redis?.url ?? "", "--key", "k", "--", "touch", ran], { main });
       expect(await run.exited).toBe(70);
       expect(run.stderr()).toMatch(/^quorum-lock: the watchdog could not be restarted[^\n]*\n$/);

@@ -1,6 +1,6 @@
 // Deadlines for two processes, and the times at which a command is ended.
 import { expect, test } from "vitest";
-import { endingInstants, endingTimes } from "../../src/cli/run/kill-deadlines.js";
+import { endingInstants, endingTimes } from "../../src/operator/cli/run/kill-deadlines.js";
 import {
   before,
   earlier,
@@ -8,7 +8,7 @@ import {
   msUntil,
   SHARED_CLOCKS,
   type SharedClocks,
-} from "../../src/cli/run/shared-clock.js";
+} from "../../src/operator/cli/run/shared-clock.js";
 
 const GRAIN_MS = 10;
 

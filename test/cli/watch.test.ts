@@ -1,7 +1,7 @@
 // A watched lock that does not change.
 import { expect, test, vi } from "vitest";
-import { onChange } from "../../src/cli/output/watch.js";
-import { field } from "../../src/cli/output/json.js";
+import { onChange } from "../../src/operator/cli/output/watch.js";
+import { field } from "../../src/operator/cli/output/json.js";
 
 test("is reprinted periodically, because a closed pipe is only noticed on a write", () => {
   vi.useFakeTimers({ toFake: ["performance"] });

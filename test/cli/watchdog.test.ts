@@ -2,7 +2,7 @@ import type * as ChildProcess from "node:child_process";
 import { spawn } from "node:child_process";
 import { EventEmitter } from "node:events";
 import { expect, test, vi } from "vitest";
-import { Watchdog } from "../../src/cli/run/watchdog.js";
+import { Watchdog } from "../../src/operator/cli/run/watchdog.js";
 
 vi.mock("node:child_process", async (original) => {
   const real = await original<typeof ChildProcess>();

@@ -5,7 +5,7 @@
  * first of these moments, so their times may differ by the measured round trips, and by what the store declares.
  */
 import type { MemoryClock } from "../../src/backends/memory.js";
-import type { BackendSession, Deployment, KeyRecord } from "../../src/store/backend.js";
+import type { BackendSession, Deployment, KeyRecord } from "../../src/core/store/backend.js";
 import type { ConformanceContext } from "../../src/testing/conformance.js";
 import { text } from "../../src/testing/conformance/check.js";
 

@@ -1,10 +1,10 @@
 /** Planted bugs in the release that skips the read. Each must fail the conformance case that is about it. */
 import { expect, test } from "vitest";
-import type { Backend } from "../../src/store/backend.js";
+import type { Backend } from "../../src/core/store/backend.js";
 import { memory } from "../../src/backends/memory.js";
-import { openSession } from "../../src/store/session.js";
-import type { Store } from "../../src/store/store.js";
-import type { LockRecord } from "../../src/protocol/lock-record.js";
+import { openSession } from "../../src/core/store/session.js";
+import type { Store } from "../../src/core/store/store.js";
+import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import { conformanceCases } from "../../src/testing/conformance.js";
 import { sessionsOf, virtualSetup, type MakeBackend } from "./virtual-context.js";
 

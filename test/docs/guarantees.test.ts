@@ -10,11 +10,11 @@ import { describe, expect, test } from "vitest";
 import { GRAIN_MS } from "../../src/backends/memcached/clock.js";
 import { loadConfig } from "../../src/config/index.js";
 import { createLocker, type LockerOptions } from "../../src/index.js";
-import type { Backend } from "../../src/store/backend.js";
+import type { Backend } from "../../src/core/store/backend.js";
 import { createVirtualTime, faulty, type FaultyBackend } from "../../src/testing/index.js";
 import { createJobs } from "../../src/jobs/index.js";
 import { switchable } from "../simulation/server.js";
-import { ANY_DEPLOYMENT, drain } from "../unit/locker/stage.js";
+import { ANY_DEPLOYMENT, drain } from "../unit/core/locker/stage.js";
 
 /**
  * - "intact": the server comes back with everything, under the same origin.

@@ -1,7 +1,7 @@
 /** The docs create the guard's table with the same SQL that the guard gives when the table is missing. */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import type { MarkTableMissingError } from "../../src/errors/errors.js";
+import type { MarkTableMissingError } from "../../src/core/errors/errors.js";
 import { guardPostgres } from "../../src/guard/postgres.js";
 import { docsPages, root } from "./package/installed.js";
 

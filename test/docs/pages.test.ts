@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { KINDS } from "../../src/config/kinds.js";
-import { DOCS } from "../../src/errors/errors.js";
+import { DOCS } from "../../src/core/errors/errors.js";
 import { packedFiles } from "./package/installed.js";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -29,7 +29,7 @@ test("every page that a message names is in the package", async () => {
 
 test("every error has a heading with its code, its class and something to do", () => {
   const source = ["errors.ts", "details.ts"]
-    .map((file) => readFileSync(join(ROOT, "src/errors", file), "utf8"))
+    .map((file) => readFileSync(join(ROOT, "src/core/errors", file), "utf8"))
     .join("\n");
   const page = readFileSync(join(ROOT, "docs/reference/errors.md"), "utf8");
   const entries = new Map(page.split(/^### /m).map((entry) => [entry.split("\n", 1)[0], entry]));
@@ -51,7 +51,7 @@ test("every error has a heading with its code, its class and something to do", (
 });
 
 test("the errors page has a row for each warning code, and no others", () => {
-  const source = readFileSync(join(ROOT, "src/locker/report/warning.ts"), "utf8");
+  const source = readFileSync(join(ROOT, "src/core/locker/report/warning.ts"), "utf8");
   const page = readFileSync(join(ROOT, "docs/reference/errors.md"), "utf8");
   const codesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, code]) => code);
   expect(codesIn(page, /^\| `([A-Z_]+)`/gm)).toEqual(codesIn(source, /^ {2}\| "([A-Z_]+)"/gm));

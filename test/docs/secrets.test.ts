@@ -11,9 +11,14 @@ import { postgres } from "../../src/backends/postgres.js";
 import { redis } from "../../src/backends/redis.js";
 import { sqlite } from "../../src/backends/sqlite.js";
 import { zookeeper } from "../../src/backends/zookeeper.js";
-import { BackendError, InvalidKeyError, InvalidOptionError, LockHeldError } from "../../src/errors/errors.js";
-import { createLocker } from "../../src/api/create-locker.js";
-import { sentenceWithoutPasswords, withoutPasswords } from "../../src/errors/secrets.js";
+import {
+  BackendError,
+  InvalidKeyError,
+  InvalidOptionError,
+  LockHeldError,
+} from "../../src/core/errors/errors.js";
+import { createLocker } from "../../src/core/api/create-locker.js";
+import { sentenceWithoutPasswords, withoutPasswords } from "../../src/core/errors/secrets.js";
 
 const PASSWORD = "CORRECT-HORSE";
 const ADDRESSES = [

@@ -1,11 +1,11 @@
 /**
- * A view of `protocol/membership-view.ts`, with its transitions cached. The search meets the same few thousand views
+ * A view of `core/protocol/membership-view.ts`, with its transitions cached. The search meets the same few thousand views
  * millions of times. This file adds no rules: every answer comes from the shipped functions.
  */
-import { broken } from "../../src/protocol/assert.js";
-import * as rules from "../../src/protocol/membership-view.js";
-import { formatMembership, parseMembership } from "../../src/protocol/membership.js";
-import { instant, type Instant } from "../../src/protocol/time.js";
+import { broken } from "../../src/core/protocol/assert.js";
+import * as rules from "../../src/core/protocol/membership-view.js";
+import { formatMembership, parseMembership } from "../../src/core/protocol/membership.js";
+import { instant, type Instant } from "../../src/core/protocol/time.js";
 
 /** Earlier replies keep only their order, as 0, -1 and so on. */
 const NOW = instant(1);

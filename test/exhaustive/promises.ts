@@ -1,7 +1,7 @@
 /** What the membership rules promise to clients with identical endpoint lists, as questions about one state. */
 import { expect, test } from "vitest";
-import { quorumOf } from "../../src/protocol/membership.js";
-import { majority } from "../../src/protocol/quorum.js";
+import { quorumOf } from "../../src/core/protocol/membership.js";
+import { majority } from "../../src/core/protocol/quorum.js";
 import { search, type Bounds } from "./search.js";
 import { newClient, serverIndex, storedOn, Turn, type Client, type Server, type World } from "./world.js";
 

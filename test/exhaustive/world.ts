@@ -6,8 +6,8 @@
  * steps: the bootstrap pause and the quarantine. During both, a holder reaches all of its servers (assumption A5).
  * Reconfiguration and forced bootstraps are left to the TLA+ specification.
  */
-import { endpointAt, initialView, isKnownSpare } from "../../src/protocol/membership-view.js";
-import { isEnough, majority } from "../../src/protocol/quorum.js";
+import { endpointAt, initialView, isKnownSpare } from "../../src/core/protocol/membership-view.js";
+import { isEnough, majority } from "../../src/core/protocol/quorum.js";
 import {
   isVoter,
   formatMembership,
@@ -15,7 +15,7 @@ import {
   afterInstall,
   quorumOf,
   type Membership,
-} from "../../src/protocol/membership.js";
+} from "../../src/core/protocol/membership.js";
 import { KnownView, type Status } from "./known-view.js";
 
 /** Servers are named A, B, C, after their first addresses. A list such as "AB" has these addresses, and "ab" aliases. */

@@ -1,11 +1,11 @@
 /** One bug for each rule about member ids, addresses and leftovers. `nightly/address-rules.test.ts` must find them all. */
 import type { Edit } from "./edit.js";
 
-const MEMBERSHIP = "src/protocol/membership";
-const VIEW = "src/protocol/membership-view";
-const RECONFIGURATION = "src/protocol/reconfiguration";
-const CHANGE_SERVERS = "src/admin/change-servers";
-const PLAN = "src/admin/server-change-plan";
+const MEMBERSHIP = "src/core/protocol/membership";
+const VIEW = "src/core/protocol/membership-view";
+const RECONFIGURATION = "src/core/protocol/reconfiguration";
+const CHANGE_SERVERS = "src/core/admin/change-servers";
+const PLAN = "src/core/admin/server-change-plan";
 
 export const ADDRESS_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   "a server keeps its id when it swaps addresses with another": [
@@ -43,13 +43,13 @@ export const ADDRESS_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   "a client looks for a member at its other endpoints before it repairs an empty server": [
     {
-      file: "src/locker/membership/tracker",
+      file: "src/core/locker/membership/tracker",
       find: "const installed = mayBeSpare",
       put: "const installed = false",
     },
   ],
   "two backends that look like one server are asked again": [
-    { file: "src/locker/membership/tracker", find: "pairs.length === 0 ||", put: "true ||" },
+    { file: "src/core/locker/membership/tracker", find: "pairs.length === 0 ||", put: "true ||" },
   ],
   "a failed bootstrap ends no deployment that was in use": [
     {

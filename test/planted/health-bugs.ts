@@ -1,7 +1,7 @@
 /** Bugs in what a locker reports about its backends. `nightly/health-rules.test.ts` looks for each. */
 import type { Edit } from "./edit.js";
 
-const HEALTH = "src/locker/endpoint/health";
+const HEALTH = "src/core/locker/endpoint/health";
 const PROPERTY = "since its last failed vote";
 
 /** `test` is part of the title of the test that must fail. */
@@ -44,7 +44,7 @@ export const HEALTH_BUGS: Readonly<Record<string, Edit & { readonly test: string
     test: PROPERTY,
   },
   "a call that resolves counts as a reply": {
-    file: "src/locker/endpoint/endpoint",
+    file: "src/core/locker/endpoint/endpoint",
     find: "if (reply !== undefined) this",
     put: "this",
     test: "no sign of life",

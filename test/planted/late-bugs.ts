@@ -1,13 +1,15 @@
 /** Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need these rules. */
 import type { BugWithHistory } from "./membership-bugs.js";
 
-const CLEANUP = "src/locker/vote/attempt-cleanup";
+const CLEANUP = "src/core/locker/vote/attempt-cleanup";
 
 /** `nightly/late-rules.test.ts` runs the history of each bug. */
 export const LATE_BUGS: readonly BugWithHistory[] = [
   {
     without: "an acquire that was never answered is released again later",
-    edits: [{ file: "src/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" }],
+    edits: [
+      { file: "src/core/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" },
+    ],
     history: "is released if a resent acquire has won, and its lease is already over",
   },
   {
@@ -58,7 +60,7 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a late extension spares a lost lease",
     edits: [
       {
-        file: "src/locker/vote/extend",
+        file: "src/core/locker/vote/extend",
         find: 'locks.stage === "released" && reply',
         put: 'locks.stage !== "live" && reply',
       },

@@ -12,13 +12,13 @@ export interface BugWithHistory extends Bug {
   readonly history: string;
 }
 
-const MEMBERSHIP_RULES = "src/protocol/membership";
-const VIEW = "src/protocol/membership-view";
-const SPLIT_BRAIN_CHECK = "src/locker/vote/split-brain-check";
-const RECONFIGURATION = "src/protocol/reconfiguration";
-const CHANGE_SERVERS = "src/admin/change-servers";
+const MEMBERSHIP_RULES = "src/core/protocol/membership";
+const VIEW = "src/core/protocol/membership-view";
+const SPLIT_BRAIN_CHECK = "src/core/locker/vote/split-brain-check";
+const RECONFIGURATION = "src/core/protocol/reconfiguration";
+const CHANGE_SERVERS = "src/core/admin/change-servers";
 const OWN_QUARANTINE_LENGTH: Edit = {
-  file: "src/protocol/metadata",
+  file: "src/core/protocol/metadata",
   find: "quarantineMs: quarantineMs === undefined ? undefined : Number(quarantineMs),",
   put: "",
 };
@@ -31,7 +31,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     without: "a spare's grant makes a vote split",
     edits: [
       edit(
-        "src/protocol/tally",
+        "src/core/protocol/tally",
         'hasGranted(state) || state === "known"',
         'state === "granted" || state === "known"',
       ),
@@ -42,7 +42,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
     without: "a lock on a spare doesn't show that a split key is held",
     edits: [
       edit(
-        "src/locker/wait/retry-window",
+        "src/core/locker/wait/retry-window",
         "isEnough(membersOnly(tally.rule), votes,",
         "isEnough({ ...membersOnly(tally.rule), isSpare: [] }, votes,",
       ),
@@ -120,19 +120,21 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a win waits longer for a server that is still being dialed",
-    edits: [edit("src/locker/membership/tracker", "!isConnected || ", "")],
+    edits: [edit("src/core/locker/membership/tracker", "!isConnected || ", "")],
     history: "is awaited for longer if its connection is being opened",
   },
   {
     without: "a server that keeps failing gets only the short wait",
-    edits: [edit("src/locker/membership/tracker", "Math.min(this.#confirmationMs, connectedForMs)", "0")],
+    edits: [
+      edit("src/core/locker/membership/tracker", "Math.min(this.#confirmationMs, connectedForMs)", "0"),
+    ],
     history: "doesn't delay every lock if it keeps failing, and its connection is closed",
   },
   {
     without: "an old fault doesn't shorten the wait",
     edits: [
       edit(
-        "src/locker/membership/tracker",
+        "src/core/locker/membership/tracker",
         "Math.min(this.#confirmationMs, connectedForMs)",
         "connectedForMs",
       ),
@@ -141,7 +143,9 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a new process waits longer for a server that it has never heard from",
-    edits: [edit("src/locker/membership/view", "reply === undefined ? Infinity", "reply === undefined ? 0")],
+    edits: [
+      edit("src/core/locker/membership/view", "reply === undefined ? Infinity", "reply === undefined ? 0"),
+    ],
     history: "is awaited for longer by a process that has never heard from it",
   },
   {
@@ -161,7 +165,7 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "a confirmation is trusted for half of the shortest pause",
-    edits: [edit("src/protocol/bootstrap-pause", "clockSkewMs: 0 }, 0)", "clockSkewMs: 10_000 }, 0)")],
+    edits: [edit("src/core/protocol/bootstrap-pause", "clockSkewMs: 0 }, 0)", "clockSkewMs: 10_000 }, 0)")],
     history: "is awaited by a client whose own bootstrap pause is longer",
   },
   {
@@ -229,22 +233,22 @@ export const MEMBERSHIP_BUGS: readonly BugWithHistory[] = [
   },
   {
     without: "spares don't count towards the quorum",
-    edits: [edit("src/protocol/quorum", "members >= rule.quorum", "members + spares >= rule.quorum")],
+    edits: [edit("src/core/protocol/quorum", "members >= rule.quorum", "members + spares >= rule.quorum")],
     history: "the spares alone neither grant nor extend a lock",
   },
   {
     without: "the renewal worker needs a majority of the whole list",
-    edits: [edit("src/locker/membership/view", "this.#listMajority = listMajority;", "")],
+    edits: [edit("src/core/locker/membership/view", "this.#listMajority = listMajority;", "")],
     history: "a worker that can open three of five backends needs all three: 1 failed",
   },
   {
     without: "only members set the token",
-    edits: [edit("src/protocol/tally", 'isSpareGrant ? "locked"', 'false ? "locked"')],
+    edits: [edit("src/core/protocol/tally", 'isSpareGrant ? "locked"', 'false ? "locked"')],
     history: "a spare stores the lock, but its counter doesn't set the token",
   },
   {
     without: "an extension waits for members that may revoke the lease",
-    edits: [edit("src/protocol/extension", "return areMembersUndecided", "return false")],
+    edits: [edit("src/core/protocol/extension", "return areMembersUndecided", "return false")],
     history: "a forced release revokes the lease, even if the spares deny it first",
   },
   {

@@ -17,39 +17,39 @@ export interface Mutant {
   readonly worlds: number;
 }
 
-const VALIDITY = "src/protocol/validity";
-const ATTEMPT = "src/protocol/tally";
-const EXTENSION = "src/protocol/extension";
-const RECORD = "src/protocol/lock-record";
-const OWNER = "src/protocol/owner";
-const METADATA = "src/protocol/metadata";
-const MEMBERSHIP_RULES = "src/protocol/membership";
-const BOOTSTRAPPER = "src/locker/membership/bootstrapper";
-const MEMBERSHIP_VIEW = "src/locker/membership/view";
-const RECONFIGURATION = "src/protocol/reconfiguration";
-const ATTEMPT_CLEANUP = "src/locker/vote/attempt-cleanup";
-const RUNNING_ATTEMPT = "src/locker/vote/attempt";
-const LEASE = "src/locker/hold/held-lease";
-const RENEWER = "src/locker/hold/renewer";
-const EXTENDER = "src/locker/hold/worker-extender";
+const VALIDITY = "src/core/protocol/validity";
+const ATTEMPT = "src/core/protocol/tally";
+const EXTENSION = "src/core/protocol/extension";
+const RECORD = "src/core/protocol/lock-record";
+const OWNER = "src/core/protocol/owner";
+const METADATA = "src/core/protocol/metadata";
+const MEMBERSHIP_RULES = "src/core/protocol/membership";
+const BOOTSTRAPPER = "src/core/locker/membership/bootstrapper";
+const MEMBERSHIP_VIEW = "src/core/locker/membership/view";
+const RECONFIGURATION = "src/core/protocol/reconfiguration";
+const ATTEMPT_CLEANUP = "src/core/locker/vote/attempt-cleanup";
+const RUNNING_ATTEMPT = "src/core/locker/vote/attempt";
+const LEASE = "src/core/locker/hold/held-lease";
+const RENEWER = "src/core/locker/hold/renewer";
+const EXTENDER = "src/core/locker/renewal-worker/worker-extender";
 const MEMORY = "src/backends/memory";
-const SESSION = "src/store/session";
-const BATCHES = "src/store/batches";
-const COUNTED_BATCH = "src/store/counted-batch";
-const LANE = "src/store/lane";
-const HELD_LOCKS = "src/store/held-locks";
-const METADATA_READER = "src/store/metadata-reader";
-const WAIT_QUEUE = "src/protocol/key-queue";
-const WAKE_UPS = "src/locker/wait/wait-queue";
+const SESSION = "src/core/store/session";
+const BATCHES = "src/core/store/batches";
+const COUNTED_BATCH = "src/core/store/counted-batch";
+const LANE = "src/core/store/lane";
+const HELD_LOCKS = "src/core/store/held-locks";
+const METADATA_READER = "src/core/store/metadata-reader";
+const WAIT_QUEUE = "src/core/protocol/key-queue";
+const WAKE_UPS = "src/core/locker/wait/wait-queue";
 const START = "src/jobs/run/start";
 const LAST_RUN = "src/jobs/rules/last-run";
 const JOB_STORE = "src/jobs/records/job-store";
 const RUN_TRACKER = "src/jobs/run/run-tracker";
-const ACQUIRE_EACH = "src/recipes/acquire-each";
-const REENTRANT = "src/recipes/reentrant";
-const FULL_TTL = "src/recipes/full-ttl";
-const ACQUIRE_ALL = "src/recipes/acquire-all";
-/** The stand-in for `src/locker/time/system.ts`, which reads the clocks of a real process. */
+const ACQUIRE_EACH = "src/core/recipes/acquire-each";
+const REENTRANT = "src/core/recipes/reentrant";
+const FULL_TTL = "src/core/recipes/full-ttl";
+const ACQUIRE_ALL = "src/core/recipes/acquire-all";
+/** The stand-in for `src/core/locker/time/system.ts`, which reads the clocks of a real process. */
 const SYSTEM = "test/simulation/process";
 
 const NO_EXPIRED_VERDICT: Edit = {
@@ -64,7 +64,7 @@ const WATCH_ASLEEP: Edit = {
 };
 /** Otherwise the locker would notice some bugs itself, and give up the lease. */
 export const NO_INVARIANTS: Edit = {
-  file: "src/protocol/assert",
+  file: "src/core/protocol/assert",
   find: "if (overlap(quorum, size) < 1)",
   put: "return undefined;\n    if (overlap(quorum, size) < 1)",
 };
@@ -110,7 +110,7 @@ const PLANTED: readonly Planted[] = [
         put: "true",
       },
       {
-        file: "src/locker/vote/split-brain-check",
+        file: "src/core/locker/vote/split-brain-check",
         find: "this.#repliedWithoutMembership(now) !== NO_ENDPOINTS",
         put: "false",
       },
@@ -126,7 +126,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a lock that a server shows in its quarantine is overlooked",
-    file: "src/locker/vote/split-brain-check",
+    file: "src/core/locker/vote/split-brain-check",
     find: "lockedMs === undefined",
     put: "true",
     profile: "outdated",
@@ -170,7 +170,7 @@ const PLANTED: readonly Planted[] = [
     name: "runs are counted by a client's endpoint list",
     edits: [
       {
-        file: "src/locker/query/query",
+        file: "src/core/locker/query/query",
         find: "const voters = membership.listedMembers();\n    const answers = Array.from({ length: membership.size }",
         put: "const voters = core.endpoints;\n    const answers = Array.from({ length: core.endpoints.length }",
       },
@@ -254,7 +254,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a detached lock is released without an owner check",
-    file: "src/locker/hold/detached-lock",
+    file: "src/core/locker/hold/detached-lock",
     find: "const locks = createAttemptLocks(",
     put: "for (const each of core.endpoints) each.call((session) => session.forceRelease(lock.key), () => {}, () => {});\nconst locks = createAttemptLocks(",
     seenBy: ["exclusion"],
@@ -263,7 +263,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a long lock is not confirmed",
-    file: "src/locker/hold/lease-renewal",
+    file: "src/core/locker/hold/lease-renewal",
     find: "mustConfirm ? REST_OF_TTL : this.#keepAliveTtlMs",
     put: "this.#keepAliveTtlMs",
     seenBy: ["duration"],
@@ -330,7 +330,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "late votes count on a lone server that isn't durable",
-    file: "src/protocol/deadlines",
+    file: "src/core/protocol/deadlines",
     find: "capabilities.durable",
     put: "true",
     profile: "sluggishWiped",
@@ -338,7 +338,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a holder sends no heartbeats",
-    file: "src/locker/hold/heartbeat",
+    file: "src/core/locker/query/heartbeat",
     find: "this.#probe(endpoint);",
     put: ";",
     profile: "wiped",
@@ -348,11 +348,11 @@ const PLANTED: readonly Planted[] = [
     name: "a minority decides",
     edits: [
       {
-        file: "src/protocol/quorum",
+        file: "src/core/protocol/quorum",
         find: "return Math.floor(n / 2) + 1;",
         put: "return Math.max(1, Math.floor(n / 2));",
       },
-      { file: "src/protocol/membership", find: "if (2 * quorum <= ids.length)", put: "if (false)" },
+      { file: "src/core/protocol/membership", find: "if (2 * quorum <= ids.length)", put: "if (false)" },
       NO_INVARIANTS,
     ],
     seenBy: ["exclusion", "tokens"],
@@ -532,7 +532,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a release does not cancel an acquire between its read and its write",
-    file: "src/store/locking-requests",
+    file: "src/core/store/locking-requests",
     find: "each.isReleased = true;",
     put: "",
     seenBy: ["leaks"],
@@ -551,14 +551,14 @@ const PLANTED: readonly Planted[] = [
     name: "answers of two extension rounds added up",
     edits: [
       {
-        file: "src/locker/vote/extend",
+        file: "src/core/locker/vote/extend",
         find: "this.#votes = endpoints.map(() => undefined);",
         put:
           "const before = locks.before ?? endpoints.map(() => undefined);\n" +
           '    this.#votes = before.map((vote) => (vote === "extended" || vote === "recreated" ? vote : undefined));',
       },
       {
-        file: "src/locker/vote/extend",
+        file: "src/core/locker/vote/extend",
         find: "this.#votes[endpoint.index] ??= vote;",
         put: "this.#votes[endpoint.index] ??= vote; this.#request.locks.before = this.#votes;",
       },
@@ -706,7 +706,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a grant that arrives after its release leaks",
-    file: "src/locker/vote/attempt-locks",
+    file: "src/core/locker/vote/attempt-locks",
     find: "if (releaseMayHaveComeFirst)",
     put: "if (false)",
     seenBy: ["leaks"],
@@ -715,7 +715,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a grant that arrives after an extension recreated the lock leaks",
-    file: "src/locker/vote/attempt-locks",
+    file: "src/core/locker/vote/attempt-locks",
     find: "has(locks.denials, index) || has(locks.recreated, index)",
     put: "has(locks.denials, index)",
     seenBy: ["leaks"],
@@ -789,7 +789,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a waiter leaves its listener on the caller's signal",
-    file: "src/locker/time/interruption",
+    file: "src/core/locker/time/interruption",
     find: 'signal.removeEventListener("abort", interrupt);',
     put: ";",
     seenBy: ["leaks"],
@@ -834,7 +834,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "one backend with other settings stops all",
-    file: "src/locker/membership/problems",
+    file: "src/core/locker/membership/problems",
     find: "usable >= quorum && !areOthersNew",
     put: "false",
     seenBy: ["liveness"],
@@ -960,7 +960,7 @@ const PLANTED: readonly Planted[] = [
         find: 'return this.#locks.stage === "live";',
         put: "return true;",
       },
-      { file: "src/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" },
+      { file: "src/core/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" },
       {
         file: ATTEMPT_CLEANUP,
         find: "if (this.#acquires[index] !== undefined) locks.recreated = add(locks.recreated, index);",
@@ -1022,7 +1022,7 @@ const PLANTED: readonly Planted[] = [
         find: 'due === NO_ENDPOINTS || locks.stage !== "live"',
         put: "due === NO_ENDPOINTS || this.#hasFailed",
       },
-      { file: "src/locker/vote/release", find: "deferral.attempt = undefined;", put: ";" },
+      { file: "src/core/locker/vote/release", find: "deferral.attempt = undefined;", put: ";" },
     ],
     seenBy: ["leaks"],
     profile: "deferred",
@@ -1039,7 +1039,7 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "deferred backends that an extension locked get no release",
-    file: "src/locker/vote/extend",
+    file: "src/core/locker/vote/extend",
     find: "this.#request.locks.untouched = NO_ENDPOINTS;",
     put: "",
     seenBy: ["leaks"],

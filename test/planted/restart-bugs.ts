@@ -2,11 +2,11 @@
 import type { Incident } from "../simulation/restart-world.js";
 import type { BugWithHistory } from "./membership-bugs.js";
 
-const BOOTSTRAPPER = "src/locker/membership/bootstrapper";
-const BOOTSTRAP_PAUSE = "src/protocol/bootstrap-pause";
-const INIT = "src/admin/bootstrap";
-const METADATA = "src/protocol/metadata";
-const SPLIT_BRAIN = "src/protocol/split-brain";
+const BOOTSTRAPPER = "src/core/locker/membership/bootstrapper";
+const BOOTSTRAP_PAUSE = "src/core/protocol/bootstrap-pause";
+const INIT = "src/core/admin/bootstrap";
+const METADATA = "src/core/protocol/metadata";
+const SPLIT_BRAIN = "src/core/protocol/split-brain";
 
 export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incident })[] = [
   {
@@ -71,7 +71,7 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
     without: "a spare that is repaired joins the startup wait too",
     edits: [
       {
-        file: "src/locker/membership/tracker",
+        file: "src/core/locker/membership/tracker",
         find: "this.#bootstrapper.unfinishedWaitAgeMs()",
         put: "undefined",
       },
@@ -82,7 +82,7 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
     without: "a holder leaves its member to a deployment that the spares have joined",
     edits: [
       {
-        file: "src/protocol/membership-view",
+        file: "src/core/protocol/membership-view",
         find: "if (isClaimedBySpares(membership, endpoint, endpoints)) return undefined;",
         put: "",
       },
@@ -93,7 +93,7 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
     without: "a grant needs a majority of the list",
     edits: [
       {
-        file: "src/locker/vote/attempt",
+        file: "src/core/locker/vote/attempt",
         find: "startTally(this.#quorumConfig,",
         put: "startTally({ ...this.#quorumConfig, listMajority: 1 },",
       },
@@ -103,20 +103,26 @@ export const RESTART_BUGS: readonly (BugWithHistory & { readonly history: Incide
   {
     without: "an extension needs a majority of the list",
     edits: [
-      { file: "src/locker/vote/extend", find: "listMajority, isSpare }", put: "listMajority: 1, isSpare }" },
+      {
+        file: "src/core/locker/vote/extend",
+        find: "listMajority, isSpare }",
+        put: "listMajority: 1, isSpare }",
+      },
     ],
     history: "an operator forces the spares to go on, while a holder with the same list reaches the member",
   },
   {
     without: "the locks in a known spare's snapshot are not suspect",
     edits: [
-      { file: "src/locker/vote/split-brain-check", find: "this.#isSpare[index] === true", put: "false" },
+      { file: "src/core/locker/vote/split-brain-check", find: "this.#isSpare[index] === true", put: "false" },
     ],
     history: "a spare restarts from a snapshot with a released lock",
   },
   {
     without: "an empty spare shows earlier use",
-    edits: [{ file: "src/protocol/earlier-use", find: 'return phase === "quarantine"', put: "return true" }],
+    edits: [
+      { file: "src/core/protocol/earlier-use", find: 'return phase === "quarantine"', put: "return true" },
+    ],
     history: "a hook runs init after the members have restarted beside listed spares",
   },
   {

@@ -1,9 +1,9 @@
 /** Bugs in `quorum-lock run`. `nightly/run-rules.test.ts` expects the properties to find each of them. */
 import type { Edit } from "./edit.js";
 
-const RUN = "src/cli/commands/run";
-const SUPERVISE = "src/cli/run/supervise";
-const WATCHDOG = "src/cli/run/watchdog-process";
+const RUN = "src/operator/cli/commands/run";
+const SUPERVISE = "src/operator/cli/run/supervise";
+const WATCHDOG = "src/operator/cli/run/watchdog-process";
 
 export const RUN_BUGS: Readonly<Record<string, Edit>> = {
   "only the first of several keys sets the deadline": {
@@ -62,12 +62,12 @@ export const RUN_BUGS: Readonly<Record<string, Edit>> = {
     put: "process.exit(0);",
   },
   "a suspension of the host goes unnoticed": {
-    file: "src/cli/run/shared-clock",
+    file: "src/operator/cli/run/shared-clock",
     find: "instant.bootMs - clocks.bootMs() - BOOT_GRAIN_MS",
     put: "Infinity",
   },
   "a child in its own process group is not found": {
-    file: "src/cli/run/process-group",
+    file: "src/operator/cli/run/process-group",
     find: "state.session === group.id || state.group === group.id",
     put: "state.group === group.id",
   },

@@ -16,7 +16,7 @@ export const SCHEDULE_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   "it takes a quorum to declare a run due": [{ file: LAST_RUN, find: "due >= quorum", put: "due > 0" }],
   "a membership change counts as a data loss": [
-    { file: "src/protocol/metadata", find: "Math.max(before.since, changedMs)", put: "before.since" },
+    { file: "src/core/protocol/metadata", find: "Math.max(before.since, changedMs)", put: "before.since" },
   ],
   "a corrupt record counts as a data loss": [
     { file: "src/jobs/rules/job-copy", find: "rebuiltMs: Math.ceil(wallMs)", put: "rebuiltMs: undefined" },

@@ -1,4 +1,4 @@
-/** Changes to `src/protocol` that the comparison with the TLA+ specification must notice. */
+/** Changes to `src/core/protocol` that the comparison with the TLA+ specification must notice. */
 import type { Edit } from "./edit.js";
 
 interface SpecificationBug extends Edit {
@@ -8,15 +8,15 @@ interface SpecificationBug extends Edit {
 
 export const SPECIFICATION_BUGS: readonly SpecificationBug[] = [
   {
-    file: "src/protocol/tally",
+    file: "src/core/protocol/tally",
     find: 'vote.fence < token ? "behind" : "ahead"',
     put: '"behind"',
     seenIn: "tally",
   },
-  { file: "src/protocol/quorum", find: ">= rule.listMajority", put: ">= 0", seenIn: "isEnough" },
+  { file: "src/core/protocol/quorum", find: ">= rule.listMajority", put: ">= 0", seenIn: "isEnough" },
   { file: "src/jobs/rules/last-run", find: "due >= quorum", put: "due > 0", seenIn: "tallyLastRun" },
   {
-    file: "src/protocol/reconfiguration",
+    file: "src/core/protocol/reconfiguration",
     find: "if (minVotes + goal.quorum > union.length)",
     put: "",
     seenIn: "nextStep",

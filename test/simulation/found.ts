@@ -1,8 +1,8 @@
 /** The start of a deployment that is in service before the world begins. */
-import type { Deployment } from "../../src/store/backend.js";
-import { forcedMembership, formatMembership } from "../../src/protocol/membership.js";
-import { addressIdsOf } from "../../src/locker/endpoint/address-ids.js";
-import { addressOf } from "../../src/store/address.js";
+import type { Deployment } from "../../src/core/store/backend.js";
+import { forcedMembership, formatMembership } from "../../src/core/protocol/membership.js";
+import { addressIdsOf } from "../../src/core/locker/endpoint/address-ids.js";
+import { addressOf } from "../../src/core/store/address.js";
 import type { Running } from "./drain.js";
 import type { Kernel } from "./kernel.js";
 import type { Server } from "./server.js";

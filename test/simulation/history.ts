@@ -1,6 +1,6 @@
 /** What happened in one simulated world, by true time. The checkers read nothing else. */
 import type { SkipReason } from "../../src/jobs/index.js";
-import type { Instant } from "../../src/protocol/time.js";
+import type { Instant } from "../../src/core/protocol/time.js";
 import type { Job } from "./schedule.js";
 import type { Sharing } from "./sharing.js";
 

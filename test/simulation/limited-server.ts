@@ -2,7 +2,7 @@
 import type { Link } from "../../src/backends/connection/link.js";
 import type { PooledConnection } from "../../src/backends/connection/pool.js";
 import { memory } from "../../src/backends/memory.js";
-import type { Backend } from "../../src/store/backend.js";
+import type { Backend } from "../../src/core/store/backend.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 
 /** In milliseconds. */

@@ -3,13 +3,13 @@ import type { Clock } from "../../src/backends/connection/clock.js";
 import type { DialOptions } from "../../src/backends/connection/dialer.js";
 import { shareConnection } from "../../src/backends/connection/kept-connection.js";
 import { sharePool } from "../../src/backends/connection/pool.js";
-import { notConnectedFault } from "../../src/store/backend-errors.js";
-import type { Backend } from "../../src/store/backend.js";
-import { createBatcher } from "../../src/store/batcher.js";
-import { callerOfAll, RENEWALS, type Caller } from "../../src/store/caller.js";
-import type { FastPath, Store } from "../../src/store/store.js";
+import { notConnectedFault } from "../../src/core/store/backend-errors.js";
+import type { Backend } from "../../src/core/store/backend.js";
+import { createBatcher } from "../../src/core/store/batcher.js";
+import { callerOfAll, RENEWALS, type Caller } from "../../src/core/store/caller.js";
+import type { FastPath, Store } from "../../src/core/store/store.js";
 import type { LimitedServer, ServerConnection, Statement } from "./limited-server.js";
-import type { StoreWithJobs } from "../../src/store/stores-jobs.js";
+import type { StoreWithJobs } from "../../src/core/store/stores-jobs.js";
 import { withJobs } from "../tools/with-jobs.js";
 
 export const STORE_KINDS = {

@@ -3,8 +3,8 @@
  * job, while the server is restarted, switched over and restored. Unlike the main simulation, it has writes that are
  * visible before they are durable, and it judges what an incident costs as well as whether it is safe.
  */
-import { createLocker } from "../../src/api/create-locker.js";
-import type { Locker } from "../../src/api/locker.js";
+import { createLocker } from "../../src/core/api/create-locker.js";
+import type { Locker } from "../../src/core/api/locker.js";
 import type { Lease } from "../../src/index.js";
 import { createVirtualTime, faulty, type VirtualTime } from "../../src/testing/index.js";
 import { createJobs } from "../../src/jobs/index.js";

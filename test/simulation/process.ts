@@ -10,8 +10,8 @@ import {
   type System,
   type Timer,
   type TimerPurpose,
-} from "../../src/protocol/time.js";
-import { nextProposal } from "../../src/protocol/token.js";
+} from "../../src/core/protocol/time.js";
+import { nextProposal } from "../../src/core/protocol/token.js";
 import type { Happening } from "./agenda.js";
 import type { Kernel } from "./kernel.js";
 

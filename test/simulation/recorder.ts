@@ -1,6 +1,6 @@
 /** Writes the history of a world while it runs. */
-import type { HeldLease } from "../../src/locker/hold/held-lease.js";
-import { ownerHash, type LeaseEvent, type LockerEvents } from "../../src/locker/report/events.js";
+import type { HeldLease } from "../../src/core/locker/hold/held-lease.js";
+import { ownerHash, type LeaseEvent, type LockerEvents } from "../../src/core/locker/report/events.js";
 import type {
   ForcedRecord,
   LeaseRecord,
@@ -9,8 +9,8 @@ import type {
   RefusalRecord,
   WriteRecord,
 } from "./history.js";
-import type { AcquireRequest, LockRecord } from "../../src/protocol/lock-record.js";
-import type { Instant } from "../../src/protocol/time.js";
+import type { AcquireRequest, LockRecord } from "../../src/core/protocol/lock-record.js";
+import type { Instant } from "../../src/core/protocol/time.js";
 import type { Kernel } from "./kernel.js";
 import type { SimProcess } from "./process.js";
 

@@ -1,11 +1,11 @@
 /** A durable primary and its synchronous standby behind one address, modeled on PostgreSQL with `losslessFailover`. */
 import { DURABLE_BY_WALL_CLOCK, SQL_MAINTENANCE_MS } from "../../src/backends/shared/capabilities.js";
-import { BackendError } from "../../src/errors/errors.js";
-import type { LockRecord } from "../../src/protocol/lock-record.js";
-import type { Backend } from "../../src/store/backend.js";
-import type { Read, Store, Stored, Swapped } from "../../src/store/store.js";
+import { BackendError } from "../../src/core/errors/errors.js";
+import type { LockRecord } from "../../src/core/protocol/lock-record.js";
+import type { Backend } from "../../src/core/store/backend.js";
+import type { Read, Store, Stored, Swapped } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
-import { addressOf } from "../../src/store/address.js";
+import { addressOf } from "../../src/core/store/address.js";
 
 type Rows = ReadonlyMap<string, Stored<unknown, object>>;
 

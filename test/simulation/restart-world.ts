@@ -3,10 +3,10 @@
  * nothing about it. Its incidents need more steps in the right order than the main simulation's faults ever take, so the
  * seed only decides their timing and the roles of the servers. No overlap is excused here.
  */
-import { createLocker } from "../../src/api/create-locker.js";
-import type { Locker } from "../../src/api/locker.js";
+import { createLocker } from "../../src/core/api/create-locker.js";
+import type { Locker } from "../../src/core/api/locker.js";
 import type { Lease } from "../../src/index.js";
-import type { RestartGuard } from "../../src/store/backend.js";
+import type { RestartGuard } from "../../src/core/store/backend.js";
 import {
   createVirtualTime,
   faulty,

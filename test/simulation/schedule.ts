@@ -1,6 +1,6 @@
 /** A host that runs one job on a schedule, as all other hosts do: `runOnce` decides which of them starts it. */
 import { QuorumLockError, type Locker } from "../../src/index.js";
-import type { HeldLease } from "../../src/locker/hold/held-lease.js";
+import type { HeldLease } from "../../src/core/locker/hold/held-lease.js";
 import { createJobs } from "../../src/jobs/index.js";
 import type { Surroundings } from "./client.js";
 import type { RunRecord } from "./history.js";

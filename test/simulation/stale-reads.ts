@@ -3,9 +3,9 @@
  * have both done that in healthy clusters.
  */
 import type { MemoryBackend } from "../../src/backends/memory.js";
-import { withoutExpired, type LockRecord } from "../../src/protocol/lock-record.js";
-import type { Deployment } from "../../src/store/backend.js";
-import type { Read, Store } from "../../src/store/store.js";
+import { withoutExpired, type LockRecord } from "../../src/core/protocol/lock-record.js";
+import type { Deployment } from "../../src/core/store/backend.js";
+import type { Read, Store } from "../../src/core/store/store.js";
 import { withJobs } from "../tools/with-jobs.js";
 
 export interface Snapshot {

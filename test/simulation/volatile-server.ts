@@ -1,13 +1,13 @@
 /** A server like Redis, for `restart-world.ts`: it reports its uptime and its evictions, and may restart from a snapshot. */
 import { memory, type MemoryBackend } from "../../src/backends/memory.js";
-import { BackendError } from "../../src/errors/errors.js";
-import type { LockRecord } from "../../src/protocol/lock-record.js";
-import { parseMetadata } from "../../src/protocol/metadata.js";
-import type { Backend } from "../../src/store/backend.js";
-import type { Read, Store } from "../../src/store/store.js";
+import { BackendError } from "../../src/core/errors/errors.js";
+import type { LockRecord } from "../../src/core/protocol/lock-record.js";
+import { parseMetadata } from "../../src/core/protocol/metadata.js";
+import type { Backend } from "../../src/core/store/backend.js";
+import type { Read, Store } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
-import { ANY_DEPLOYMENT } from "../unit/locker/stage.js";
-import type { StoreWithJobs } from "../../src/store/stores-jobs.js";
+import { ANY_DEPLOYMENT } from "../unit/core/locker/stage.js";
+import type { StoreWithJobs } from "../../src/core/store/stores-jobs.js";
 
 export interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;

@@ -4,7 +4,7 @@ import type { ServerName } from "../../scripts/servers.mjs";
 import { openLocker } from "../../src/config/index.js";
 import type { Locker } from "../../src/index.js";
 import { redis } from "../../src/backends/redis.js";
-import { createMetricsExporter } from "../../src/prometheus.js";
+import { createMetricsExporter } from "../../src/integrations/prometheus.js";
 import { createJobs } from "../../src/jobs/index.js";
 import { test } from "../cli/with-servers.js";
 import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.js";

@@ -2,10 +2,10 @@
  * What `quorum-lock init` does for a user. The servers of a test have just started, so on Redis and memcached its first
  * lock would otherwise wait for a whole quarantine.
  */
-import { isNew } from "../../src/admin/check-health.js";
-import { createLocker } from "../../src/api/create-locker.js";
+import { isNew } from "../../src/core/admin/check-health.js";
+import { createLocker } from "../../src/core/api/create-locker.js";
 import { loadConfig } from "../../src/config/index.js";
-import type { LockerOptions } from "../../src/options/locker.js";
+import type { LockerOptions } from "../../src/core/options/locker.js";
 
 type Settings = Pick<LockerOptions, "maxValidityMs" | "clockSkewMs">;
 

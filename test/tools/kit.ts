@@ -1,15 +1,15 @@
 /** Shared by tests of real servers: servers, clients and lockers that are closed after the test, and short forms. */
-import { openSession } from "../../src/store/session.js";
+import { openSession } from "../../src/core/store/session.js";
 import { inspect } from "node:util";
 import { Redis, type RedisOptions as IoredisOptions } from "ioredis";
 import { afterAll, beforeAll, expect, test as plainTest } from "vitest";
 import { redis, type RedisBackendOptions } from "../../src/backends/redis.js";
-import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/store/backend.js";
-import { quarantineMs } from "../../src/protocol/validity.js";
-import { BackendError, type BackendErrorCode } from "../../src/errors/errors.js";
-import { createLocker } from "../../src/api/create-locker.js";
-import type { Locker } from "../../src/api/locker.js";
-import type { LockerOptions } from "../../src/options/locker.js";
+import type { AcquireReply, Backend, BackendSession, Deployment } from "../../src/core/store/backend.js";
+import { quarantineMs } from "../../src/core/protocol/validity.js";
+import { BackendError, type BackendErrorCode } from "../../src/core/errors/errors.js";
+import { createLocker } from "../../src/core/api/create-locker.js";
+import type { Locker } from "../../src/core/api/locker.js";
+import type { LockerOptions } from "../../src/core/options/locker.js";
 import { startRedis, startRedises, type RedisOptions, type RunningRedis } from "./servers/redis-server.js";
 import type { RunningServer } from "./servers/running-server.js";
 import { startTcpProxy, type TcpProxy } from "./servers/tcp-proxy.js";

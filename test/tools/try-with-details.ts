@@ -1,6 +1,6 @@
 /** For tests that need to know why a call that doesn't wait has failed, which `tryAcquire` doesn't say. */
 import type { AcquireOptions, Lease, Locker, MultiLease, PermitLease, Semaphore } from "../../src/index.js";
-import { refusalOf, type AcquireFailure } from "../../src/locker/report/acquire-failure.js";
+import { refusalOf, type AcquireFailure } from "../../src/core/locker/report/acquire-failure.js";
 
 export type Refusal = AcquireFailure & { readonly acquired: false };
 type Outcome<Held> = (Held & { readonly acquired: true }) | Refusal;

@@ -1,4 +1,4 @@
-import type { System, Timer } from "../../src/protocol/time.js";
+import type { System, Timer } from "../../src/core/protocol/time.js";
 
 /** Returns a function that tells whether a real process would be kept alive. Call this before the system is used. */
 export function watchLife(system: System): () => boolean {

@@ -1,5 +1,5 @@
 /** The protected resource: a bank account that checks the fencing token of every write with the shipped guard. */
-import { StaleTokenError } from "../../../src/errors/errors.js";
+import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
 
 /** The key of the lock that protects the account. */

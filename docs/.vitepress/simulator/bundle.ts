@@ -23,7 +23,8 @@ export function simulatorBundle(): Plugin {
       return source.endsWith("/time/system.js") ? NODE : undefined;
     },
     transform(code, id) {
-      if (id === `${ROOT}src/real-time.ts`) return `import process from "node:process";\n${code}`;
+      if (id === `${ROOT}src/core/runtime/real-time.ts`)
+        return `import process from "node:process";\n${code}`;
       if (id === `${ROOT}src/jobs/records/job-store.ts`) return `${BUFFER}\n${code}`;
 
       const edits = SIMULATOR_EDITS.filter(({ file }) => id === `${ROOT}${file}.ts`);

@@ -13,21 +13,21 @@ function countsFromReply(): Edit {
 
 /** The locker rejects a `quorum` option that is less than a majority. Removing that check lets a client ask for one. */
 const ALLOWS_MINORITY: Edit = {
-  file: "src/protocol/quorum",
+  file: "src/core/protocol/quorum",
   find: "quorum >= majority(n)",
   put: "quorum >= 1",
 };
 
 /** Otherwise the membership invariant would throw before the reader sees a minority grant the lock twice. */
 const ALLOWS_MINORITY_MEMBERSHIP: Edit = {
-  file: "src/protocol/membership",
+  file: "src/core/protocol/membership",
   find: "2 * quorum <= ids.length",
   put: "quorum < 1",
 };
 
 /** A grant also needs a majority of the client's list. Only a client that has asked for a minority is excused from that. */
 const ALLOWS_MINORITY_OF_LIST: Edit = {
-  file: "src/locker/membership/view",
+  file: "src/core/locker/membership/view",
   find: "majority(addressIds.length)",
   put: "Math.min(quorum, majority(addressIds.length))",
 };

@@ -1,5 +1,5 @@
 /** The lines between servers, workers and the account, and the messages on them. */
-import type { AcquireReply } from "../../../src/store/backend.js";
+import type { AcquireReply } from "../../../src/core/store/backend.js";
 import type { Flight } from "../../../test/simulation/network.js";
 import { tokenNumber } from "./narration.js";
 import { RECENT, wayOf, type Travelling } from "./way.js";

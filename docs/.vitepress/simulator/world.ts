@@ -1,8 +1,8 @@
 /** A running world: servers, clients and the account, built on the kernel, network and servers of `npm run sim`. */
-import type { Deployment, KeyRecord, PeekReply } from "../../../src/store/backend.js";
-import { DEFAULTS } from "../../../src/options/limits.js";
-import { majority } from "../../../src/protocol/quorum.js";
-import { quarantineMs } from "../../../src/protocol/validity.js";
+import type { Deployment, KeyRecord, PeekReply } from "../../../src/core/store/backend.js";
+import { DEFAULTS } from "../../../src/core/options/limits.js";
+import { majority } from "../../../src/core/protocol/quorum.js";
+import { quarantineMs } from "../../../src/core/protocol/validity.js";
 import { checkExclusion } from "../../../test/simulation/checkers/exclusion.js";
 import { checkStaleWrites } from "../../../test/simulation/checkers/stale-writes.js";
 import { found, foundOn } from "../../../test/simulation/found.js";

@@ -1,7 +1,7 @@
 /** The connection layer reads no clock of its own, so that simulations can run it in virtual time. */
-import { mayBeAboutToExit } from "../../process-refs.js";
-import { instant, type System } from "../../protocol/time.js";
-import { realTime } from "../../real-time.js";
+import { mayBeAboutToExit } from "../../core/runtime/process-refs.js";
+import { instant, type System } from "../../core/protocol/time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 export interface Clock extends Pick<System, "now" | "startTimer" | "cancelTimer"> {
   /** Absent in virtual time. */

@@ -5,7 +5,7 @@
 import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 import type { LookupFunction } from "node:net";
 import { callbackify } from "node:util";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 export type Resolve = (host: string, options: LookupOptions) => Promise<readonly LookupAddress[]>;
 

@@ -1,5 +1,5 @@
 /** The pause between two dials to a server that is down. Without it, every request of every host would dial. */
-import type { BackendError } from "../../errors/errors.js";
+import type { BackendError } from "../../core/errors/errors.js";
 import { Alarm, type Clock } from "./clock.js";
 
 export interface RedialPauseOptions {

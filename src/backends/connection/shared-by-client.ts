@@ -1,5 +1,5 @@
 /** Reference counting, so that lockers that use the same client share one connection or one pool. */
-import { processRefs } from "../../process-refs.js";
+import { processRefs } from "../../core/runtime/process-refs.js";
 
 /** A share keeps the process alive. The sockets don't, so code that uses a store without a locker would exit in mid-request. */
 export interface Share<T> {

@@ -1,13 +1,13 @@
 /** Creates the backend for `consul()`, and for a configuration, which can also have TLS settings. */
 import type { ConnectionOptions } from "node:tls";
-import { InvalidOptionError } from "../../errors/errors.js";
-import type { Backend } from "../../store/backend.js";
+import { InvalidOptionError } from "../../core/errors/errors.js";
+import type { Backend } from "../../core/store/backend.js";
 import { DURABLE_BY_WALL_CLOCK } from "../shared/capabilities.js";
 import { readOptions } from "../shared/read-options.js";
 import { HttpAgent } from "./agent.js";
 import type { ConsulBackendOptions } from "./options.js";
 import { accessAdvice, ConsulStore } from "./store.js";
-import { addressOf, serverAt } from "../../store/address.js";
+import { addressOf, serverAt } from "../../core/store/address.js";
 
 /** An election of two rounds with Consul's default timing (`raft_multiplier` 5). See `electionOf` in health-check.ts. */
 const ELECTION_MS = 25_000;

@@ -1,5 +1,5 @@
 /** The reads and writes of KV entries that locks and job records have in common. */
-import type { Read, Stored, Swapped, Written } from "../../store/store.js";
+import type { Read, Stored, Swapped, Written } from "../../core/store/store.js";
 
 /** The ModifyIndex of a record, or the seal of a metadata record. */
 export type Version = string;

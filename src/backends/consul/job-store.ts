@@ -1,7 +1,7 @@
 /** Job records in Consul: one entry each, which a purge deletes after its retention. */
-import type { ListPage } from "../../store/backend.js";
-import type { JobStore, JobSwap, Read, Swapped, Written } from "../../store/store.js";
-import type { ClockReading } from "../../protocol/time.js";
+import type { ListPage } from "../../core/store/backend.js";
+import type { JobStore, JobSwap, Read, Swapped, Written } from "../../core/store/store.js";
+import type { ClockReading } from "../../core/protocol/time.js";
 import {
   jobFileName,
   jobFileOf,

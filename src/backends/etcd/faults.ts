@@ -1,7 +1,7 @@
 /** Converts the errors of etcd3 and etcd to `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
-import { lostConnectionFault, notConnectedFault, withBackendName } from "../../store/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../../core/errors/remedies.js";
+import { lostConnectionFault, notConnectedFault, withBackendName } from "../../core/store/backend-errors.js";
 
 /** etcd rejects a JSON Web Token as soon as any user or role has changed. */
 const OLD_TOKEN = /revision of auth store is old/;

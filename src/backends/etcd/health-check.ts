@@ -1,7 +1,7 @@
 /** The health check for etcd. */
-import type { HealthCheck, Finding } from "../../store/backend.js";
-import { ALARM_OFF } from "../../errors/errors.js";
-import { COMPACTION_PRICE } from "../../errors/remedies.js";
+import type { HealthCheck, Finding } from "../../core/store/backend.js";
+import { ALARM_OFF } from "../../core/errors/errors.js";
+import { COMPACTION_PRICE } from "../../core/errors/remedies.js";
 import { good, NEARLY_FULL, problem, versionFinding, warning } from "../shared/findings.js";
 import type { EtcdAlarm, EtcdStatus } from "./client.js";
 import type { EtcdConnection } from "./connection.js";

@@ -4,7 +4,7 @@
  */
 import type { Leases } from "./leases.js";
 import { ABSENT } from "./operations.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 /** etcd deletes all keys of an expired lease in one step, so a lease must not have too many. */
 const MAX_WRITES = 1_000;

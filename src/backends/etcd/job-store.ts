@@ -1,6 +1,6 @@
 /** Job records in etcd: one key each, which a lease expires. */
-import type { ListPage, ListRequest, PageRequest } from "../../store/backend.js";
-import type { JobStore, Read, Written } from "../../store/store.js";
+import type { ListPage, ListRequest, PageRequest } from "../../core/store/backend.js";
+import type { JobStore, Read, Written } from "../../core/store/store.js";
 import { isLeaseGone } from "./faults.js";
 import { JobLeases } from "./job-leases.js";
 import { NOW, type Leases } from "./leases.js";

@@ -6,9 +6,9 @@
  * A long lease is revoked when its last lock has left it. Otherwise the confirmations of a one-day lock would leave
  * thousands of leases behind.
  */
-import type { Caller } from "../../store/caller.js";
+import type { Caller } from "../../core/store/caller.js";
 import { secondsOf, type Leases } from "./leases.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 interface Grant {
   readonly id: Promise<string>;

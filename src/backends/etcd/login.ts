@@ -2,7 +2,7 @@
  * The auth token of one connection. etcd3 would log in on another channel, which ignores `grpcOptions` and is never
  * closed. It also doesn't renew a token that is outdated, and repeats a call for as long as etcd finds its token invalid.
  */
-import { messageOf } from "../../errors/errors.js";
+import { messageOf } from "../../core/errors/errors.js";
 import { optionsOf, type EtcdLike, type GrpcCall } from "./client.js";
 import { isTokenOld } from "./faults.js";
 

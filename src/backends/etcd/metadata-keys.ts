@@ -3,9 +3,9 @@
  * quarantine, because etcd exposes no clock.
  */
 import { randomBytes } from "node:crypto";
-import { formatMetadata, parseMetadata } from "../../protocol/metadata.js";
-import type { Read, Swapped } from "../../store/store.js";
-import { orDenied } from "../../store/backend-errors.js";
+import { formatMetadata, parseMetadata } from "../../core/protocol/metadata.js";
+import type { Read, Swapped } from "../../core/store/store.js";
+import { orDenied } from "../../core/store/backend-errors.js";
 import type { EtcdConnection } from "./connection.js";
 import { NOW, type Leases } from "./leases.js";
 import { ABSENT, put, remove, sameText, textOf, unchanged, type Revisions } from "./operations.js";

@@ -1,6 +1,6 @@
 /** The etcd lease that all tickets of a session share. It is kept alive while they wait, which costs no disk write. */
 import type { Leases } from "./leases.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 /** How long the tickets of a dead process stay. Other waiters skip them sooner; see `wait-queue.ts`. */
 export const TICKET_LEASE_MS = 10_000;

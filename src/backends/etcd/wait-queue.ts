@@ -10,8 +10,8 @@
  *
  * Mutual exclusion doesn't depend on any of this: the queue can only make the store refuse a key that is free.
  */
-import { MAX_QUEUE, RESERVATION_MS, type StoredTicket, type Ticket } from "../../protocol/key-queue.js";
-import type { WakeUps } from "../../store/store.js";
+import { MAX_QUEUE, RESERVATION_MS, type StoredTicket, type Ticket } from "../../core/protocol/key-queue.js";
+import type { WakeUps } from "../../core/store/store.js";
 import type { EtcdRange } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
 import { isLeaseGone } from "./faults.js";
@@ -19,7 +19,7 @@ import type { Leases } from "./leases.js";
 import { after, endOf, put, remove, textOf } from "./operations.js";
 import { TicketLease, TICKET_LEASE_MS } from "./ticket-lease.js";
 import { Watches, type Watch } from "./watches.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 export interface WaitQueuesOptions {
   readonly prefix: string;

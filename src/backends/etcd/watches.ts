@@ -7,7 +7,7 @@
  */
 import type { EtcdStream, EtcdWatchReply } from "./client.js";
 import type { EtcdConnection } from "./connection.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 export interface Watch {
   readonly key: Buffer;

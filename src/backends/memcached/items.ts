@@ -1,6 +1,6 @@
 /** What the items of locks and job records have in common: versions, expirations and the limits on keys. */
-import type { ClockReading } from "../../protocol/time.js";
-import type { Read, Written } from "../../store/store.js";
+import type { ClockReading } from "../../core/protocol/time.js";
+import type { Read, Written } from "../../core/store/store.js";
 import type { Connection } from "./connection.js";
 import { expirationIn, OPCODES, type MemcachedRequest } from "./protocol.js";
 

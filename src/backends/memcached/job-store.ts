@@ -1,8 +1,8 @@
 /** Job records in memcached: one item each. */
 import { createHash } from "node:crypto";
-import type { ListPage } from "../../store/backend.js";
-import type { JobStore, Read } from "../../store/store.js";
-import { BackendError } from "../../errors/errors.js";
+import type { ListPage } from "../../core/store/backend.js";
+import type { JobStore, Read } from "../../core/store/store.js";
+import { BackendError } from "../../core/errors/errors.js";
 import type { MemcachedResponse } from "./client.js";
 import type { Connection } from "./connection.js";
 import {

@@ -1,5 +1,5 @@
 /** Job records in memory. */
-import type { JobStore, Read, Stored } from "../../store/store.js";
+import type { JobStore, Read, Stored } from "../../core/store/store.js";
 
 interface MemoryJobStore {
   readonly store: JobStore<object>;

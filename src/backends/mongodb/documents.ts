@@ -1,6 +1,6 @@
 /** What the documents of locks and job records have in common. */
 import { randomUUID } from "node:crypto";
-import type { Read } from "../../store/store.js";
+import type { Read } from "../../core/store/store.js";
 import type { Found } from "./client.js";
 
 /** For a key's record: "VERSION GENERATION". For the metadata record: "VERSION INCARNATION". */

@@ -1,6 +1,6 @@
 /** Converts the errors of the MongoDB driver and server to `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
+import { lostConnectionFault, notConnectedFault } from "../../core/store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 type Reply = readonly [code: BackendErrorCode, what: string];

@@ -1,7 +1,7 @@
 /** Job records in MongoDB: one document each, in the collection of the locks. */
-import type { ListPage, PageRequest } from "../../store/backend.js";
-import type { JobStore, JobSwap, Read, Swapped, Written } from "../../store/store.js";
-import type { CountedOutcome } from "../../store/counted-batch.js";
+import type { ListPage, PageRequest } from "../../core/store/backend.js";
+import type { JobStore, JobSwap, Read, Swapped, Written } from "../../core/store/store.js";
+import type { CountedOutcome } from "../../core/store/counted-batch.js";
 import { fieldOf } from "../shared/field-of.js";
 import type { Found } from "./client.js";
 import { newVersion, type Documents, type ReadConcern, type Version } from "./documents.js";

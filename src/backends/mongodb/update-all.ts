@@ -1,5 +1,5 @@
 /** Several conditional updates as one ordered command, which waits for the journal or the majority only once. */
-import { BackendError, messageOf } from "../../errors/errors.js";
+import { BackendError, messageOf } from "../../core/errors/errors.js";
 import { fieldOf } from "../shared/field-of.js";
 import type { BulkResult, Collection } from "./client.js";
 import { isDuplicate } from "./faults.js";

@@ -8,8 +8,8 @@ import type {
   JobSwap,
   Read,
   Written,
-} from "../../store/store.js";
-import { callerOfAll, type Caller } from "../../store/caller.js";
+} from "../../core/store/store.js";
+import { callerOfAll, type Caller } from "../../core/store/caller.js";
 import { jobRowKey, listJobRows, type ScanRows } from "../shared/sql-server.js";
 import { textIn, textRow, type Rows, type Version } from "./rows.js";
 import * as statements from "./statements.js";

@@ -2,10 +2,10 @@
  * Detects several writable servers behind one address, such as a Galera cluster or an InnoDB Cluster behind a
  * router. Each server would look like a failover to the clients of the others, so the quarantines would never end.
  */
-import { BackendError } from "../../errors/errors.js";
-import { isIncarnationOf, parseMetadata } from "../../protocol/metadata.js";
-import type { Read } from "../../store/store.js";
-import { realTime } from "../../real-time.js";
+import { BackendError } from "../../core/errors/errors.js";
+import { isIncarnationOf, parseMetadata } from "../../core/protocol/metadata.js";
+import type { Read } from "../../core/store/store.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 /** How long requests are rejected before we check again, in case the address has been fixed. */
 const REFUSED_FOR_MS = 10_000;

@@ -1,5 +1,5 @@
 /** What the rows of locks, job records and the metadata record have in common. */
-import type { Read, Stored } from "../../store/store.js";
+import type { Read, Stored } from "../../core/store/store.js";
 import type { Row } from "./connection.js";
 import type * as statements from "./statements.js";
 

@@ -1,6 +1,6 @@
 /** Job records in PostgreSQL: one row each, in the table of the locks. */
-import type { Batches, Intent, JobStore, JobSwap, Read, Swapped, Written } from "../../store/store.js";
-import { callerOfAll, type Caller } from "../../store/caller.js";
+import type { Batches, Intent, JobStore, JobSwap, Read, Swapped, Written } from "../../core/store/store.js";
+import { callerOfAll, type Caller } from "../../core/store/caller.js";
 import { jobRowKey, listJobRows, type ScanRows } from "../shared/sql-server.js";
 import type { Pool } from "../connection/pool.js";
 import { isRowLocked, type LockedRows } from "../shared/locked-rows.js";

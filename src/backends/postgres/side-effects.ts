@@ -6,8 +6,8 @@
  *   lock and the errors of jobs.
  * - A publication of all tables includes ours. A subscriber that lacks it stops applying changes to any table.
  */
-import { formatList } from "../../errors/format.js";
-import type { Finding } from "../../store/backend.js";
+import { formatList } from "../../core/errors/format.js";
+import type { Finding } from "../../core/store/backend.js";
 import { good, warning } from "../shared/findings.js";
 import { createOnSubscriber } from "./statements.js";
 

@@ -1,5 +1,5 @@
 /** Compares the promise of `losslessFailover` with the primary's replication settings. */
-import type { Finding } from "../../store/backend.js";
+import type { Finding } from "../../core/store/backend.js";
 import { good, warning } from "../shared/findings.js";
 import type { Row } from "./connection.js";
 

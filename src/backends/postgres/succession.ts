@@ -6,7 +6,7 @@
  * the run that another host has just finished on B, so the job would run twice.
  */
 import type { Identity } from "./identity.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 export class Succession {
   readonly #quarantineMs: number;

@@ -8,7 +8,7 @@
  *                                       └───────── address ─────────┘
  * ```
  */
-import { toWake, MAX_QUEUE, type StoredQueue, type StoredTicket } from "../../protocol/key-queue.js";
+import { toWake, MAX_QUEUE, type StoredQueue, type StoredTicket } from "../../core/protocol/key-queue.js";
 
 const SINCE_DIGITS = 20;
 const UNTIL_DIGITS = 16;

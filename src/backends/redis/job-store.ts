@@ -1,7 +1,7 @@
 /** Job records in Redis: one key each, and a sorted set that lists them. */
 import { createHash } from "node:crypto";
-import type { ListPage, PageRequest } from "../../store/backend.js";
-import type { JobStore, Read, Written } from "../../store/store.js";
+import type { ListPage, PageRequest } from "../../core/store/backend.js";
+import type { JobStore, Read, Written } from "../../core/store/store.js";
 import { jobKey, jobsKey } from "./keys.js";
 import { swappedIn, type Texts, type Version } from "./replies.js";
 import { texts, type ScriptRunner } from "./script-runner.js";

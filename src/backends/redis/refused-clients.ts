@@ -2,7 +2,7 @@
  * Recognizes what users often pass instead of a supported client. Objects are identified by their properties,
  * because bundlers rename classes.
  */
-import { InvalidOptionError } from "../../errors/errors.js";
+import { InvalidOptionError } from "../../core/errors/errors.js";
 
 const UPGRADE = "upgrade the redis package to version 5 or 6, or use ioredis";
 const GROUPS =

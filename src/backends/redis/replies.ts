@@ -1,5 +1,5 @@
 /** What the scripts for locks and job records have in common in their replies. */
-import type { Swapped } from "../../store/store.js";
+import type { Swapped } from "../../core/store/store.js";
 
 /**
  * Redis has no versions, so a swap compares values. For a lock these are the stored texts, or "" for a missing key. A

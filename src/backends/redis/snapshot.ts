@@ -5,8 +5,8 @@
  * We use BGSAVE, because SAVE blocks the server. We also only do so if the server has or takes snapshots anyway. On any
  * other server we would create a file that is never updated, and that every restart would load.
  */
-import { BackendError } from "../../errors/errors.js";
-import { orDenied } from "../../store/backend-errors.js";
+import { BackendError } from "../../core/errors/errors.js";
+import { orDenied } from "../../core/store/backend-errors.js";
 import { texts, type ScriptRunner } from "./script-runner.js";
 import { infoFields, type Field } from "./info.js";
 

@@ -1,5 +1,5 @@
 /** Constructors for the findings of a health check. */
-import type { Finding } from "../../store/backend.js";
+import type { Finding } from "../../core/store/backend.js";
 
 /** From this share of its limit, a server's storage is a problem, so that `check` fails while locks still work. */
 export const NEARLY_FULL = 0.8;

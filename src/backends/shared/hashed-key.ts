@@ -1,9 +1,9 @@
 /** Helpers for stores whose paths can't hold every key, so that each record is stored under a hash of its key. */
 import { hash } from "node:crypto";
-import { isExpired, withoutExpired } from "../../protocol/lock-record.js";
-import type { ClockReading } from "../../protocol/time.js";
+import { isExpired, withoutExpired } from "../../core/protocol/lock-record.js";
+import type { ClockReading } from "../../core/protocol/time.js";
 import { recordIn } from "./record-text.js";
-import type { ListPage, ListRequest } from "../../store/replies.js";
+import type { ListPage, ListRequest } from "../../core/store/replies.js";
 
 const FOLDERS_AT_ONCE = 8;
 

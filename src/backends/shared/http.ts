@@ -1,7 +1,7 @@
 /** Helpers for stores that are accessed over HTTP. */
-import { BackendError } from "../../errors/errors.js";
-import type { ClockReading } from "../../protocol/time.js";
-import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
+import { BackendError } from "../../core/errors/errors.js";
+import type { ClockReading } from "../../core/protocol/time.js";
+import { lostConnectionFault, notConnectedFault } from "../../core/store/backend-errors.js";
 
 /** Error codes that prove that the request was never sent. */
 const NOT_SENT =

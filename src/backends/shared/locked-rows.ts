@@ -4,12 +4,12 @@
  * rows, the retries on those keys would leave no time for other locks, or for renewals.
  *
  * So after one write has waited in vain, the writes of the next few seconds check their rows first, without waiting.
- * It is the lane that repeats them (`store/lane.ts`).
+ * It is the lane that repeats them (`core/store/lane.ts`).
  */
-import { BackendError } from "../../errors/errors.js";
-import type { LockedRecords } from "../../store/store.js";
+import { BackendError } from "../../core/errors/errors.js";
+import type { LockedRecords } from "../../core/store/store.js";
 import { refusalOf } from "./sql-faults.js";
-import { realTime } from "../../real-time.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 const CHECK_FOR_MS = 10_000;
 /** However quick the server is, a lone write waits this long for a locked row. A batch is split instead. */

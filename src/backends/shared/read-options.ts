@@ -1,7 +1,7 @@
 /** Validates an adapter's options. An invalid one throws `INVALID_OPTION` with the option's name. */
-import { InvalidOptionError } from "../../errors/errors.js";
-import { rejectUnknownOptions } from "../../errors/validate.js";
-import { backendName } from "../../errors/backend-name.js";
+import { InvalidOptionError } from "../../core/errors/errors.js";
+import { rejectUnknownOptions } from "../../core/errors/validate.js";
+import { backendName } from "../../core/errors/backend-name.js";
 
 type Check = readonly [rule: string, fits: (value: never) => boolean];
 

@@ -1,6 +1,6 @@
 /** A key's record as JSON, so that an operator who browses the store can read it. */
-import type { LockRecord } from "../../protocol/lock-record.js";
-import { notALockRecord } from "../../store/backend-errors.js";
+import type { LockRecord } from "../../core/protocol/lock-record.js";
+import { notALockRecord } from "../../core/store/backend-errors.js";
 
 /** Occurs in the text of every record whose lock hasn't been released, so that a server can filter by it. */
 export const LOCK_MARKER = '"owner":';

@@ -1,7 +1,7 @@
 /** Converts errors of PostgreSQL, MySQL and MariaDB to `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { CREATE_DATABASE } from "../../errors/remedies.js";
-import { lostConnectionFault, notConnectedFault } from "../../store/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
+import { CREATE_DATABASE } from "../../core/errors/remedies.js";
+import { lostConnectionFault, notConnectedFault } from "../../core/store/backend-errors.js";
 import { fieldOf } from "./field-of.js";
 
 /** MySQL reports a locked table with the same error as a locked row. */

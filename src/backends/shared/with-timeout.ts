@@ -1,7 +1,7 @@
 /** A timeout for custom adapters whose client library has none. The built-in adapters use `link.ts` instead. */
-import { BackendError } from "../../errors/errors.js";
-import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
-import { realTime } from "../../real-time.js";
+import { BackendError } from "../../core/errors/errors.js";
+import { MAY_STILL_EXECUTE } from "../../core/errors/remedies.js";
+import { realTime } from "../../core/runtime/real-time.js";
 
 export interface Bound {
   readonly backend: string;

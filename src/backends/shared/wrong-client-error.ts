@@ -1,5 +1,5 @@
 /** Says what to pass instead of an ORM's object. An adapter needs the driver's own client, whose settings it copies. */
-import { formatValue, InvalidOptionError } from "../../errors/errors.js";
+import { formatValue, InvalidOptionError } from "../../core/errors/errors.js";
 import { fieldOf } from "./field-of.js";
 
 type Adapter = "postgres" | "mysql" | "sqlite" | "mongodb";

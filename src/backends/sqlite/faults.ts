@@ -1,5 +1,5 @@
 /** Converts SQLite's errors to `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
 
 type Meaning = readonly [code: BackendErrorCode, what: string, remedy?: string | undefined];
 

@@ -1,6 +1,6 @@
 /** The health check for SQLite. */
 import { dirname } from "node:path";
-import type { HealthCheck, Finding } from "../../store/backend.js";
+import type { HealthCheck, Finding } from "../../core/store/backend.js";
 import { good, warning } from "../shared/findings.js";
 import type { LockFileOptions, Table } from "./file.js";
 

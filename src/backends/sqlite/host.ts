@@ -5,7 +5,7 @@
 import { readFileSync, realpathSync, statfsSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { uptime } from "node:os";
-import { realTime, unfaked } from "../../real-time.js";
+import { realTime, unfaked } from "../../core/runtime/real-time.js";
 
 export interface Host {
   /** Changes when the host reboots, which also resets the monotonic clock. */

@@ -1,5 +1,5 @@
 /** Job records in SQLite: one row each, in the table of the locks. A row serves as its own version. */
-import type { Intent, JobStore, Read, Stored, Written } from "../../store/store.js";
+import type { Intent, JobStore, Read, Stored, Written } from "../../core/store/store.js";
 import { jobRowKey, listJobRows, type ScanRows } from "../shared/sql-server.js";
 import type { Row } from "./client.js";
 

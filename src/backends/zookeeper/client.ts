@@ -1,6 +1,6 @@
 /** The part of node-zookeeper-client that the adapter uses, and how it creates its own clients. */
 import type { Socket } from "node:net";
-import { requireMembers } from "../../errors/private-members.js";
+import { requireMembers } from "../../core/errors/private-members.js";
 import { fieldOf } from "../shared/field-of.js";
 
 /** An `ACL` object from node-zookeeper-client. */

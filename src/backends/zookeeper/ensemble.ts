@@ -1,5 +1,5 @@
 /** Connects to the servers of the user's client. All lockers in the process share one connection at a time. */
-import type { Connectivity } from "../../store/connectivity.js";
+import type { Connectivity } from "../../core/store/connectivity.js";
 import { shareConnection, type SharedConnection } from "../connection/kept-connection.js";
 import { Calls } from "./calls.js";
 import type { OwnClient, ZooKeeperAcl, ZooKeeperLike } from "./client.js";

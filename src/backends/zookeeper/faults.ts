@@ -1,7 +1,7 @@
 /** Converts the errors of node-zookeeper-client to `BackendError`s. */
-import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
-import { CREATE_DATABASE } from "../../errors/remedies.js";
-import { lostConnectionFault, withBackendName } from "../../store/backend-errors.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../core/errors/errors.js";
+import { CREATE_DATABASE } from "../../core/errors/remedies.js";
+import { lostConnectionFault, withBackendName } from "../../core/store/backend-errors.js";
 import { fieldOf } from "../shared/field-of.js";
 
 export const CODE = {

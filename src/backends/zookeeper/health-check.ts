@@ -1,8 +1,8 @@
 /** The health check for ZooKeeper. */
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
-import type { HealthCheck, Finding } from "../../store/backend.js";
-import type { ClockReading } from "../../protocol/time.js";
+import type { HealthCheck, Finding } from "../../core/store/backend.js";
+import type { ClockReading } from "../../core/protocol/time.js";
 import { good, problem } from "../shared/findings.js";
 
 /** Two round trips to a distant server, and yet half of what the whole health check may take. */

@@ -1,7 +1,7 @@
 /** Job records in ZooKeeper: one znode each, with a seal as described in `store.ts`. */
-import type { ListPage } from "../../store/backend.js";
-import type { Intent, JobStore, Read, Swapped } from "../../store/store.js";
-import type { ClockReading } from "../../protocol/time.js";
+import type { ListPage } from "../../core/store/backend.js";
+import type { Intent, JobStore, Read, Swapped } from "../../core/store/store.js";
+import type { ClockReading } from "../../core/protocol/time.js";
 import {
   jobFileName,
   jobFileOf,

@@ -1,6 +1,6 @@
 /** What the znodes of locks and job records have in common. */
-import { orDenied } from "../../store/backend-errors.js";
-import type { Stored } from "../../store/store.js";
+import { orDenied } from "../../core/store/backend-errors.js";
+import type { Stored } from "../../core/store/store.js";
 import type { Calls, Znode } from "./calls.js";
 
 /** The version of a record's znode, or the seal of a metadata record. For a job record: "VERSION RETAIN_UNTIL". */

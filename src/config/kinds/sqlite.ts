@@ -2,8 +2,8 @@
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { SqliteLike } from "../../backends/sqlite.js";
-import { InvalidConfigError, MissingPackageError, formatValue } from "../../errors/errors.js";
-import { rejectOldPackage, type PeerName } from "../../errors/package-version.js";
+import { InvalidConfigError, MissingPackageError, formatValue } from "../../core/errors/errors.js";
+import { rejectOldPackage, type PeerName } from "../../core/errors/package-version.js";
 import { given, type Kind } from "../kind.js";
 
 /** The constructor that all three drivers provide. */

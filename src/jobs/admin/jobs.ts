@@ -1,14 +1,14 @@
 /** The operator's view of jobs: list and forget them. */
-import { BackendError, LASTING_FAULTS } from "../../errors/errors.js";
+import { BackendError, LASTING_FAULTS } from "../../core/errors/errors.js";
 import { isFormatError, observeJob, readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
-import { awaitConnections } from "../../locker/query/await-connections.js";
-import { peekAt } from "../../locker/query/query.js";
-import { jobNamesOn } from "../../locker/query/job-names.js";
+import { awaitConnections } from "../../core/locker/query/await-connections.js";
+import { peekAt } from "../../core/locker/query/query.js";
+import { jobNamesOn } from "../../core/locker/query/job-names.js";
 import { jobReport, type JobReport } from "../records/job-report.js";
 import { isJob, mergeJobs, withTombstone, type JobRecord } from "../rules/job-record.js";
-import { availabilityAtFailure, noQuorumText } from "../../locker/query/condition.js";
-import { groupedByText } from "../../errors/messages.js";
-import { adviceOf } from "../../errors/remedies.js";
+import { availabilityAtFailure, noQuorumText } from "../../core/locker/query/condition.js";
+import { groupedByText } from "../../core/errors/messages.js";
+import { adviceOf } from "../../core/errors/remedies.js";
 import type { JobCore } from "../records/job-core.js";
 import { requireJobStorage } from "../records/require-job-storage.js";
 

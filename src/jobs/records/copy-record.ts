@@ -1,8 +1,8 @@
-/** Merges the copies of one job's record, for `admin/copy-jobs.ts`. */
-import type { CopiedRecord, CopyRecord, CopyTargets, LockerCore } from "../../locker/core.js";
+/** Merges the copies of one job's record, for `core/admin/copy-jobs.ts`. */
+import type { CopiedRecord, CopyRecord, CopyTargets, LockerCore } from "../../core/locker/core.js";
 import { isDeepStrictEqual } from "node:util";
-import { optionalRequest } from "../../locker/endpoint/endpoint.js";
-import { query } from "../../locker/query/query.js";
+import { optionalRequest } from "../../core/locker/endpoint/endpoint.js";
+import { query } from "../../core/locker/query/query.js";
 import { isJob, NO_JOB } from "../rules/job-record.js";
 import { hasLapsed } from "../rules/job-retention.js";
 import { agreedClaimAgeMs, mergeCopies } from "../rules/last-run.js";

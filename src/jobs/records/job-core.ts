@@ -1,6 +1,6 @@
 /** A locker's core, plus what every request for a job record goes through. */
-import type { LockerCore } from "../../locker/core.js";
-import type { BackendSession } from "../../store/backend.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import type { BackendSession } from "../../core/store/backend.js";
 import { JobQueue } from "./job-queue.js";
 import { JobReporter } from "./job-reporter.js";
 import { Replica } from "./replica.js";

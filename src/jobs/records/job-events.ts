@@ -1,5 +1,5 @@
 /** The types of what jobs report to listeners and to the log. */
-import type { LeaseEvent } from "../../locker/report/events.js";
+import type { LeaseEvent } from "../../core/locker/report/events.js";
 
 /** The events of a locker's jobs, by name. Their warnings go to the locker's `warning` event. */
 export interface JobEvents {

@@ -5,10 +5,10 @@
  * counts against their request timeouts, so they give up, retry, and report a healthy server as unreachable. Timeouts start
  * only once a job has left this queue.
  */
-import { ClosedError } from "../../errors/errors.js";
-import type { LockerCore } from "../../locker/core.js";
-import { sleep, type Interruption } from "../../locker/time/interruption.js";
-import { elapsedMs } from "../../protocol/time.js";
+import { ClosedError } from "../../core/errors/errors.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import { sleep, type Interruption } from "../../core/locker/time/interruption.js";
+import { elapsedMs } from "../../core/protocol/time.js";
 
 /** In order of precedence. A job that holds its lock goes first, so that it can release the lock soon. */
 const PRIORITIES = ["holder", "start", "background"] as const;

@@ -1,5 +1,5 @@
 /** A job record as JSON that an operator can read. It is pure ASCII, so no database encoding can change it. */
-import { formatValue } from "../../errors/errors.js";
+import { formatValue } from "../../core/errors/errors.js";
 import {
   mergeJobs,
   NO_JOB,

@@ -1,7 +1,7 @@
 /** Reports the events of jobs to their listeners, and to the locker's log. */
-import { describeError, formatValue } from "../../errors/errors.js";
-import { logEvent, quietly, type LogLines } from "../../locker/report/event-log.js";
-import type { Logger } from "../../options/locker.js";
+import { describeError, formatValue } from "../../core/errors/errors.js";
+import { logEvent, quietly, type LogLines } from "../../core/locker/report/event-log.js";
+import type { Logger } from "../../core/options/locker.js";
 import type { AttemptEvent, JobEvents, LoggedEvents } from "./job-events.js";
 
 /** A text follows the name of the job. */

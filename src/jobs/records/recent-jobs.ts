@@ -3,7 +3,7 @@
  * A write is conditional on the remembered version, so a stale entry only costs a conflict.
  */
 import type { ParsedJob } from "../rules/job-copy.js";
-import type { Read } from "../../store/store.js";
+import type { Read } from "../../core/store/store.js";
 
 export interface RecentJob<Version> {
   readonly seen: Read<Version>;

@@ -1,6 +1,6 @@
 /** Jobs need every backend to store their records. */
-import type { LockerCore } from "../../locker/core.js";
-import { onlyStoresLocks } from "../../store/backend-errors.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import { onlyStoresLocks } from "../../core/store/backend-errors.js";
 
 /**
  * Throws `BACKEND_UNSUPPORTED` for the first backend whose adapter only implements locks. If that is C, jobs could still

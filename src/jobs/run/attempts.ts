@@ -1,14 +1,14 @@
 /** Calls a job once under its lock, and records the result. A retry is another start (`start.ts`), not a loop in here. */
-import { elapsedMs } from "../../protocol/time.js";
-import { trustedTtlMs } from "../../protocol/validity.js";
+import { elapsedMs } from "../../core/protocol/time.js";
+import { trustedTtlMs } from "../../core/protocol/validity.js";
 import { attemptsStarted, hasSucceeded, runFor } from "../rules/job-record.js";
 import { attemptLimit } from "../rules/last-run.js";
 import { delayAfter, msUntilRetry, pendingRetry, retriesEndMs, type PendingRetry } from "../rules/retry.js";
-import { isCleanStop, LeaseLostError, ShutdownError, type TimeoutError } from "../../errors/errors.js";
-import { CallbackScope } from "../../locker/hold/callback-scope.js";
-import { resultIfHeld } from "../../locker/hold/run-under.js";
-import { either, NEVER, sleep, type Interruption } from "../../locker/time/interruption.js";
-import { calendarOf } from "../../locker/time/system.js";
+import { isCleanStop, LeaseLostError, ShutdownError, type TimeoutError } from "../../core/errors/errors.js";
+import { CallbackScope } from "../../core/locker/hold/callback-scope.js";
+import { resultIfHeld } from "../../core/locker/hold/run-under.js";
+import { either, NEVER, sleep, type Interruption } from "../../core/locker/time/interruption.js";
+import { calendarOf } from "../../core/locker/time/system.js";
 import { callJob } from "./nested-runs.js";
 import { hasLostLock, JobInterruptedError, type RunTracker } from "./run-tracker.js";
 import type { Run } from "./start.js";

@@ -1,7 +1,7 @@
 /** Stores the schedule of a job that an external scheduler such as cron starts, so that a missing run is noticed. */
-import type { LockerCore } from "../../locker/core.js";
+import type { LockerCore } from "../../core/locker/core.js";
 import type { JobRecord } from "../rules/job-record.js";
-import { ownLabelOf } from "../../protocol/owner.js";
+import { ownLabelOf } from "../../core/protocol/owner.js";
 import type { CronSchedule } from "./cron.js";
 import type { RunHooks } from "./run-tracker.js";
 import { countMissed, hasSchedule, otherScheduleText, withNextRun, withSchedule } from "./stored-schedule.js";

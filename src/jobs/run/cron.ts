@@ -1,6 +1,6 @@
 /** The scheduled times of a cron expression. The package croner does the calendar arithmetic. */
 import type * as Croner from "croner";
-import { InvalidOptionError, messageOf, MissingPackageError } from "../../errors/errors.js";
+import { InvalidOptionError, messageOf, MissingPackageError } from "../../core/errors/errors.js";
 import { MAX_CRON_LENGTH } from "../rules/job-limits.js";
 
 type CronClass = typeof Croner.Cron;

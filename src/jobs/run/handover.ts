@@ -5,9 +5,9 @@
  * lock to expire. One that heard of it at the start would be stopped although it might have finished. So the first half of the
  * drain is for finishing the run, and the second half is for finishing the current step.
  */
-import type { LockerCore } from "../../locker/core.js";
-import { createInterruption, sleep, type Interruption } from "../../locker/time/interruption.js";
-import { after, elapsedMs, type Instant } from "../../protocol/time.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import { createInterruption, sleep, type Interruption } from "../../core/locker/time/interruption.js";
+import { after, elapsedMs, type Instant } from "../../core/protocol/time.js";
 
 export class Handover {
   readonly #core: LockerCore;

@@ -5,7 +5,7 @@
  * resolve to "already-ran", so the job would succeed with the customer unbilled.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { NestedRunError } from "../../errors/errors.js";
+import { NestedRunError } from "../../core/errors/errors.js";
 
 const currentCall = new AsyncLocalStorage<{ readonly name: string; isRunning: boolean }>();
 let runningCalls = 0;

@@ -1,11 +1,11 @@
 /** The options of `runOnce`, and their validation. */
-import { InvalidOptionError } from "../../errors/errors.js";
-import { optionNames, rejectUnknownOptions, checkInteger } from "../../errors/validate.js";
-import type { LockerCore } from "../../locker/core.js";
-import { calendarOf } from "../../locker/time/system.js";
-import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../../options/calls.js";
+import { InvalidOptionError } from "../../core/errors/errors.js";
+import { optionNames, rejectUnknownOptions, checkInteger } from "../../core/errors/validate.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import { calendarOf } from "../../core/locker/time/system.js";
+import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../../core/options/calls.js";
 import type { RunIdentity, RunQuery } from "../rules/last-run.js";
-import type { Deployment } from "../../store/backend.js";
+import type { Deployment } from "../../core/store/backend.js";
 import { MAX_LOOKBACK_MS } from "../rules/job-retention.js";
 import { parseCron, type CronSchedule } from "./cron.js";
 import { resolveRunOptions, type RunOptions, type RunPolicy } from "./run-options.js";

@@ -1,9 +1,9 @@
 /** What every way to run a job once has in common: its options, and the argument that the job receives. */
-import { InvalidOptionError } from "../../errors/errors.js";
-import { checkInteger } from "../../errors/validate.js";
-import type { Lease } from "../../locker/lease.js";
-import { oneOf } from "../../options/checks.js";
-import { LIMITS } from "../../options/limits.js";
+import { InvalidOptionError } from "../../core/errors/errors.js";
+import { checkInteger } from "../../core/errors/validate.js";
+import type { Lease } from "../../core/locker/lease.js";
+import { oneOf } from "../../core/options/checks.js";
+import { LIMITS } from "../../core/options/limits.js";
 import type { RetryPolicy } from "../rules/retry.js";
 
 /** The options that `schedule` and `runOnce` share. */

@@ -1,4 +1,9 @@
-import type { LeaseLostError, LockHeldError, NoQuorumError, QuarantinedError } from "../../errors/errors.js";
+import type {
+  LeaseLostError,
+  LockHeldError,
+  NoQuorumError,
+  QuarantinedError,
+} from "../../core/errors/errors.js";
 import type { SkipReason } from "../records/job-events.js";
 
 /** The outcome of `runOnce`. */

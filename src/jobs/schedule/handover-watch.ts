@@ -4,7 +4,7 @@
  * The tries to start a blocked run back off to 30 seconds, and end altogether during the run's last attempt. They are too costly
  * to repeat every second, because each competes for the lock. This watch only reads the job's record.
  */
-import { createInterruption, sleep, type Interruption } from "../../locker/time/interruption.js";
+import { createInterruption, sleep, type Interruption } from "../../core/locker/time/interruption.js";
 import { readJob } from "../records/job-store.js";
 import { latestStarted, retryTermsOf } from "../rules/job-record.js";
 import { openHandover } from "../rules/job-status.js";

@@ -2,9 +2,9 @@
  * The one timer with which a locker contacts its backends between scheduled runs. It ticks at least every 30 seconds.
  * By default every tick is a poll. With a `pollIntervalMs` above that, the ticks in between let the backends sleep.
  */
-import { checkInteger } from "../../errors/validate.js";
-import type { LockerCore } from "../../locker/core.js";
-import type { Timer } from "../../protocol/time.js";
+import { checkInteger } from "../../core/errors/validate.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import type { Timer } from "../../core/protocol/time.js";
 
 export const FREQUENT_POLL_MS = 30_000;
 export const DEFAULT_POLL_MS = 10_000;

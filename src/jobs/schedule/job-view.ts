@@ -7,8 +7,8 @@ import { latestStarted, mergeJobs, NO_JOB, withSkip, type JobRecord } from "../r
 import { storedLabel, storedReason } from "../rules/job-limits.js";
 import { nextRunMs, OVERDUE_MS } from "../rules/job-status.js";
 import type { RunQuery } from "../rules/last-run.js";
-import { ownLabelOf } from "../../protocol/owner.js";
-import { elapsedMs, type Instant } from "../../protocol/time.js";
+import { ownLabelOf } from "../../core/protocol/owner.js";
+import { elapsedMs, type Instant } from "../../core/protocol/time.js";
 import type { CronSchedule } from "../run/cron.js";
 import { observeJob, readJob, writeBack, type JobSnapshot } from "../records/job-store.js";
 import type { ResolvedSchedule } from "./schedule-options.js";

@@ -1,8 +1,13 @@
 /** The public types of `schedule`, and the validation of its options. */
-import { InvalidOptionError } from "../../errors/errors.js";
-import { notAFunctionError, optionNames, rejectUnknownOptions, checkInteger } from "../../errors/validate.js";
-import type { LockerCore } from "../../locker/core.js";
-import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../../options/calls.js";
+import { InvalidOptionError } from "../../core/errors/errors.js";
+import {
+  notAFunctionError,
+  optionNames,
+  rejectUnknownOptions,
+  checkInteger,
+} from "../../core/errors/validate.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../../core/options/calls.js";
 import { MAX_LOOKBACK_MS } from "../rules/job-retention.js";
 import { parseCron, type CronSchedule } from "../run/cron.js";
 import { resolveRunOptions, type RunOptions, type RunPolicy, type ScheduledRun } from "../run/run-options.js";

@@ -5,12 +5,12 @@
  * the first request at 03:00 would record the loss at 03:00, and the 03:00 run would be skipped as unknown. So the servers
  * are probed before each scheduled time: once early enough for a quarantine to end, and once at the last moment.
  */
-import { awaitConnections } from "../../locker/query/await-connections.js";
-import { probe } from "../../locker/query/query.js";
-import { MAX_START_DELAY_MS } from "../../locker/query/stored-settings.js";
-import { orTimeout } from "../../locker/time/interruption.js";
-import type { LockerCore } from "../../locker/core.js";
-import { elapsedMs, type Instant } from "../../protocol/time.js";
+import { awaitConnections } from "../../core/locker/query/await-connections.js";
+import { probe } from "../../core/locker/query/query.js";
+import { MAX_START_DELAY_MS } from "../../core/locker/query/stored-settings.js";
+import { orTimeout } from "../../core/locker/time/interruption.js";
+import type { LockerCore } from "../../core/locker/core.js";
+import { elapsedMs, type Instant } from "../../core/protocol/time.js";
 
 /** Covers a round trip, and a store with a coarse clock. */
 const LEAD_MARGIN_MS = 3_000;

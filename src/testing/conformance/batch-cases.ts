@@ -2,8 +2,8 @@
  * Conformance: operations that are issued together. They reach `Store.batches` if the store has it, in the way that a
  * session would send them, and the ordinary methods otherwise.
  */
-import { batched, type Batched } from "../../store/batches.js";
-import type { Intent, Read } from "../../store/store.js";
+import { batched, type Batched } from "../../core/store/batches.js";
+import type { Intent, Read } from "../../core/store/store.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
 import { check, checkSame } from "./check.js";
 import { ALICE, answer, BOB, ownerOf, stageWith, wipedBackend, type Stage } from "./stage.js";

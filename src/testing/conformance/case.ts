@@ -1,5 +1,5 @@
 /** A conformance case, and the context in which it runs. */
-import type { Backend, BackendSession, Capabilities, Deployment } from "../../store/backend.js";
+import type { Backend, BackendSession, Capabilities, Deployment } from "../../core/store/backend.js";
 import { TooSlow } from "./time-limit.js";
 
 /** A case that misses its time limit this often fails. */
@@ -73,7 +73,7 @@ export interface ConformanceContext {
   onRepeat(name: string, reason: string): void;
 }
 
-/** One requirement of the contract in `store/backend.ts`, and its test. */
+/** One requirement of the contract in `core/store/backend.ts`, and its test. */
 export interface ConformanceCase {
   /** A sentence that is unique within the suite. */
   readonly name: string;

@@ -4,9 +4,9 @@
  * A store that counts from "now" must not mix two different nows. Suppose a lock has 4 s left, and an extension asks for 3 s.
  * If the store starts those 3 s, and looks up the old expiry 1.5 s later, the new expiry seems to be the later one.
  */
-import { BackendError } from "../../errors/errors.js";
-import type { Backend, BackendSession } from "../../store/backend.js";
-import { openSession } from "../../store/session.js";
+import { BackendError } from "../../core/errors/errors.js";
+import type { Backend, BackendSession } from "../../core/store/backend.js";
+import { openSession } from "../../core/store/session.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
 import { check } from "./check.js";
 import { ALICE, casesOnStage, stageWith } from "./stage.js";

@@ -1,5 +1,5 @@
 /** Conformance: locks whose TTL exceeds `maxValidityMs`, the quarantine and the token retention. */
-import { longTtlMark } from "../../protocol/owner.js";
+import { longTtlMark } from "../../core/protocol/owner.js";
 import { check, checkBetween, checkSame } from "./check.js";
 import type { ConformanceCase } from "./case.js";
 import { ALICE, BOB, casesOnStage, stageOn } from "./stage.js";

@@ -9,7 +9,7 @@ import type {
   KeyRecord,
   Quarantined,
   ReleaseReply,
-} from "../../store/backend.js";
+} from "../../core/store/backend.js";
 import { check, checkSame, codeOf } from "./check.js";
 import { casesWith, type Cases, type ConformanceContext } from "./case.js";
 import { timeLimit, type InTime } from "./time-limit.js";

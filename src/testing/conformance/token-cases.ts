@@ -1,5 +1,5 @@
 /** Conformance: fences, the counter that they come from, and its limits. */
-import { MAX_FENCE } from "../../protocol/token.js";
+import { MAX_FENCE } from "../../core/protocol/token.js";
 import { checkBetween, checkRejects, checkSame } from "./check.js";
 import type { ConformanceCase } from "./case.js";
 import { ALICE, BOB, CAROL, casesOnStage, stageOn, stageWith } from "./stage.js";

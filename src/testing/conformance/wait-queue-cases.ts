@@ -1,5 +1,5 @@
 /** Conformance: the wait queue of a key, which decides who is woken first. */
-import type { BackendSession, Ticket } from "../../store/backend.js";
+import type { BackendSession, Ticket } from "../../core/store/backend.js";
 import { casesOf, casesWith, type ConformanceCase, type ConformanceContext } from "./case.js";
 import { check, checkSame } from "./check.js";
 import { ALICE, BOB, CAROL, stageOn, type Stage } from "./stage.js";

@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { describe, expect } from "vitest";
-import { DEFAULTS } from "../../../src/options/limits.js";
+import { DEFAULTS } from "../../../src/core/options/limits.js";
 import { figure, test as kitTest } from "../../tools/kit.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import {

@@ -1,6 +1,6 @@
 /** Three hosts that lock keys and run jobs on one backend. The tests in ../clusters use them too. */
 import type { AcquireOptions } from "../../../src/index.js";
-import { DEFAULTS } from "../../../src/options/limits.js";
+import { DEFAULTS } from "../../../src/core/options/limits.js";
 import type { Kit } from "../../tools/kit.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { readHistory, type History } from "../history.js";

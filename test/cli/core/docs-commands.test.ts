@@ -3,10 +3,10 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { COMMANDS } from "../../../src/cli/command-table.js";
-import { readCommonOptions } from "../../../src/cli/common-options.js";
-import { parseArguments } from "../../../src/cli/parse-arguments.js";
-import { readRunSettings } from "../../../src/cli/run/settings.js";
+import { COMMANDS } from "../../../src/operator/cli/command-table.js";
+import { readCommonOptions } from "../../../src/operator/cli/common-options.js";
+import { parseArguments } from "../../../src/operator/cli/parse-arguments.js";
+import { readRunSettings } from "../../../src/operator/cli/run/settings.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 

@@ -3,8 +3,13 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
-import { groupOf, livingGroups, signalAll, signalGroup } from "../../../src/cli/run/process-group.js";
-import { Supervisor, type Supervised } from "../../../src/cli/run/supervise.js";
+import {
+  groupOf,
+  livingGroups,
+  signalAll,
+  signalGroup,
+} from "../../../src/operator/cli/run/process-group.js";
+import { Supervisor, type Supervised } from "../../../src/operator/cli/run/supervise.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 
 vi.mock("node:fs", { spy: true });
@@ -34,7 +39,7 @@ test.each(["as it is", "missing", "unreadable"])(
   async (proc) => {
     if (proc === "missing") vi.mocked(existsSync).mockReturnValueOnce(false);
     vi.resetModules();
-    const fresh = await import("../../../src/cli/run/process-group.js");
+    const fresh = await import("../../../src/operator/cli/run/process-group.js");
     if (proc !== "as it is")
       vi.mocked(readFileSync).mockImplementation(failWith(proc === "missing" ? "ENOENT" : undefined));
 

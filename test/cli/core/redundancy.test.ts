@@ -1,18 +1,20 @@
 // The reports of `run` about failed and recovered backends.
 import { EventEmitter } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/errors/errors.js";
-import type { Locker } from "../../../src/api/locker.js";
-import type { LockerEvents } from "../../../src/locker/report/events.js";
-import type { BackendStatus } from "../../../src/locker/report/status.js";
-import { majority, type QuorumRule } from "../../../src/protocol/quorum.js";
-import { Redundancy } from "../../../src/cli/run/redundancy.js";
+import { BackendError, type BackendErrorCode, NoQuorumError } from "../../../src/core/errors/errors.js";
+import type { Locker } from "../../../src/core/api/locker.js";
+import type { LockerEvents } from "../../../src/core/locker/report/events.js";
+import type { BackendStatus } from "../../../src/core/locker/report/status.js";
+import { majority, type QuorumRule } from "../../../src/core/protocol/quorum.js";
+import { Redundancy } from "../../../src/operator/cli/run/redundancy.js";
 
 const reported = vi.hoisted(() => [] as string[]);
-vi.mock("../../../src/cli/output/terminal.js", () => ({ printError: (line: string) => reported.push(line) }));
+vi.mock("../../../src/operator/cli/output/terminal.js", () => ({
+  printError: (line: string) => reported.push(line),
+}));
 const conditionsOf = vi.hoisted(() => vi.fn<() => readonly object[]>());
 const quorumRuleOf = vi.hoisted(() => vi.fn<() => QuorumRule>());
-vi.mock("../../../src/summary/outage.js", () => ({ conditionsOf, quorumRuleOf }));
+vi.mock("../../../src/operator/diagnosis/outage.js", () => ({ conditionsOf, quorumRuleOf }));
 
 /** Two polls. */
 const SETTLED_MS = 600;

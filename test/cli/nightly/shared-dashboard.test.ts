@@ -6,7 +6,7 @@ import express, { type Express } from "express";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
 import { launchChromium } from "../../../scripts/chromium.mjs";
-import { createDashboard } from "../../../src/dashboard/index.js";
+import { createDashboard } from "../../../src/operator/dashboard/index.js";
 import type { Locker } from "../../../src/index.js";
 import { describeWithAllServers } from "../../tools/servers/needs.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";

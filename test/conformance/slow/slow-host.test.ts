@@ -1,7 +1,7 @@
 /** On a slow host, the conformance suite neither blames a correct backend nor excuses a broken one. */
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import type { BackendSession, JobTexts } from "../../../src/store/backend.js";
+import type { BackendSession, JobTexts } from "../../../src/core/store/backend.js";
 import { conformanceCases, missingNeeds, type ConformanceCase } from "../../../src/testing/conformance.js";
 import { brokenBackend, FAULTS } from "../broken-backends.js";
 import { DEPLOYMENT, sessionsOf, virtualSetup, type MakeBackend } from "../virtual-context.js";

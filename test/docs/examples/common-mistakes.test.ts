@@ -9,7 +9,7 @@ import { expect, test } from "vitest";
 import type { Locker } from "../../../src/index.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { createWorld, CRON, MINUTE } from "../../unit/jobs/run/ways.js";
-import { createStage, startedClient } from "../../unit/locker/stage.js";
+import { createStage, startedClient } from "../../unit/core/locker/stage.js";
 import { root } from "../package/installed.js";
 
 const WORK_MS = 8_000;

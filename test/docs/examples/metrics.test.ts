@@ -12,7 +12,7 @@ import { parse } from "yaml";
 import { resolveServer } from "../../../scripts/servers.mjs";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker, type Locker } from "../../../src/index.js";
-import { createMetricsExporter, type MetricsExporter } from "../../../src/prometheus.js";
+import { createMetricsExporter, type MetricsExporter } from "../../../src/integrations/prometheus.js";
 import { faulty } from "../../../src/testing/index.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { describeWithServer } from "../../tools/servers/needs.js";

@@ -47,16 +47,16 @@ function placeOf(file: string, code: string): string {
 }
 
 test.for(["import.mjs", "require.cjs"])("an error in %s names the line that threw it", async (program) => {
-  expect(await runMapped(program)).toContain(placeOf("src/keys.ts", '"a non-empty string"'));
+  expect(await runMapped(program)).toContain(placeOf("src/core/options/keys.ts", '"a non-empty string"'));
 });
 
 test("so does an error in the renewal worker's script", async () => {
-  expect(await runMapped("worker.cjs")).toContain(placeOf("src/thread/main.ts", "new LeaseTable("));
+  expect(await runMapped("worker.cjs")).toContain(placeOf("src/renewal-worker.ts", "new LeaseTable("));
 });
 
 test("so does an internal error of the CLI", async () => {
   await expect(runMapped("--require", "./break-json.cjs", CLI, "--version")).rejects.toThrow(
-    placeOf("src/cli/dispatch.ts", "JSON.parse("),
+    placeOf("src/operator/cli/dispatch.ts", "JSON.parse("),
   );
 });
 

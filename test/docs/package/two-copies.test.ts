@@ -6,7 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { expect, test } from "vitest";
 import * as memoryAdapter from "../../../src/backends/memory.js";
-import type * as errors from "../../../src/errors/errors.js";
+import type * as errors from "../../../src/core/errors/errors.js";
 import * as guard from "../../../src/guard/http.js";
 import * as ours from "../../../src/index.js";
 
@@ -14,7 +14,7 @@ const other = <Module>(path: string): Promise<Module> =>
   import(new URL(`../../../dist/${path}`, import.meta.url).href) as Promise<Module>;
 
 const theirs = await other<typeof ours>("index.js");
-const theirErrors = await other<typeof errors>("errors/errors.js");
+const theirErrors = await other<typeof errors>("core/errors/errors.js");
 const theirGuard = await other<typeof guard>("guard/http.js");
 const { memory } = memoryAdapter;
 const { memory: theirMemory } = await other<typeof memoryAdapter>("backends/memory.js");

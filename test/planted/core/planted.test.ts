@@ -29,7 +29,7 @@ describe("an edit", () => {
 
 describe("the check of planted bugs", () => {
   const problemsWith = (find: string, put: string): readonly string[] =>
-    problemsOf({ name: "example", edits: [{ file: "src/protocol/quorum", find, put }] });
+    problemsOf({ name: "example", edits: [{ file: "src/core/protocol/quorum", find, put }] });
 
   test("accepts a bug that applies", () => {
     expect(problemsWith("quorum >= majority(n)", "quorum >= Math.min(1, n)")).toEqual([]);

@@ -4,6 +4,6 @@ import { failedWith } from "../run-planted.js";
 import { RUN_BUGS } from "../run-bugs.js";
 
 test.each(Object.entries(RUN_BUGS))("a property fails if %s", async (_, edit) => {
-  const only = ["test/unit/cli/run/nightly/properties.test.ts"];
+  const only = ["test/unit/operator/cli/run/nightly/properties.test.ts"];
   expect(await failedWith([edit], only)).not.toEqual([]);
 });

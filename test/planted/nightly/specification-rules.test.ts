@@ -1,4 +1,4 @@
-/** A rule of src/protocol that changes without the specification makes `npm run spec` fail. */
+/** A rule of src/core/protocol that changes without the specification makes `npm run spec` fail. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";

@@ -4,7 +4,7 @@ import { failedWith } from "../run-planted.js";
 import { WORKER_BUGS } from "../worker-bugs.js";
 
 const FILES = ["preloader", "renewal-worker", "worker-warning"].map(
-  (name) => `unit/locker/hold/${name}.test.ts`,
+  (name) => `unit/core/locker/renewal-worker/${name}.test.ts`,
 );
 
 test.each(Object.entries(WORKER_BUGS))("a test fails if %s", async (_, bug) => {

@@ -2,8 +2,8 @@
  * Looks at the servers behind the hosts' backs. A bug rarely gives a lock two holders, because that also takes a silent
  * holder and a rival that asks the right servers at the right time. The audit assumes the worst of both.
  */
-import { ownerHash } from "../../../src/locker/report/events.js";
-import type { BackendSession, Deployment } from "../../../src/store/backend.js";
+import { ownerHash } from "../../../src/core/locker/report/events.js";
+import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
 import { holdText, isCalm, type Hold } from "../history.js";
 import { majority } from "../scenario.js";
 import { CONNECTION_MS, timeText, type World } from "./world.js";

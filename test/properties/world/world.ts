@@ -1,7 +1,7 @@
 /** The servers and hosts of one scenario: production lockers and memory backends, on the simulator's clocks and network. */
 import { createLocker, type Locker } from "../../../src/index.js";
-import { resolveOptions } from "../../../src/options/locker.js";
-import type { Deployment } from "../../../src/store/backend.js";
+import { resolveOptions } from "../../../src/core/options/locker.js";
+import type { Deployment } from "../../../src/core/store/backend.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { createKernel, type Dice, type Kernel } from "../../simulation/kernel.js";
 import { createPath, type Loss, type Path } from "../../simulation/network.js";

@@ -7,7 +7,7 @@
  *
  * The checker sees only requests and replies, and allows for clock drift when it compares times.
  */
-import { RESERVATION_MS, SHORT_MS } from "../../../src/protocol/key-queue.js";
+import { RESERVATION_MS, SHORT_MS } from "../../../src/core/protocol/key-queue.js";
 import type { History, QueueRecord, Violation } from "../history.js";
 
 interface QueuedWaiter {

@@ -1,6 +1,6 @@
 /** A sample of `nightly/traffic.test.ts`, and traffic that needs another yardstick than an ideal queue. */
 import { expect, test } from "vitest";
-import { createStage, startedClient } from "../../unit/locker/stage.js";
+import { createStage, startedClient } from "../../unit/core/locker/stage.js";
 import { expectToKeepUp, figuresOf, play } from "../traffic/keeps-up.js";
 import { arrivals, WORKLOADS, type Workload } from "../traffic/workloads.js";
 

@@ -5,17 +5,17 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { openSession } from "../../../src/store/session.js";
+import { openSession } from "../../../src/core/store/session.js";
 import { createLocker, type Lease, type LeaseLostError } from "../../../src/index.js";
 import { memoryMarks, guardInProcess } from "../../../src/guard/in-process.js";
 import type { LockerEvents, QuorumLockError } from "../../../src/index.js";
-import type { LockerEventName } from "../../../src/locker/report/events.js";
-import type { VoteReport } from "../../../src/errors/errors.js";
-import { labelOf } from "../../../src/protocol/owner.js";
-import { parseMembership } from "../../../src/protocol/membership.js";
+import type { LockerEventName } from "../../../src/core/locker/report/events.js";
+import type { VoteReport } from "../../../src/core/errors/errors.js";
+import { labelOf } from "../../../src/core/protocol/owner.js";
+import { parseMembership } from "../../../src/core/protocol/membership.js";
 import { createVirtualTime, faulty } from "../../../src/testing/index.js";
 import { createJobs } from "../../../src/jobs/index.js";
-import { ANY_DEPLOYMENT, drain } from "../../unit/locker/stage.js";
+import { ANY_DEPLOYMENT, drain } from "../../unit/core/locker/stage.js";
 import { tryWithDetails } from "../../tools/try-with-details.js";
 
 const SERVERS = ["red", "blue", "white"];

@@ -4,7 +4,7 @@
  */
 import { expect } from "vitest";
 import { LockHeldError } from "../../../src/index.js";
-import { createStage, startedClient, type Client } from "../../unit/locker/stage.js";
+import { createStage, startedClient, type Client } from "../../unit/core/locker/stage.js";
 import { fits, idealQueue, type Waits } from "./ideal-queue.js";
 import { arrivals, type Call, type Load, type Workload } from "./workloads.js";
 

@@ -1,6 +1,6 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
-import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
+import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
 import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ask, backendOn, keysOn, test } from "./kit.js";

@@ -1,6 +1,6 @@
 /** Shared by the tests of this folder: servers, backends on them, and requests that are delayed. */
 import { consul, type ConsulBackendOptions } from "../../../src/backends/consul.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { placeOn, starting, test as plainTest } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startConsul } from "../../tools/servers/start-consul.js";

@@ -2,7 +2,7 @@
 import type { Etcd3 } from "etcd3";
 import { expect } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
-import type { AcquireReply, BackendSession } from "../../../src/store/backend.js";
+import type { AcquireReply, BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, BOB, expectFault, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { EtcdName } from "../../tools/servers/start-etcd.js";

@@ -1,7 +1,7 @@
 /** Servers, clients and sessions that are closed after the test. */
 import { Etcd3, type IOptions } from "etcd3";
 import { etcd, type EtcdBackendOptions } from "../../../src/backends/etcd.js";
-import type { BackendSession, Deployment } from "../../../src/store/backend.js";
+import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
 import { deploymentOf, putInService, starting, test as plainTest } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startEtcd, type EtcdName } from "../../tools/servers/start-etcd.js";

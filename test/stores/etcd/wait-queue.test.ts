@@ -1,7 +1,7 @@
 /** The wait queue on etcd: the order of turns, and what a dead waiter or a broken watch costs. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, vi } from "vitest";
-import type { Locker } from "../../../src/api/locker.js";
+import type { Locker } from "../../../src/core/api/locker.js";
 import { etcd } from "../../../src/backends/etcd.js";
 import { TICKET_LEASE_MS } from "../../../src/backends/etcd/ticket-lease.js";
 import { ALICE, BOB, eventually, grant } from "../../tools/kit.js";

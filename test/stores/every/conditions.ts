@@ -5,9 +5,9 @@
  * `../../planted/condition-bugs.ts` removes the conditions one at a time, and names the case that notices.
  */
 import { describe, expect, type TestAPI } from "vitest";
-import type { LockRecord } from "../../../src/protocol/lock-record.js";
-import type { BackendSession } from "../../../src/store/backend.js";
-import type { JobSwap, Read, Store as Adapter, Swap } from "../../../src/store/store.js";
+import type { LockRecord } from "../../../src/core/protocol/lock-record.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
+import type { JobSwap, Read, Store as Adapter, Swap } from "../../../src/core/store/store.js";
 import {
   ALICE,
   BOB,
@@ -19,7 +19,7 @@ import {
   type Kit,
 } from "../../tools/kit.js";
 import { freshPlace, type Running, type StoreOfKind } from "./store.js";
-import type { StoreWithJobs } from "../../../src/store/stores-jobs.js";
+import type { StoreWithJobs } from "../../../src/core/store/stores-jobs.js";
 import { withJobs } from "../../tools/with-jobs.js";
 
 const TTL_MS = 10_000;

@@ -1,6 +1,6 @@
 /** Connections that break, as behind load balancers and firewalls. */
 import { expect, type TestAPI } from "vitest";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, eventually, expectFault, grant, IN_TIME_MS, timed } from "../../tools/kit.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { signsOfLife } from "../../tools/servers/signs-of-life.js";

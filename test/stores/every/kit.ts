@@ -1,7 +1,7 @@
 /** Fixtures for the suites in this folder, and assertions on what every error must contain. */
 import { afterAll, beforeAll, expect, type TestAPI } from "vitest";
-import type { Backend, BackendSession } from "../../../src/store/backend.js";
-import { BackendError } from "../../../src/errors/errors.js";
+import type { Backend, BackendSession } from "../../../src/core/store/backend.js";
+import { BackendError } from "../../../src/core/errors/errors.js";
 import {
   acquire,
   ALICE,

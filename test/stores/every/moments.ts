@@ -3,7 +3,7 @@
  * runs once for every server response after which it can happen.
  */
 import { expect, type TestAPI } from "vitest";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, BOB, grant, proposal, putInService, timed } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";

@@ -1,6 +1,6 @@
 /** A host sends all its SQL statements on one connection, so nothing may occupy that connection for long. */
 import { expect } from "vitest";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, checkFault, eventually, grant, timed } from "../../tools/kit.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { Replica } from "../../../src/jobs/records/replica.js";

@@ -1,5 +1,5 @@
 /** Describes what each option of an adapter does to a client that sets it, for `options.ts`. */
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { certificate } from "../../tools/servers/certificates.js";
 import type { After, Running } from "./store.js";
 

@@ -1,6 +1,6 @@
 import { expect } from "vitest";
-import type { Backend } from "../../../src/store/backend.js";
-import type { Swap } from "../../../src/store/store.js";
+import type { Backend } from "../../../src/core/store/backend.js";
+import type { Swap } from "../../../src/core/store/store.js";
 import { DEPLOYMENT } from "../../tools/kit.js";
 import type { After } from "./store.js";
 import { withJobs } from "../../tools/with-jobs.js";

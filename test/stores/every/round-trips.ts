@@ -1,6 +1,6 @@
 /** How many round trips a lock and its release take. */
 import { expect, onTestFinished, vi } from "vitest";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { ALICE, grant, putInService } from "../../tools/kit.js";
 import type { TcpProxy } from "../../tools/servers/tcp-proxy.js";
 

@@ -4,7 +4,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { inspect } from "node:util";
 import { expect, type TestAPI } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { BackendError } from "../../../src/errors/errors.js";
+import { BackendError } from "../../../src/core/errors/errors.js";
 import { acquire, eventualFault, eventually, expectFault, IN_TIME_MS, timed } from "../../tools/kit.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";
 import { expectWakeUp, freshKey, PLACE, ready, type Kit } from "./kit.js";

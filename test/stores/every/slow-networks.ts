@@ -1,7 +1,7 @@
 /** Servers that are asleep, far away or silent. For real packet loss, DNS and TLS, see `nightly/network/`. */
 import { expect, type TestAPI } from "vitest";
-import type { Locker } from "../../../src/api/locker.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Locker } from "../../../src/core/api/locker.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { initBackends } from "../../tools/init-servers.js";
 import { eventually, IN_TIME_MS, timed, type Kit } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";

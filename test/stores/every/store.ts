@@ -5,7 +5,7 @@
 import { describe } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { nightlyServers } from "../../../scripts/servers/recipes.mjs";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { KINDS } from "../../../src/config/kinds.js";
 import type { Expiries, RecordKind } from "../../conformance/expiries.js";
 import type { Kit } from "../../tools/kit.js";

@@ -1,4 +1,4 @@
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { ALICE, grant } from "../../tools/kit.js";
 
 /** The ways in which a key can come back into use between a scan for expired rows and their deletion. Each leaves a counter. */

@@ -1,7 +1,7 @@
 /** Stores that send wake-ups: how soon the next waiter gets a released lock, and what happens if none arrive. */
 import { afterAll, beforeAll, expect } from "vitest";
-import type { Backend, BackendSession } from "../../../src/store/backend.js";
-import type { Locker } from "../../../src/api/locker.js";
+import type { Backend, BackendSession } from "../../../src/core/store/backend.js";
+import type { Locker } from "../../../src/core/api/locker.js";
 import {
   ALICE,
   BOB,
@@ -13,8 +13,8 @@ import {
   putInService,
   test as plainTest,
 } from "../../tools/kit.js";
-import { processSystem } from "../../../src/locker/time/system.js";
-import { DEFAULTS } from "../../../src/options/limits.js";
+import { processSystem } from "../../../src/core/locker/time/system.js";
+import { DEFAULTS } from "../../../src/core/options/limits.js";
 import { initBackends } from "../../tools/init-servers.js";
 import { changed } from "../../tools/vitest/changed.js";
 import { startTcpProxy } from "../../tools/servers/tcp-proxy.js";

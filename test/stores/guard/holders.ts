@@ -3,7 +3,7 @@
  * their old token. The test checks the order of the writes that the resource accepted.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { StaleTokenError } from "../../../src/errors/errors.js";
+import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import type { CheckedLease } from "../../../src/guard/lease.js";
 import { seededRandom } from "../../../src/testing/random.js";
 

@@ -7,7 +7,7 @@ import express from "express";
 import fastify from "fastify";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test as plainTest } from "vitest";
-import { StaleTokenError } from "../../../src/errors/errors.js";
+import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
   sendProblem,
   guardHttp,

@@ -2,7 +2,7 @@ import mysql from "mysql2/promise";
 import callbackMysql from "mysql2";
 import oldestMysql from "mysql2-3.0";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { NoTransactionError } from "../../../src/errors/errors.js";
+import { NoTransactionError } from "../../../src/core/errors/errors.js";
 import { guardMysql, mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";

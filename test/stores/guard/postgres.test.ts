@@ -1,7 +1,7 @@
 import { createRequire } from "node:module";
 import pg from "pg";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { NoTransactionError, StaleTokenError } from "../../../src/errors/errors.js";
+import { NoTransactionError, StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
   guardPostgres,
   postgresMarks,

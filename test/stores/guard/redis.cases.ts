@@ -7,7 +7,7 @@ import { createClient, RESP_TYPES } from "redis";
 import { createClient as createClient5 } from "redis-5";
 import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import { StaleTokenError } from "../../../src/errors/errors.js";
+import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import {
   guardRedis,
   guardRedisGet,

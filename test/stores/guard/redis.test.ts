@@ -1,7 +1,7 @@
 import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, beforeAll, expect } from "vitest";
-import { StaleTokenError } from "../../../src/errors/errors.js";
+import { StaleTokenError } from "../../../src/core/errors/errors.js";
 import { guardRedis, guardRedisScript } from "../../../src/guard/redis.js";
 import { test } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { MarkTableMissingError, StaleTokenError } from "../../../src/errors/errors.js";
-import { MAX_KEY_BYTES } from "../../../src/keys.js";
+import { MarkTableMissingError, StaleTokenError } from "../../../src/core/errors/errors.js";
+import { MAX_KEY_BYTES } from "../../../src/core/options/keys.js";
 import type { CheckedLease, GuardedMultiLease, postgresMarks } from "../../../src/guard/postgres.js";
-import { LIMITS } from "../../../src/options/limits.js";
+import { LIMITS } from "../../../src/core/options/limits.js";
 import { figure } from "../../tools/kit.js";
 import { HOLDER_COUNT, ODD_KEYS, planOf, runHolders, type Resource, type Write } from "./holders.js";
 

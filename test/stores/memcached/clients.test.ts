@@ -6,7 +6,7 @@ import { pipeline } from "node:stream";
 import { Client, Server } from "memjs";
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
-import { SameBackendError } from "../../../src/errors/errors.js";
+import { SameBackendError } from "../../../src/core/errors/errors.js";
 import { initServers } from "../../tools/init-servers.js";
 import { grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";

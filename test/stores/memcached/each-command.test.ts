@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
 import { memcached } from "../../../src/backends/memcached.js";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, BOB, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { test } from "./kit.js";

@@ -1,7 +1,7 @@
 /** Servers, clients and sessions that are closed after the test. */
 import { Client, type ClientOptions, type ServerOptions } from "memjs";
 import { memcached, type MemcachedBackendOptions } from "../../../src/backends/memcached.js";
-import type { BackendSession, Deployment } from "../../../src/store/backend.js";
+import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
 import { deploymentOf, putInService, starting, test as plainTest } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startMemcached, type MemcachedName } from "../../tools/servers/start-memcached.js";

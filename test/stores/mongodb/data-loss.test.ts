@@ -1,7 +1,7 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { SCANNED_PER_LISTED_KEY } from "../../../src/backends/shared/listing.js";
-import { READ_ONLY } from "../../../src/store/session-metadata.js";
+import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { pendingWrites } from "../every/pending-writes.js";

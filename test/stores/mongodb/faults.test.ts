@@ -3,7 +3,7 @@ import { Collection, Db, MongoClient } from "mongodb";
 import { expect, vi } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { faultOf, notConnected } from "../../../src/backends/mongodb/faults.js";
-import { describeError } from "../../../src/errors/format.js";
+import { describeError } from "../../../src/core/errors/format.js";
 import { acquire, ALICE, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { without } from "../../tools/without.js";

@@ -1,7 +1,7 @@
 /** Shared by the tests of this folder: servers, clients, backends on them, and writes that are delayed. */
 import { MongoClient, type CommandStartedEvent, type MongoClientOptions } from "mongodb";
 import { mongodb, type MongoBackendOptions, type MongoLike } from "../../../src/backends/mongodb.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { placeOn, starting, test as plainTest } from "../../tools/kit.js";
 import { startReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";

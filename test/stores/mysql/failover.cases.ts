@@ -2,7 +2,7 @@
 import { raise } from "../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
 import { mysql, mysqlSchema } from "../../../src/backends/mysql.js";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, BOB, eventually, expectFault, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { type MysqlServerName } from "../../tools/servers/start-sql.js";

@@ -1,7 +1,7 @@
 /** Servers and clients for the tests of this folder. They are closed after the test. */
 import mysql2, { type Pool, type PoolOptions } from "mysql2/promise";
 import { mysql, type MysqlBackendOptions } from "../../../src/backends/mysql.js";
-import type { BackendSession, Deployment } from "../../../src/store/backend.js";
+import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
 import { putInService, starting, test as plainTest, type Kit as PlainKit } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";

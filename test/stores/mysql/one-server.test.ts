@@ -3,7 +3,7 @@ import { OneServerRule } from "../../../src/backends/mysql/one-server.js";
 import { mysql } from "../../../src/backends/mysql.js";
 import { DEPLOYMENT, expectFault, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { test, type Kit } from "./kit.js";
 
 const NAMED = /several writable servers.*use the address of a single server/;

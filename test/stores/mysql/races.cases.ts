@@ -2,8 +2,8 @@
 import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { purge } from "../../../src/backends/mysql/statements.js";
-import type { BackendError } from "../../../src/errors/errors.js";
-import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
+import type { BackendError } from "../../../src/core/errors/errors.js";
+import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
 import { DEPLOYMENT, grant, placeOn } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";

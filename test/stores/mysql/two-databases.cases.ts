@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 import { mysql, type MysqlBackendOptions } from "../../../src/backends/mysql.js";
 import type { Locker } from "../../../src/index.js";
-import type { Finding } from "../../../src/store/backend.js";
+import type { Finding } from "../../../src/core/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { type MysqlServerName } from "../../tools/servers/start-sql.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";

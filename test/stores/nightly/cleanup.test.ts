@@ -1,7 +1,7 @@
 /** An application that uses each key once leaves many records behind. They must neither pile up nor slow down `list`. */
 import { expect, vi } from "vitest";
-import type { Backend, ListPage } from "../../../src/store/backend.js";
-import type { Store } from "../../../src/store/store.js";
+import type { Backend, ListPage } from "../../../src/core/store/backend.js";
+import type { Store } from "../../../src/core/store/store.js";
 import {
   ALICE,
   DEPLOYMENT,
@@ -12,7 +12,7 @@ import {
   test as baseTest,
 } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";
-import type { StoreWithJobs } from "../../../src/store/stores-jobs.js";
+import type { StoreWithJobs } from "../../../src/core/store/stores-jobs.js";
 import { withJobs } from "../../tools/with-jobs.js";
 
 const INTENT = { mayLockForMs: undefined };

@@ -1,6 +1,6 @@
 /** The runbook prescribes `quarantine` after a restore, so it must work on a store that has been busy for days. */
 import { expect } from "vitest";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { loadConfig } from "../../../src/config/index.js";
 import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";

@@ -12,12 +12,12 @@ import pg from "pg";
 import { Sequelize } from "sequelize";
 import { DataSource } from "typeorm";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { createLocker } from "../../../src/api/create-locker.js";
+import { createLocker } from "../../../src/core/api/create-locker.js";
 import { mongodb } from "../../../src/backends/mongodb.js";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
 import { sqlite } from "../../../src/backends/sqlite.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startServer, type RunningServer } from "../../tools/servers/start-server.js";
 

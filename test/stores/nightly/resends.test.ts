@@ -5,7 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect } from "vitest";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { acquire, ALICE, grant, proposal, timed } from "../../tools/kit.js";
 import type { Direction } from "../../tools/servers/tcp-proxy.js";
 import { MAX_ANSWERS, ready, testOf, unavailable } from "../every/kit.js";

@@ -4,7 +4,7 @@ import { ALICE, DEPLOYMENT, grant, putInService, test } from "../../tools/kit.js
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { allStores, start } from "../every/store.js";
-import type { StoreWithJobs } from "../../../src/store/stores-jobs.js";
+import type { StoreWithJobs } from "../../../src/core/store/stores-jobs.js";
 import { withJobs } from "../../tools/with-jobs.js";
 
 const INTENT = { mayLockForMs: undefined };

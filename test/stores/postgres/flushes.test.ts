@@ -1,9 +1,9 @@
 /** A statement keeps its rows locked until its commit is on disk. So waiters must not flush, and grants must. */
 import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
-import { openSession } from "../../../src/store/session.js";
-import { READ_ONLY } from "../../../src/store/session-metadata.js";
-import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
+import { openSession } from "../../../src/core/store/session.js";
+import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
+import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
 import { ALICE, BOB, DEPLOYMENT, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { changed } from "../../tools/vitest/changed.js";

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
 import { identify } from "../../../src/backends/postgres/identity.js";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { eventualFault, eventually, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { askPostgres } from "../../cli/with-servers.js";

@@ -1,7 +1,7 @@
 /** Servers and clients for the tests of this folder. They are closed after the test. */
 import pg from "pg";
 import { postgres, type PostgresBackendOptions } from "../../../src/backends/postgres.js";
-import type { BackendSession, Deployment } from "../../../src/store/backend.js";
+import type { BackendSession, Deployment } from "../../../src/core/store/backend.js";
 import { putInService, starting, test as redisTest } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startPostgres } from "../../tools/servers/start-sql.js";

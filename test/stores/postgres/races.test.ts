@@ -2,8 +2,8 @@
 import { expect } from "vitest";
 import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
-import { EMPTY_RECORD } from "../../../src/protocol/lock-record.js";
-import { READ_ONLY } from "../../../src/store/session-metadata.js";
+import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
+import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
 import { statementsOn } from "../../../src/backends/postgres/statements.js";
 import { acquire, ALICE, BOB, DEPLOYMENT, eventually, expectFault, grant } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";

@@ -1,4 +1,4 @@
-/** Only a durable, acknowledged write counts as success; see `store/next-or-rewrite.ts`. */
+/** Only a durable, acknowledged write counts as success; see `core/store/next-or-rewrite.ts`. */
 import { expect } from "vitest";
 import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";

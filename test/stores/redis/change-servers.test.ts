@@ -1,6 +1,6 @@
 /** A reconfiguration on servers that write snapshots. No restart may bring back a previous membership. */
 import { describe, expect } from "vitest";
-import type { ChangeProgress } from "../../../src/admin/index.js";
+import type { ChangeProgress } from "../../../src/core/admin/index.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
 import { backendsOn, test } from "../../tools/kit.js";
 import { itSavesMemberships, QUICK, setOf, SNAPSHOTS } from "./change-servers.cases.js";

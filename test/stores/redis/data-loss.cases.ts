@@ -2,7 +2,7 @@
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
-import type { Quarantined, StatusReply } from "../../../src/store/backend.js";
+import type { Quarantined, StatusReply } from "../../../src/core/store/backend.js";
 import { DOCUMENTED_ACL as aclLines } from "../../tools/servers/documented-acl.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startReplica, type RunningRedis } from "../../tools/servers/redis-server.js";

@@ -3,7 +3,7 @@ import { raise as confirm } from "../../../src/testing/conformance/stage.js";
 import { expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
 import { redis } from "../../../src/backends/redis.js";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startReplica } from "../../tools/servers/redis-server.js";
 import {

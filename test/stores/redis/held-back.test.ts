@@ -1,7 +1,7 @@
 /** While a server has a backlog, operations of different turns wait for a place, and then share a request. */
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import type { RunningRedis } from "../../tools/servers/redis-server.js";
 import { startTcpProxy, type TcpProxy } from "../../tools/servers/tcp-proxy.js";

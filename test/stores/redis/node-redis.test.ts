@@ -5,9 +5,9 @@ import { createClient, createClientPool, createCluster, createSentinel } from "r
 import { createClient as createClient5, createCluster as createCluster5 } from "redis-5";
 import { expect } from "vitest";
 import { redis, type NodeRedisLike } from "../../../src/backends/redis.js";
-import type { Backend, BackendSession } from "../../../src/store/backend.js";
-import { InvalidOptionError, SameBackendError } from "../../../src/errors/errors.js";
-import { createLocker } from "../../../src/api/create-locker.js";
+import type { Backend, BackendSession } from "../../../src/core/store/backend.js";
+import { InvalidOptionError, SameBackendError } from "../../../src/core/errors/errors.js";
+import { createLocker } from "../../../src/core/api/create-locker.js";
 import { initServers } from "../../tools/init-servers.js";
 import { freePort } from "../../tools/servers/free-port.js";
 import { describeWithServer } from "../../tools/servers/needs.js";

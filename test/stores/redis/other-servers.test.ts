@@ -4,7 +4,7 @@ import { afterEach, expect, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { health, whyUnsupported, type Observed } from "../../../src/backends/redis/health-check.js";
 import { openLocker } from "../../../src/config/index.js";
-import { remedyFor } from "../../../src/errors/remedies.js";
+import { remedyFor } from "../../../src/core/errors/remedies.js";
 import { faultOf, replyError } from "../../../src/backends/redis/faults.js";
 import { acquire, ALICE, DEPLOYMENT, eventually, expectFault, test } from "../../tools/kit.js";
 import { describeWithServer, describeWithServers } from "../../tools/servers/needs.js";

@@ -5,7 +5,7 @@ import { createClient as createClient4 } from "redis-4";
 import { createClient } from "redis";
 import { expect, test } from "vitest";
 import { redis, type RedisLike } from "../../../src/backends/redis.js";
-import { InvalidOptionError } from "../../../src/errors/errors.js";
+import { InvalidOptionError } from "../../../src/core/errors/errors.js";
 
 interface OldPackage {
   createClient(options: object): object & { on(event: string, listener: () => void): void };

@@ -1,7 +1,7 @@
 /** Bugs that a review found, on real servers. */
 import { expect } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
-import type { AcquireReply } from "../../../src/store/backend.js";
+import type { AcquireReply } from "../../../src/core/store/backend.js";
 import { LUA } from "../../../src/backends/redis/lua.js";
 import { initServers } from "../../tools/init-servers.js";
 import { describeWithServer } from "../../tools/servers/needs.js";

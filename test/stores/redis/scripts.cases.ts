@@ -2,7 +2,7 @@
 import { raise as confirm } from "../../../src/testing/conformance/stage.js";
 import { describe, expect } from "vitest";
 import type { ServerName } from "../../../scripts/servers.mjs";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { acquire, ALICE, BOB, grant, proposal, test } from "../../tools/kit.js";
 

@@ -5,7 +5,7 @@ import { Redis } from "ioredis";
 import { expect, onTestFinished, vi } from "vitest";
 import { redis } from "../../../src/backends/redis.js";
 import { loadConfig } from "../../../src/config/index.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import {
   eventualFault,
   eventually,

@@ -9,7 +9,7 @@ import { expect, vi } from "vitest";
 import { sqlite, type SqliteLike } from "../../../src/backends/sqlite.js";
 import { faultOf } from "../../../src/backends/sqlite/faults.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
-import { InvalidOptionError } from "../../../src/errors/errors.js";
+import { InvalidOptionError } from "../../../src/core/errors/errors.js";
 import { createLocker } from "../../../src/index.js";
 import {
   acquire,

@@ -5,7 +5,7 @@ import { expect, vi } from "vitest";
 import { fakeRealTime } from "../../tools/vitest/fake-real-time.js";
 import { sqlite } from "../../../src/backends/sqlite.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
-import type { BackendSession } from "../../../src/store/backend.js";
+import type { BackendSession } from "../../../src/core/store/backend.js";
 import { ALICE, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
 import { test } from "./kit.js";
 

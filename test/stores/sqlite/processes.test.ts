@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { expect } from "vitest";
 import { sqlite } from "../../../src/backends/sqlite.js";
-import { LockHeldError } from "../../../src/errors/errors.js";
+import { LockHeldError } from "../../../src/core/errors/errors.js";
 import { acquire, ALICE, figure, grant, IN_TIME_MS, putInService, timed } from "../../tools/kit.js";
 import { test } from "./kit.js";
 

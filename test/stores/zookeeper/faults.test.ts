@@ -2,11 +2,11 @@
  * Faults between a locker and a real ZooKeeper. Each gives a coded error in time that names backend and
  * cause.
  */
-import { openSession } from "../../../src/store/session.js";
+import { openSession } from "../../../src/core/store/session.js";
 import { createServer, type AddressInfo, type Server } from "node:net";
 import { expect } from "vitest";
 import { zookeeper } from "../../../src/backends/zookeeper.js";
-import type { BackendError } from "../../../src/errors/errors.js";
+import type { BackendError } from "../../../src/core/errors/errors.js";
 import {
   acquire,
   DEPLOYMENT,

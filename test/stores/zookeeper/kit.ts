@@ -2,7 +2,7 @@
 import { createRequire } from "node:module";
 import { zookeeper, type ZooKeeperBackendOptions } from "../../../src/backends/zookeeper.js";
 import type { OwnClient, ZooKeeperAcl } from "../../../src/backends/zookeeper/client.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 import { placeOn, starting, test as plainTest } from "../../tools/kit.js";
 import type { RunningServer } from "../../tools/servers/running-server.js";
 import { startZookeeper } from "../../tools/servers/start-zookeeper.js";

@@ -19,7 +19,7 @@ import { redis } from "../../../src/backends/redis.js";
 import { zookeeper } from "../../../src/backends/zookeeper.js";
 import { loadConfig } from "../../../src/config/index.js";
 import { createLocker } from "../../../src/index.js";
-import type { Backend } from "../../../src/store/backend.js";
+import type { Backend } from "../../../src/core/store/backend.js";
 
 /** A URL, or a backend from a client. */
 type Spelling = string | Backend;

@@ -4,7 +4,7 @@ import { consul } from "../../../src/backends/consul.js";
 import { checkHealth as checkMongodb } from "../../../src/backends/mongodb/health-check.js";
 import { health as mysqlHealth } from "../../../src/backends/mysql/health-check.js";
 import { sideEffects, type Neighbors, type TableState } from "../../../src/backends/postgres/side-effects.js";
-import type { HealthCheck } from "../../../src/store/backend.js";
+import type { HealthCheck } from "../../../src/core/store/backend.js";
 
 function complaintsIn({ findings }: Pick<HealthCheck, "findings">): string {
   const complaints = findings.filter(({ level }) => level !== "good");

@@ -6,8 +6,8 @@ import { fromNodeRedis } from "../../../src/backends/redis/node-redis.js";
 import * as sql from "../../../src/backends/shared/sql-faults.js";
 import { withHealthRemedy } from "../../../src/backends/shared/sql-server.js";
 import * as zookeeper from "../../../src/backends/zookeeper/faults.js";
-import { BackendError, type BackendErrorCode } from "../../../src/errors/errors.js";
-import { adviceOf } from "../../../src/errors/remedies.js";
+import { BackendError, type BackendErrorCode } from "../../../src/core/errors/errors.js";
+import { adviceOf } from "../../../src/core/errors/remedies.js";
 import { Calls } from "../../../src/backends/zookeeper/calls.js";
 
 const errorWith = (fields: object): Error => Object.assign(new Error("why"), fields);

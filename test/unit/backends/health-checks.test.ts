@@ -7,7 +7,7 @@ import * as memcached from "../../../src/backends/memcached/health-check.js";
 import * as redis from "../../../src/backends/redis/health-check.js";
 import * as zookeeper from "../../../src/backends/zookeeper/health-check.js";
 import { Calls } from "../../../src/backends/zookeeper/calls.js";
-import type { HealthCheck } from "../../../src/store/backend.js";
+import type { HealthCheck } from "../../../src/core/store/backend.js";
 
 /** One line for each finding. */
 function linesOf({ findings }: HealthCheck): string {

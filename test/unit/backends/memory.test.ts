@@ -1,8 +1,8 @@
 /** What the memory backend cleans up. The conformance suite tests its replies. */
 import { expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
-import { EMPTY_RECORD, type LockRecord } from "../../../src/protocol/lock-record.js";
-import type { Store } from "../../../src/store/store.js";
+import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-record.js";
+import type { Store } from "../../../src/core/store/store.js";
 
 const READ = { mayLockForMs: undefined };
 const DEPLOYMENT = { clockSkewMs: 0 } as never;

@@ -7,8 +7,8 @@ import { expect, test, vi } from "vitest";
 import { KEEP_ALIVE_MS } from "../../../src/backends/connection/sockets.js";
 import { mysql } from "../../../src/backends/mysql.js";
 import { postgres } from "../../../src/backends/postgres.js";
-import { addressIdsOf } from "../../../src/locker/endpoint/address-ids.js";
-import { ANY_DEPLOYMENT } from "../locker/stage.js";
+import { addressIdsOf } from "../../../src/core/locker/endpoint/address-ids.js";
+import { ANY_DEPLOYMENT } from "../core/locker/stage.js";
 
 test.each([
   ["postgres", (stream: () => Socket, name: string) => postgres(new pg.Pool({ stream }), { name })],

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { inTurn } from "../../../src/guard/in-turn.js";
-import { realTime } from "../../../src/real-time.js";
+import { realTime } from "../../../src/core/runtime/real-time.js";
 
 beforeEach(() => {
   vi.useFakeTimers();

@@ -4,7 +4,7 @@ import { checkLeases, stopOf } from "../../../src/guard/lease.js";
 import { guardMongodb } from "../../../src/guard/mongodb.js";
 import { guardRedis } from "../../../src/guard/redis.js";
 import { createJobs } from "../../../src/jobs/index.js";
-import { startedStage } from "../locker/stage.js";
+import { startedStage } from "../core/locker/stage.js";
 
 test.for<[string, (lease: never) => unknown, RegExp]>([
   ["guardRedis", (lease) => guardRedis({} as never, lease, { key: "a", value: 1 }), /one guardRedisScript/],

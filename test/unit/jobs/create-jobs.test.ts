@@ -4,7 +4,7 @@ import { memory } from "../../../src/backends/memory.js";
 import { createLocker } from "../../../src/index.js";
 import { createJobs } from "../../../src/jobs/index.js";
 import { eventually } from "../../tools/kit.js";
-import { ANY_DEPLOYMENT } from "../locker/stage.js";
+import { ANY_DEPLOYMENT } from "../core/locker/stage.js";
 
 test("a later call may set the poll interval, but not change it once a job is scheduled", async () => {
   await using locker = createLocker({ backends: [memory()] });

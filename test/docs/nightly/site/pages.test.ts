@@ -13,7 +13,7 @@ const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
 
 const CODES = ["errors.ts", "details.ts"].flatMap((file) => {
-  const source = readFileSync(new URL(`../../../../src/errors/${file}`, import.meta.url), "utf8");
+  const source = readFileSync(new URL(`../../../../src/core/errors/${file}`, import.meta.url), "utf8");
   return [...source.matchAll(/^ {2}\| "([A-Z_]+)"/gm)].map(([, code = ""]) => code);
 });
 

@@ -1,7 +1,7 @@
 /** A MongoDB without a replica set. */
 import { expect } from "vitest";
 import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
-import { EMPTY_RECORD } from "../../../../src/protocol/lock-record.js";
+import { EMPTY_RECORD } from "../../../../src/core/protocol/lock-record.js";
 import { mongodb } from "../../../../src/backends/mongodb.js";
 import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../../tools/kit.js";
 import { adminCommand } from "../../../tools/servers/mongodb-replica-set.js";

@@ -11,7 +11,7 @@ import { describe, expect } from "vitest";
 import { postgres } from "../../../../src/backends/postgres.js";
 import { redis } from "../../../../src/backends/redis.js";
 import { sqlite, type SqliteBackendOptions } from "../../../../src/backends/sqlite.js";
-import type { Backend, BackendSession } from "../../../../src/store/backend.js";
+import type { Backend, BackendSession } from "../../../../src/core/store/backend.js";
 import { acquire, ALICE, BOB, grant, putInService, test as kitTest, type Kit } from "../../../tools/kit.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";

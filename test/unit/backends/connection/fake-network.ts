@@ -3,7 +3,7 @@ import { beforeEach, vi } from "vitest";
 import { fakeRealTime } from "../../../tools/vitest/fake-real-time.js";
 import type { DialOptions } from "../../../../src/backends/connection/dialer.js";
 import type { Link } from "../../../../src/backends/connection/link.js";
-import { notConnectedFault } from "../../../../src/store/backend-errors.js";
+import { notConnectedFault } from "../../../../src/core/store/backend-errors.js";
 
 export interface FakeClient {
   readonly number: number;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { OneServerRule } from "../../../../src/backends/mysql/one-server.js";
-import type { Read } from "../../../../src/store/store.js";
+import type { Read } from "../../../../src/core/store/store.js";
 import { fakeClock } from "../fake-clock.js";
 
 const QUARANTINE_MS = 30_000;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createLocalMetadata } from "../../../../src/backends/shared/local-metadata.js";
-import { formatMetadata, parseMetadata, type Metadata } from "../../../../src/protocol/metadata.js";
-import { ANY_DEPLOYMENT } from "../../locker/stage.js";
+import { formatMetadata, parseMetadata, type Metadata } from "../../../../src/core/protocol/metadata.js";
+import { ANY_DEPLOYMENT } from "../../core/locker/stage.js";
 
 test("keeps any change but a quarantine, which other processes couldn't see", async () => {
   const local = createLocalMetadata(ANY_DEPLOYMENT, { name: "db", durable: true, id: "1" });

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { LockedRows } from "../../../../src/backends/shared/locked-rows.js";
-import { BackendError } from "../../../../src/errors/errors.js";
+import { BackendError } from "../../../../src/core/errors/errors.js";
 import { fakeClock } from "../fake-clock.js";
 
 const CHECK_FOR_MS = 10_000;

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { createLocker } from "../../../../src/api/create-locker.js";
+import { createLocker } from "../../../../src/core/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { BackendError, type Backend } from "../../../../src/index.js";
-import type { Store } from "../../../../src/store/store.js";
+import type { Store } from "../../../../src/core/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { createJobs } from "../../../../src/jobs/index.js";
 import { changed } from "../../../tools/vitest/changed.js";

@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 import { memory, type MemoryBackend } from "../../../../src/backends/memory.js";
 import type { Locker } from "../../../../src/index.js";
-import type { Backend } from "../../../../src/store/backend.js";
+import type { Backend } from "../../../../src/core/store/backend.js";
 import { jobCases } from "../../../../src/testing/conformance/job-cases.js";
 import { runConformance } from "../../../../src/testing/index.js";
 import { createJobs } from "../../../../src/jobs/index.js";
-import { createStage, type Stage } from "../../locker/stage.js";
+import { createStage, type Stage } from "../../core/locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 100, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOURLY = { everyMs: 3_600_000 } as const;

@@ -1,7 +1,7 @@
 /** Job records move with the membership, and survive a rolling restart. */
 import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
-import type { ChangeProgress } from "../../../../src/admin/index.js";
+import type { ChangeProgress } from "../../../../src/core/admin/index.js";
 import { createJobs } from "../../../../src/jobs/index.js";
 import {
   ANY_DEPLOYMENT,
@@ -9,7 +9,7 @@ import {
   type Client,
   type ClientOptions,
   type Stage,
-} from "../../locker/stage.js";
+} from "../../core/locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 100, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOUR = 3_600_000;

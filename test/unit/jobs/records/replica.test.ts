@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { Replica } from "../../../../src/jobs/records/replica.js";
 import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
-import type { JobTexts } from "../../../../src/store/backend.js";
+import type { JobTexts } from "../../../../src/core/store/backend.js";
 import { changed } from "../../../tools/vitest/changed.js";
-import { createStage } from "../../locker/stage.js";
+import { createStage } from "../../core/locker/stage.js";
 
 const FROZEN_MS = 60_000;
 

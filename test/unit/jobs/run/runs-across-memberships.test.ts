@@ -1,7 +1,7 @@
 /** A job runs once, however the membership changes meanwhile. */
 import { describe, expect, test } from "vitest";
 import { createJobs, type RunOnceOptions } from "../../../../src/jobs/index.js";
-import { createStage, type Client, type Stage } from "../../locker/stage.js";
+import { createStage, type Client, type Stage } from "../../core/locker/stage.js";
 
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 0, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOUR = 3_600_000;

@@ -2,10 +2,10 @@
 import { createLocker, type Backend, type Locker, type LockerOptions } from "../../../../src/index.js";
 import { createJobs, type RunOnceOptions, type ScheduledRun } from "../../../../src/jobs/index.js";
 import { parseCron } from "../../../../src/jobs/run/cron.js";
-import type { Read } from "../../../../src/store/store.js";
+import type { Read } from "../../../../src/core/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
-import { createStage } from "../../locker/stage.js";
+import { createStage } from "../../core/locker/stage.js";
 import { HOUR, START } from "../world.js";
 import { withJobs } from "../../../tools/with-jobs.js";
 

@@ -2,7 +2,7 @@
 --- @include includes/counter
 --- @include includes/lazy-queue
 
--- Locks a free key for ttlMs, and replies with the lock's fence. This is acquireKey in protocol/lock-record.ts.
+-- Locks a free key for ttlMs, and replies with the lock's fence. This is acquireKey in core/protocol/lock-record.ts.
 -- A caller that is waiting passes its ticket, which joins the wait queue if the key is held.
 -- Like every operation, it runs atomically within run-batch.lua. After DECLINED, the client falls back to compare-and-swap.
 local function acquire(lockKey, owner, ttlMs, proposal, ticket)

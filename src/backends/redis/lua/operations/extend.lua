@@ -15,7 +15,7 @@ local function raiseCounter(lockKey, token, lockMs)
 end
 
 -- Makes the lock last for at least ttlMs more, but only for its owner, and raises the counter to the lease's token.
--- This is extendKey in protocol/lock-record.ts. With `fence`, the lock must be the very grant that had this fence.
+-- This is extendKey in core/protocol/lock-record.ts. With `fence`, the lock must be the very grant that had this fence.
 local function extend(lockKey, owner, ttlMs, token, fence)
   local lock = redis.call('GET', lockKey)
   local holder, holderFence, _, reservedFor = decodeLock(lock)

@@ -1,11 +1,11 @@
 /** What counts as a success, and when and where a run that didn't succeed is tried again. */
 import { describe, expect, test } from "vitest";
-import { StaleTokenError } from "../../../../../src/errors/errors.js";
+import { StaleTokenError } from "../../../../../src/core/errors/errors.js";
 import { guardInProcess, memoryMarks } from "../../../../../src/guard/in-process.js";
 import type { JobReport } from "../../../../../src/jobs/records/job-report.js";
 import { MAX_RUNS } from "../../../../../src/jobs/rules/job-record.js";
 import type { RunOptions } from "../../../../../src/jobs/run/run-options.js";
-import { jobRow, summarizeRun } from "../../../../../src/summary/job-summary.js";
+import { jobRow, summarizeRun } from "../../../../../src/operator/diagnosis/job-summary.js";
 import { createJobs } from "../../../../../src/jobs/index.js";
 import { HOUR } from "../../world.js";
 import { createWorld, CRON, DAY, DUE, MINUTE, triggered, WAYS, type Job, type World } from "../ways.js";

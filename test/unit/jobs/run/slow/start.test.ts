@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { writeJob } from "../../../../../src/jobs/records/job-store.js";
 import { NO_JOB } from "../../../../../src/jobs/rules/job-record.js";
-import { BackendError } from "../../../../../src/errors/errors.js";
+import { BackendError } from "../../../../../src/core/errors/errors.js";
 import type { Locker } from "../../../../../src/index.js";
 import { jobContextOf } from "../../../../../src/jobs/create-jobs.js";
 import { createJobs } from "../../../../../src/jobs/index.js";

@@ -1,12 +1,12 @@
 /** Timeouts, history, events and `stop()`, in virtual time. */
 import { once } from "node:events";
 import { describe, expect, test } from "vitest";
-import { createLocker } from "../../../../../src/api/create-locker.js";
+import { createLocker } from "../../../../../src/core/api/create-locker.js";
 import { createJobs, type JobEvents, type JobReport } from "../../../../../src/jobs/index.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
-import { createMetricsExporter } from "../../../../../src/prometheus.js";
+import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
 import { DEPLOYMENT } from "../../../../conformance/virtual-context.js";
-import { createStage, startedClient } from "../../../locker/stage.js";
+import { createStage, startedClient } from "../../../core/locker/stage.js";
 import { HOUR, LIMIT, text, world } from "../../world.js";
 
 const MINUTE = 60_000;

@@ -1,10 +1,10 @@
 /** Scheduled jobs in virtual time: daylight saving time, overlaps, rollouts, retries and catch-up. */
 import { describe, expect, test, vi } from "vitest";
-import { createLocker } from "../../../../../src/api/create-locker.js";
+import { createLocker } from "../../../../../src/core/api/create-locker.js";
 import { memory } from "../../../../../src/backends/memory.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
 import { JobView } from "../../../../../src/jobs/schedule/job-view.js";
-import { BackendError } from "../../../../../src/errors/errors.js";
+import { BackendError } from "../../../../../src/core/errors/errors.js";
 import { createJobs } from "../../../../../src/jobs/index.js";
 import { changed } from "../../../../tools/vitest/changed.js";
 import { HOUR, LIMIT, START, text, world, type Host } from "../../world.js";

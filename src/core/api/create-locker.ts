@@ -1,0 +1,73 @@
+/** `createLocker`: opens the backends and puts the parts of a locker together. */
+import { resolveOptions, type LockerOptions } from "../options/locker.js";
+import { processRenewalWorker, type RenewalWorker } from "../locker/renewal-worker/renewal-worker.js";
+import type { LockerCore } from "../locker/core.js";
+import { createCore } from "../locker/create-core.js";
+import { rejectOtherSettings } from "../locker/query/stored-settings.js";
+import { emitProcessWarning } from "../locker/report/warning.js";
+import { processSystem } from "../locker/time/system.js";
+import type { Locker } from "./locker.js";
+import { QuorumLocker } from "./quorum-locker.js";
+
+/**
+ * Creates a locker that acquires each lock on a quorum of independent backends. It connects in the background, so
+ * connection errors surface with the first lock.
+ *
+ * @example
+ * ```ts
+ * import { createLocker } from "quorum-lock";
+ * import { memory } from "quorum-lock/memory";
+ *
+ * const locker = createLocker({ backends: [memory(), memory(), memory()], ttlMs: 5_000 });
+ * const lease = await locker.acquire("report:2026-11");
+ * try {
+ *   lease.assertHeld(1_000);
+ * } finally {
+ *   await lease.release();
+ *   await locker.close();
+ * }
+ * ```
+ *
+ * @throws InvalidOptionError, SameBackendError
+ */
+export function createLocker(options: LockerOptions): Locker {
+  return createLockerWith(options, options?.system === undefined ? processRenewalWorker : undefined);
+}
+
+/**
+ * A locker that calls `closeClients` at the end of `close()`. Rejects with `DEPLOYMENT_MISMATCH` if the servers store other
+ * settings. If it rejects for any reason, it has called `closeClients`. @internal
+ */
+export async function openLockerOwning(
+  options: LockerOptions,
+  closeClients: () => Promise<void>,
+): Promise<Locker> {
+  let locker: Locker | undefined;
+  try {
+    // The locker comes first, so that it keeps the connections that the check opens.
+    locker = createLockerWith(options, processRenewalWorker, closeClients);
+    await rejectOtherSettings(resolveOptions(options), processSystem);
+    return locker;
+  } catch (error) {
+    await (locker === undefined ? closeClients() : locker.close());
+    throw error;
+  }
+}
+
+/** `renewalWorker` extends leases while a callback blocks the event loop. @internal */
+export function createLockerWith(
+  options: LockerOptions,
+  renewalWorker: RenewalWorker | undefined,
+  closeClients?: () => Promise<void>,
+): Locker {
+  const resolved = resolveOptions(options);
+  const { system = processSystem } = options;
+  // A simulated process must not depend on the real stderr, or write to it.
+  const stderr =
+    options.system === undefined
+      ? { isOnTerminal: process.stderr.isTTY, warnProcess: emitProcessWarning }
+      : {};
+  const openCore = (holdsLease: () => boolean): LockerCore =>
+    createCore(resolved, { system, holdsLease, ...stderr });
+  return new QuorumLocker(openCore, renewalWorker, closeClients);
+}

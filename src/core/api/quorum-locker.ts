@@ -1,0 +1,487 @@
+/** Implements `Locker`: validates the arguments of each call, and hands it to the part that does the work. */
+import { LockerAdmin } from "./locker-admin.js";
+import { elapsedMs } from "../protocol/time.js";
+import { InvalidOptionError, LockHeldError } from "../errors/errors.js";
+import { notAFunctionError } from "../errors/validate.js";
+import { hasLongTtl, withFullTtl } from "../recipes/full-ttl.js";
+import { runAsLeader, type LeaderFunction, type LeaderOptions } from "../recipes/leader.js";
+import { createReadWriteLock, type ReadersByName, type ReadWriteLock } from "../recipes/read-write.js";
+import type { RecipeContext } from "../recipes/recipe.js";
+import { createSemaphore, type Semaphore, type SemaphoreOptions } from "../recipes/semaphore.js";
+import {
+  resolveAcquire,
+  resolveClose,
+  resolveQuestion,
+  resolveReadiness,
+  resolveTry,
+  resolveTryWithLock,
+  resolveWithLock,
+  type AcquireOptions,
+  type CloseOptions,
+  type QuestionOptions,
+  type ReadinessOptions,
+  type ResolvedAcquire,
+  type ResolvedWithLock,
+  type WithLockOptions,
+} from "../options/calls.js";
+import type { ResolvedOptions } from "../options/locker.js";
+import { enterCall, heldAround } from "../recipes/reentrant.js";
+import { JobRestorer } from "../admin/job-restorer.js";
+import { INTERNALS, internalsOf, type LockerInternals } from "../locker/hold/internals.js";
+import { acquireEach } from "../recipes/acquire-each.js";
+import { joinLeases, type JoinedLease } from "../recipes/several-keys.js";
+import { checkKey, checkKeyOrKeys } from "../options/keys.js";
+import { acquireLock, type AcquireContext } from "../locker/wait/acquire.js";
+import { EVENT_NAMES } from "../locker/report/event-log.js";
+import {
+  OBSERVE,
+  type LockerEventName,
+  type LockerEvents,
+  type LockObserver,
+} from "../locker/report/events.js";
+import type { Warning } from "../locker/report/warning.js";
+import { HeldLeases } from "../locker/hold/held-leases.js";
+import { statusOf } from "../locker/query/condition.js";
+import { Holders } from "../locker/query/holders.js";
+import { KeyQuestion, type LockHolder } from "../locker/query/key-question.js";
+import { QuestionQueue } from "../locker/query/question-queue.js";
+import { OutageWarnings } from "../locker/query/outage-warnings.js";
+import type { RenewalWorker } from "../locker/renewal-worker/renewal-worker.js";
+import { leasesIn, type HeldLease } from "../locker/hold/held-lease.js";
+import { parseDetached, releaseDetached } from "../locker/hold/detached-lock.js";
+import type { ReleaseOutcome } from "../locker/lease.js";
+import { HoldWarnings } from "../locker/hold/hold-warnings.js";
+import { runUnder } from "../locker/hold/run-under.js";
+import { WaitWarnings } from "../locker/wait/wait-warnings.js";
+import { AttemptQueue } from "../locker/wait/attempt-queue.js";
+import { LocalQueue } from "../locker/wait/local-queue.js";
+import type { CloseReport, Locker } from "./locker.js";
+import { Heartbeat } from "../locker/query/heartbeat.js";
+import type { LockerCore } from "../locker/core.js";
+import { refusalOf, unlessHeld } from "../locker/report/acquire-failure.js";
+import { ReadinessCheck } from "./readiness-check.js";
+import type { LockerStatus } from "./status.js";
+import { WaitQueue } from "../locker/wait/wait-queue.js";
+import { createInterruption, NEVER, sleep, throwIfInterrupted } from "../locker/time/interruption.js";
+import { Wait } from "../locker/time/wait.js";
+
+/** A lease on one key or on several, depending on what the caller asked for. */
+type AnyLease = HeldLease & JoinedLease;
+type Callback<T> = (lease: AnyLease) => T | Promise<T>;
+
+const DRAIN_CHECK_MS = 10;
+
+export class QuorumLocker implements Locker {
+  readonly admin: LockerAdmin;
+  readonly #restorer: JobRestorer;
+  readonly #core: LockerCore;
+  readonly #acquireContext: AcquireContext;
+  readonly #recipeContext: RecipeContext;
+  readonly #readers: ReadersByName = new Map();
+  readonly #leases: HeldLeases;
+  readonly #heartbeat: Heartbeat;
+  readonly #readiness: ReadinessCheck;
+  readonly #questions: QuestionQueue;
+  readonly #closeClients: (() => Promise<void>) | undefined;
+  readonly #drainEnd = createInterruption();
+  readonly #defaults: ResolvedAcquire;
+  readonly #withLockDefaults: ResolvedWithLock;
+  /** A warning about the options, which is emitted with the first lease. */
+  #warning: Warning | undefined;
+  #closed: Promise<CloseReport> | undefined;
+  /** The number of acquire calls in progress, and how many of them are willing to wait. */
+  #calls = 0;
+  #waiters = 0;
+
+  constructor(
+    openCore: (holdsLease: () => boolean) => LockerCore,
+    renewalWorker?: RenewalWorker,
+    closeClients?: () => Promise<void>,
+  ) {
+    const core = openCore(() => this.#leases.hasValid());
+    const { endpoints, system, resolved } = core;
+    this.#core = core;
+    this.#closeClients = closeClients;
+    this.#defaults = resolveAcquire({}, resolved, "caller");
+    this.#withLockDefaults = resolveWithLock({}, resolved);
+    this.#warning = singleBackendWarning(resolved);
+    this.#heartbeat = new Heartbeat(core, () => this.#leases.renewer.size > 0);
+    this.#leases = new HeldLeases(core, renewalWorker, () => this.#onLease());
+    this.#recipeContext = {
+      core,
+      heldKeys: () => this.#leases.heldKeys(),
+      acquire: (key, options) => this.#acquire(key, options),
+      acquireEach: (keys, options, wait) => this.#acquireEach(keys, options, wait),
+      acquireQuietly: (key, options, wait) => this.#acquireLease(key, { ...options, isQuiet: true }, wait),
+      win: (key, options, wait) => {
+        this.#leases.prepare(key, options);
+        return acquireLock(this.#acquireContext, key, { ...options, isQuiet: true }, wait);
+      },
+      hold: (acquired, options) => this.#leases.hold(acquired, { ...options, isQuiet: true }),
+      asOneCall: (name, options, call) => this.#asOneCall([name], options, call),
+    };
+    this.#restorer = new JobRestorer(core);
+    this.#questions = new QuestionQueue(core);
+    this.admin = new LockerAdmin(core, {
+      questions: this.#questions,
+      // Losing this lock does no harm, so it gets none of the warnings of a manual lease.
+      acquire: (key, options) =>
+        this.#acquire(key, { ...resolveAcquire(options, resolved, "caller"), isManual: false }),
+    });
+    Object.defineProperty(this, OBSERVE, {
+      value: (observer: LockObserver) => core.reporter.observe(observer),
+    });
+    Object.defineProperty(this, INTERNALS, {
+      value: (): LockerInternals => ({
+        core,
+        acquire: (key, options, wait) => this.#acquire(key, options, wait),
+      }),
+    });
+    this.#acquireContext = {
+      core,
+      localQueue: new LocalQueue(system),
+      attemptQueue: new AttemptQueue(system, {
+        serverDelayMs: () => quorumDelayMs(core, "delayMs"),
+        queueDelayMs: () => quorumDelayMs(core, "queueDelayMs"),
+      }),
+      waitQueue: new WaitQueue(endpoints, core.membership, system),
+      holders: new Holders(this.#core),
+      warnings: new WaitWarnings(this.#core),
+      outageWarnings: new OutageWarnings(core),
+      onGrant: () => this.#readiness.onGrant(),
+      onRefusal: () => this.#readiness.retestRefusedWrites(),
+      localLease: (key) => heldAround(this.#recipeContext, key) ?? this.#leases.localLease(key),
+    };
+    this.#readiness = new ReadinessCheck(this.#acquireContext);
+  }
+
+  /** For the CLI and the dashboard, which report on the backends. @internal */
+  static coreOf(locker: Locker): LockerCore {
+    return internalsOf(locker).core;
+  }
+
+  #onLease(): void {
+    this.#heartbeat.start();
+    if (!this.admin.isLockingForChange) this.#core.membership.reportListMismatch();
+
+    const warning = this.#warning;
+    if (warning === undefined) return;
+    this.#warning = undefined;
+    this.#core.reporter.warn(warning);
+  }
+
+  async acquire(wanted: string | readonly string[], options?: AcquireOptions): Promise<AnyLease> {
+    const key = checkKeyOrKeys(wanted);
+    if (options === undefined) return this.#acquireAny(key, this.#defaults);
+    return this.#acquireAny(key, resolveAcquire(options, this.#core.resolved, "caller"));
+  }
+
+  async tryAcquire(
+    wanted: string | readonly string[],
+    options: Omit<AcquireOptions, "waitMs"> = {},
+  ): Promise<AnyLease | undefined> {
+    const key = checkKeyOrKeys(wanted);
+    return unlessHeld(this.#acquireAny(key, resolveTry(options, this.#core.resolved)));
+  }
+
+  async withLock<T>(
+    wanted: string | readonly string[],
+    optionsOrCallback: WithLockOptions | Callback<T>,
+    maybeCallback?: Callback<T>,
+  ): Promise<T> {
+    const key = checkKeyOrKeys(wanted);
+    const callback = checkCallback("withLock", optionsOrCallback, maybeCallback);
+    const hasOptions = typeof optionsOrCallback !== "function";
+    const resolved = hasOptions
+      ? resolveWithLock(optionsOrCallback, this.#core.resolved)
+      : this.#withLockDefaults;
+    return this.#withLock(key, resolved, callback);
+  }
+
+  async tryWithLock<T>(
+    wanted: string | readonly string[],
+    optionsOrCallback: WithLockOptions | Callback<T>,
+    maybeCallback?: Callback<T>,
+  ): Promise<{ readonly result: T } | undefined> {
+    const key = checkKeyOrKeys(wanted);
+    const callback = checkCallback("tryWithLock", optionsOrCallback, maybeCallback);
+    const options = typeof optionsOrCallback === "function" ? {} : optionsOrCallback;
+    const resolved = resolveTryWithLock(options, this.#core.resolved);
+
+    let hasStarted = false;
+    const start: Callback<T> = (lease) => {
+      hasStarted = true;
+      return callback(lease);
+    };
+    try {
+      return { result: await this.#withLock(key, resolved, start) };
+    } catch (error) {
+      // A callback that fails to get another lock has not been skipped.
+      if (error instanceof LockHeldError && !hasStarted) return undefined;
+      throw error;
+    }
+  }
+
+  #withLock<T>(
+    key: string | readonly string[],
+    options: ResolvedWithLock,
+    callback: Callback<T>,
+  ): Promise<T> {
+    if (options.reentrant && key.length > 0) return this.#withReentrantLock(key, options, callback);
+    const how = { key: firstOf(key), timeoutMs: options.timeoutMs };
+    return this.#acquireAny(key, options).then((lease) => runUnder(lease, how, callback));
+  }
+
+  async #withReentrantLock<T>(
+    key: string | readonly string[],
+    options: ResolvedWithLock,
+    callback: Callback<T>,
+  ): Promise<T> {
+    const keys = typeof key === "string" ? [key] : key;
+    const call = await enterCall(this.#recipeContext, keys, options);
+    const leases = keys.map((each) => call.leaseOf(each));
+
+    const lease = typeof key === "string" ? leases[0] : joinLeases(leases);
+    const how = { key: firstOf(key), timeoutMs: options.timeoutMs, release: () => call.leave() };
+    return runUnder(lease as AnyLease, how, (held) => call.run(() => callback(held)));
+  }
+
+  async releaseDetached(text: string): Promise<ReleaseOutcome> {
+    const lock = parseDetached(text);
+    // A drain waits for this release like for any other.
+    this.#leases.releasing++;
+    return releaseDetached(this.#core, lock).finally(() => this.#leases.releasing--);
+  }
+
+  async isLocked(key: string, options: QuestionOptions = {}): Promise<boolean> {
+    const asker = { key: checkKey(key), signal: resolveQuestion("isLocked", options) };
+    return new KeyQuestion(this.#core, this.#questions, asker).isLocked();
+  }
+
+  async getHolder(key: string, options: QuestionOptions = {}): Promise<LockHolder | undefined> {
+    const asker = { key: checkKey(key), signal: resolveQuestion("getHolder", options) };
+    return new KeyQuestion(this.#core, this.#questions, asker).holder();
+  }
+
+  semaphore(name: string, options: SemaphoreOptions): Semaphore {
+    return createSemaphore(this.#recipeContext, name, options);
+  }
+
+  runAsLeader(name: string, options: LeaderOptions, work: LeaderFunction): Promise<void> {
+    return runAsLeader(this.#recipeContext, name, options, work);
+  }
+
+  readWriteLock(name: string): ReadWriteLock {
+    return createReadWriteLock(this.#recipeContext, name, this.#readers);
+  }
+
+  #acquireAny(key: string | readonly string[], options: ResolvedAcquire): Promise<AnyLease> {
+    if (typeof key === "string") return this.#acquire(key, options) as Promise<AnyLease>;
+    return this.#acquireEach(key, options).then((leases) =>
+      joinLeases(leases, this.#core),
+    ) as Promise<AnyLease>;
+  }
+
+  async #acquireEach(
+    keys: readonly string[],
+    options: ResolvedAcquire,
+    wait?: Wait,
+  ): Promise<readonly HeldLease[]> {
+    const [first] = keys;
+    if (first === undefined) {
+      throwIfInterrupted(this.#core.drain.closingFor(options), firstOf(keys), options.signal);
+      return [];
+    }
+    if (keys.length === 1) return [await this.#acquire(first, options, wait)];
+    const call = (shared: Wait): Promise<readonly HeldLease[]> =>
+      withFullTtl(this.#core, options, shared, () => acquireEach(this.#recipeContext, keys, options, shared));
+    return this.#asOneCall(keys, options, call, wait);
+  }
+
+  /**
+   * Runs a call that takes several locks without reporting each one. It then reports only the leases that the call
+   * ended up with, or a single failure.
+   */
+  #asOneCall<T extends HeldLease | readonly HeldLease[]>(
+    keys: readonly string[],
+    options: ResolvedAcquire,
+    call: (wait: Wait) => Promise<T>,
+    wait: Wait = new Wait(this.#core.system, options.waitMs),
+  ): Promise<T> {
+    const run = async (): Promise<T> => {
+      try {
+        const held = await call(wait);
+        const waitedMs = wait.waitedMs();
+        for (const lease of leasesIn(held)) this.#leases.announce(lease, waitedMs);
+        return held;
+      } catch (error) {
+        const refusal = refusalOf(error);
+        if (refusal !== undefined) {
+          const { key, reason, votes, attempts, waitedMs } = refusal;
+          this.#core.reporter.emit("acquireFailed", () => ({ key, reason, votes, attempts, waitedMs }));
+        }
+        throw error;
+      }
+    };
+    return this.#trackCall(keys, options, run);
+  }
+
+  /** `wait` is given if the call began to wait before it got here. */
+  #acquire(key: string, options: ResolvedAcquire, wait?: Wait): Promise<HeldLease> {
+    if (!hasLongTtl(this.#core, options))
+      return this.#trackCall([key], options, () => this.#acquireLease(key, options, wait));
+
+    const call = (shared: Wait): Promise<HeldLease> =>
+      withFullTtl(this.#core, options, shared, () =>
+        this.#recipeContext.acquireQuietly(key, options, shared),
+      );
+    return this.#asOneCall([key], options, call, wait);
+  }
+
+  async #acquireLease(key: string, options: ResolvedAcquire, wait: Wait | undefined): Promise<HeldLease> {
+    this.#leases.prepare(key, options);
+    return this.#leases.hold(await acquireLock(this.#acquireContext, key, options, wait), options);
+  }
+
+  /** Counts one call, however many locks it takes. */
+  async #trackCall<T extends HeldLease | readonly HeldLease[]>(
+    keys: readonly string[],
+    options: ResolvedAcquire,
+    acquire: () => Promise<T>,
+  ): Promise<T> {
+    const waiters = options.waitMs === 0 ? 0 : 1;
+    this.#calls++;
+    this.#waiters += waiters;
+    try {
+      const held = await this.#core.reporter.acquiring(firstOf(keys), acquire);
+      if (options.isManual || options.isScoped === true) {
+        const warnings = new HoldWarnings(this.#core.reporter, options);
+        for (const lease of leasesIn(held)) lease.reporter.warnings = warnings;
+      }
+      return held;
+    } catch (error) {
+      this.#core.reporter.warnIfBug(error);
+      throw error;
+    } finally {
+      this.#calls--;
+      this.#waiters -= waiters;
+    }
+  }
+
+  status(): LockerStatus {
+    const { membership, quorum, size: count } = this.#core.membership.quorumConfig;
+    return {
+      servers: membership && { count, quorum, version: membership.version },
+      waiters: this.#waiters,
+      leases: this.#leases.size,
+      backends: this.#core.endpoints.map((endpoint) => statusOf(this.#core, endpoint)),
+    };
+  }
+
+  async checkReadiness(options: ReadinessOptions = {}): Promise<void> {
+    return this.#readiness.run(resolveReadiness(options));
+  }
+
+  on<Name extends LockerEventName>(name: Name, listener: (event: LockerEvents[Name]) => void): () => void {
+    if (!EVENT_NAMES.includes(name)) {
+      throw new InvalidOptionError("event", `one of ${EVENT_NAMES.join(", ")}`, name);
+    }
+    if (typeof listener !== "function") throw new InvalidOptionError("listener", "a function", listener);
+    return this.#core.reporter.on(name, listener);
+  }
+
+  async close(options: CloseOptions = {}): Promise<CloseReport> {
+    const drainMs = resolveClose(options);
+    this.#core.draining.interrupt();
+    this.#core.drain.start(this.#leases.reported());
+    if (drainMs === 0) this.#drainEnd.interrupt();
+    this.#closed ??= this.#closeOnce(drainMs);
+    return this.#closed;
+  }
+
+  async #closeOnce(drainMs: number): Promise<CloseReport> {
+    if (drainMs > 0) await this.#drain(drainMs);
+    // A lease that is still held must end at once, so only an idle locker waits.
+    const restoring = this.#leases.areInUse || this.#calls > 0 ? undefined : this.#restorer.finish();
+    if (restoring !== undefined) await restoring;
+    const report = { unreleased: this.#leases.toJSON() };
+    const isCallUnfinished = this.#calls > 0;
+
+    this.#core.closing.interrupt();
+    this.#leases.close();
+    this.#heartbeat.stop();
+
+    this.#acquireContext.waitQueue.stop();
+    this.#acquireContext.warnings.end();
+    // An interrupted call releases its partial grants in the next turn of the event loop, and needs the endpoints.
+    if (isCallUnfinished) await sleep(this.#core.system, 0, NEVER);
+    this.#acquireContext.attemptQueue.stop();
+    await Promise.all(this.#core.endpoints.map((endpoint) => endpoint.close()));
+    await this.#closeClients?.();
+    this.#core.reporter.stop();
+    return report;
+  }
+
+  /** Waits until all leases are released, at most `drainMs`. */
+  async #drain(drainMs: number): Promise<void> {
+    const startedAt = this.#core.system.now();
+    this.#core.hooks.onDrain?.(drainMs);
+    while (this.#leases.areInUse && !this.#drainEnd.interrupted()) {
+      const leftMs = drainMs - elapsedMs(startedAt, this.#core.system.now());
+      if (leftMs <= 0) return;
+      await sleep(this.#core.system, Math.min(leftMs, DRAIN_CHECK_MS), this.#drainEnd);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}
+
+/** The delay of the quickest quorum, or without one, of the quickest backend. A minority that is idle or down says nothing about the others' backlog. */
+function quorumDelayMs({ endpoints, membership }: LockerCore, kind: "delayMs" | "queueDelayMs"): number {
+  const delaysMs = endpoints.map((each) => (each.isConnected && !each.isFailing ? each[kind] : Infinity));
+  const isEnough = (ms: number): boolean =>
+    membership.areEnough(({ index }) => (delaysMs[index] as number) <= ms);
+  const quickestMs = Math.min(...delaysMs.filter(isEnough));
+  return quickestMs === Infinity ? Math.min(...endpoints.map((each) => each[kind])) : quickestMs;
+}
+
+function checkCallback<T>(
+  call: string,
+  first: WithLockOptions | Callback<T>,
+  second: Callback<T> | undefined,
+): Callback<T> {
+  if (typeof first === "function" && second !== undefined) {
+    const rule = "called as (key, callback) or (key, options, callback)";
+    throw new InvalidOptionError(call, rule, "(key, callback, …)", `${call} must be ${rule}`);
+  }
+  const callback = typeof first === "function" ? first : second;
+  if (typeof callback !== "function") throw notAFunctionError("callback", callback);
+  return callback;
+}
+
+/** The key that stands for a call in messages. */
+function firstOf(keys: string | readonly string[]): string {
+  return typeof keys === "string" ? keys : (keys[0] ?? "");
+}
+
+/** The warning for a single backend that loses its locks on restart, or that doesn't lock at all. */
+function singleBackendWarning({ backends, deployment }: ResolvedOptions): Warning | undefined {
+  const [only] = backends;
+  if (backends.length > 1 || only === undefined) return undefined;
+
+  const backend = only.name;
+  if (only.capabilities.grantsEverything === true) {
+    const message = `${backend} grants every lock, so nothing is protected. Use it only for tests and development`;
+    return only.isQuiet === true ? undefined : { code: "NO_LOCKING", message, backend };
+  }
+  // A backend in this process can't restart without the holders of its locks.
+  const { durable, inProcess } = only.capabilities;
+  if (durable || inProcess === true || deployment.restartGuard !== "auto") return undefined;
+  const message =
+    `${backend} is the only backend, and it is not durable. Every restart pauses locking for about ` +
+    `${Math.round(deployment.quarantineMs / 1_000)}s, and a flush can give a held lock a second holder. ` +
+    "Make it durable, or use three or more backends";
+  return { code: "VOLATILE_BACKEND", message, backend };
+}

@@ -1,0 +1,544 @@
+/**
+ * One entry in a locker's list of backends. It sends requests, turns failures into `BackendError`s, tracks health
+ * and latency, and retries what must arrive. Whether it is a member is up to `membership/`.
+ */
+import { outsideCaller } from "../../runtime/async-context.js";
+import type {
+  Backend,
+  BackendIdentity,
+  BackendSession,
+  ConnectionState,
+  Deployment,
+} from "../../store/backend.js";
+import { openSession } from "../../store/session.js";
+import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
+import { BackendError, messageOf, type BackendErrorCode } from "../../errors/errors.js";
+import { isSilence } from "../../errors/messages.js";
+import { MAY_STILL_EXECUTE } from "../../errors/remedies.js";
+import { deploymentOn, type ResolvedOptions } from "../../options/locker.js";
+import { CircuitBreaker, type Refusal } from "./circuit-breaker.js";
+import type { ClockWatch } from "./clock-watch.js";
+import { ExitDelay } from "./exit-delay.js";
+import {
+  abilityShownBy,
+  afterFailure,
+  afterReply,
+  afterUnusedDial,
+  faultOf,
+  UNKNOWN_HEALTH,
+  type Failure,
+  type Health,
+  type RequestKind,
+} from "./health.js";
+import type { Reporter } from "../report/reporter.js";
+import { SINGLE_KEY_FAULTS, RetryQueue, type Delivery } from "./retry-queue.js";
+import { orTimeout } from "../time/interruption.js";
+
+/** No reply counts as overdue before this. */
+const MIN_OVERDUE_MS = 100;
+/** A first reply may take this long, since a new connection takes several round trips. */
+const FIRST_REPLY_MS = 1_000;
+/** For this long, a fault may explain a failed request, even if the backend has answered others since. */
+const RECENT_FAULT_MS = 5_000;
+/** How long `close` waits for the last requests, and then again for the session. */
+const CLOSE_WITHIN_MS = 1_000;
+/** The factor by which the peak latency decays with each measurement. */
+const PEAK_DECAY = 0.95;
+/** The weight of a new measurement in the usual latency, as in TCP (RFC 6298). */
+const AVERAGE_GAIN = 1 / 8;
+/**
+ * Faults of the connection, where the server itself may be healthy. Timeouts are included, because a connection
+ * that a firewall has silently dropped looks like a hung server until the adapter gives up on it.
+ */
+const CONNECTION_FAULTS: ReadonlySet<BackendErrorCode> = new Set([
+  "BACKEND_DISCONNECTED",
+  "BACKEND_NOT_CONNECTED",
+  "BACKEND_TIMEOUT",
+]);
+
+/**
+ * A request to one or more endpoints. Each of them calls `onReply` or `onFault` asynchronously, or neither if it
+ * never replies. An attempt is a single such object for all of its endpoints, which saves two closures per
+ * endpoint.
+ */
+export interface EndpointRequest<T> {
+  readonly kind: RequestKind;
+  /** Resend the request once if a working connection breaks. It must be idempotent. */
+  readonly repeats?: boolean;
+  send(session: BackendSession, endpoint: Endpoint): Promise<T>;
+  onReply(reply: T, endpoint: Endpoint): void;
+  onFault(fault: BackendError, endpoint: Endpoint): void;
+  /** Called for each try whose connection was lost while the server may have been working on it, even if it is resent. */
+  onUnanswered?(endpoint: Endpoint): void;
+}
+
+export interface EndpointContext {
+  readonly resolved: ResolvedOptions;
+  readonly system: System;
+  readonly reporter: Reporter;
+  readonly clockWatch: ClockWatch;
+}
+
+export interface EndpointQuarantine {
+  readonly incarnation: string;
+  readonly endsAt: Instant;
+  /** See `Quarantined.quarantineMs`. */
+  readonly quarantineMs: number;
+  /** From the same reply as `incarnation`, so it never vouches for a later process. See `Read.uptimeMs`. */
+  readonly uptimeMs: number | undefined;
+  /** See `Quarantined.isStartup`. */
+  readonly isStartup: boolean;
+}
+
+export type PendingDial = Extract<ConnectionState, { readonly kind: "dialing" }>;
+
+export class Endpoint {
+  readonly index: number;
+  readonly backend: Backend;
+  /** See `deploymentOn`. */
+  readonly deployment: Deployment;
+  /** The server that replied last. Undefined before the first reply, and while disconnected. */
+  identity: BackendIdentity | undefined;
+  /** An earlier endpoint that leads to the same server, and votes instead of this one. */
+  duplicateOf: Endpoint | undefined;
+  /** The quarantine that the last reply showed. */
+  quarantine: EndpointQuarantine | undefined;
+  /**
+   * The keys that other owners hold on this backend while it is quarantined or foreign, and until when. They may be
+   * the leases of a client with a stale endpoint list; see `vote/split-brain-check.ts`.
+   */
+  readonly suspectLocks: Map<string, Instant> = new Map();
+  /** The last measured latency, or 0 before the first. */
+  latencyMs = 0;
+  /** A moving average. The last latency may be that of a release, which on most stores is far quicker than an acquire. */
+  usualLatencyMs = 0;
+  /** The highest recent latency. Undefined before the first reply. */
+  peakLatencyMs: number | undefined;
+  inFlight = 0;
+  #health = UNKNOWN_HEALTH;
+  readonly #session: BackendSession;
+  readonly #system: System;
+  readonly #reporter: Reporter;
+  readonly #breaker: CircuitBreaker;
+  readonly #retries: RetryQueue;
+  readonly #exitDelay: ExitDelay;
+  /**
+   * Shared by all requests that the open circuit breaker rejects, since creating an error costs more than a
+   * request.
+   */
+  readonly #refusalFaults: Partial<Record<Refusal, BackendError>> = {};
+  #whenAllAnswered: (() => void) | undefined;
+  /** When the first request since the last reply was sent. A timeout doesn't end that silence, but a refusal does. */
+  #awaitedSince: Instant | undefined;
+  /** Only the first request after each reply is timed, which saves clock readings under load. */
+  #measuresNext = true;
+  #watchedDial: Promise<unknown> | undefined;
+  #closed = false;
+
+  constructor(backend: Backend, index: number, { resolved, system, reporter, clockWatch }: EndpointContext) {
+    const deployment = deploymentOn(backend, resolved);
+    // If several hosts judge a lock's expiry, the one whose clock is ahead must not expire it under a valid lease.
+    const longerMs = backend.capabilities.severalClocks === true ? deployment.clockSkewMs : 0;
+    this.index = index;
+    this.backend = backend;
+    this.deployment = deployment;
+    this.#session = outsideCaller(() =>
+      openSession(backend, deployment, {
+        longerMs,
+        newId: () => system.newOwner(),
+        wallMs: () => system.wallMs(),
+        monotonicMs: () => system.now(),
+        turn: system.turn,
+        asksClock: () => clockWatch.asked(index),
+        onSideEffect: ({ topic, text, remedy }) =>
+          reporter.warnOnce(
+            {
+              code: "BACKUP_AT_RISK",
+              message: `the lock table was created on ${backend.name}: ${text}. An administrator can run: ${remedy}`,
+              backend: backend.name,
+            },
+            `${backend.name} ${topic}`,
+          ),
+      }),
+    );
+    this.#system = system;
+    this.#reporter = reporter;
+    this.#breaker = new CircuitBreaker(system, {
+      silentMs: (now) => this.awaitedMs(now),
+      isDispensable: deployment.backends > deployment.quorum,
+    });
+    this.#retries = new RetryQueue(system, {
+      call: (send, onReply, onFault) => this.#sendUnlessRefused({ kind: "write", send, onReply, onFault }),
+    });
+    this.#exitDelay = new ExitDelay(system, () => this.#isPending);
+    // From here on, only calls, leases and pending requests keep the process alive.
+    if (system.refs !== undefined) this.#session.connectivity?.unref?.();
+  }
+
+  get #isPending(): boolean {
+    return this.inFlight > 0 || !this.#retries.isEmpty;
+  }
+
+  /** If the backend never replies, neither callback is called, so the caller needs its own deadline. */
+  send<T>(request: EndpointRequest<T>): void {
+    this.#sendUnlessRefused(request);
+    this.#exitDelay.restart();
+  }
+
+  #sendUnlessRefused<T>(request: EndpointRequest<T>): void {
+    const refusal = this.#breaker.refusal(this.inFlight);
+    if (refusal === undefined) {
+      // A request may open a connection, and its reply may start timers, which all callers then share.
+      outsideCaller(() => this.#sendNow(request, undefined));
+      return;
+    }
+
+    const fault = (this.#refusalFaults[refusal] ??= this.#faultFor(refusal));
+    void Promise.resolve().then(() => request.onFault(fault, this));
+  }
+
+  call<T>(
+    call: (session: BackendSession) => Promise<T>,
+    onReply: (reply: T) => void,
+    onFault: (fault: BackendError) => void,
+  ): void {
+    this.send({ kind: "write", send: call, onReply, onFault });
+  }
+
+  /** On a retry, `before` is the fault of the first try. */
+  #sendNow<T>(request: EndpointRequest<T>, before: BackendError | undefined): void {
+    const sentAt = this.#measuresNext ? this.#system.now() : undefined;
+    this.#measuresNext = false;
+    if (sentAt !== undefined && this.awaitedMs(sentAt) === 0) this.#awaitedSince = sentAt;
+    this.inFlight++;
+
+    let answer: T | Promise<T>;
+    try {
+      answer = request.send(this.#session, this);
+    } catch (error) {
+      answer = Promise.reject<T>(this.#asBackendError(error));
+    }
+    Promise.resolve(answer).then(
+      (reply) => this.#answered(request, sentAt, reply),
+      (error: unknown) => {
+        this.#failed(request, before, error);
+        this.#exitDelay.update();
+      },
+    );
+  }
+
+  #answered<T>(request: EndpointRequest<T>, sentAt: Instant | undefined, reply: T): void {
+    this.#onSettled();
+    // A call without a result, such as leaving a wait queue, may resolve without having heard from the server.
+    if (reply !== undefined) this.#recordReply(reply, sentAt);
+
+    try {
+      request.onReply(reply, this);
+    } catch (error) {
+      // A malformed reply from an adapter must not crash the process.
+      request.onFault(this.#asBackendError(error), this);
+    }
+    this.#exitDelay.restart();
+  }
+
+  #failed<T>(request: EndpointRequest<T>, before: BackendError | undefined, error: unknown): void {
+    this.#onSettled();
+    const last = this.#asBackendError(error);
+    if (CONNECTION_FAULTS.has(last.code) && last.effect === "unknown") request.onUnanswered?.(this);
+    if (before === undefined && request.repeats === true && this.#isLostConnection(last)) {
+      this.#sendNow(request, last);
+      return;
+    }
+
+    // If the first try may have been executed, report its fault. Otherwise the caller might skip a necessary
+    // release.
+    const fault = before?.effect === "unknown" ? before : last;
+    if (last.code === "BACKEND_NOT_SENT") return request.onFault(fault, this);
+    if (!isSilence(last)) this.#endSilence();
+
+    const isAboutBackend = !SINGLE_KEY_FAULTS.has(last.code) && !(OPTIONAL_REFUSAL in last);
+    if (isAboutBackend) this.#recordBackendFault(last, request.kind);
+    else this.#recordFault(last, request.kind, "request");
+    request.onFault(fault, this);
+  }
+
+  /** The connection worked a moment ago, so the server is probably healthy and a retry is worthwhile. */
+  #isLostConnection(fault: BackendError): boolean {
+    return this.#health.contact === "replying" && !this.#closed && CONNECTION_FAULTS.has(fault.code);
+  }
+
+  #onSettled(): void {
+    if (--this.inFlight > 0) return;
+    this.#measuresNext = true;
+    this.#whenAllAnswered?.();
+  }
+
+  #endSilence(): void {
+    this.#awaitedSince = undefined;
+    this.#measuresNext = true;
+    this.#breaker.close();
+  }
+
+  #faultFor(refusal: Refusal): BackendError {
+    const { name: backend } = this.backend;
+    if (refusal === "silent") {
+      const detail = `${this.inFlight} requests are unanswered, so no more are sent until it responds`;
+      return new BackendError("BACKEND_UNRESPONSIVE", { backend, detail });
+    }
+    const detail = `the request was not sent, because this process already has ${this.inFlight} others in flight`;
+    return new BackendError("BACKEND_NOT_SENT", { backend, detail });
+  }
+
+  #asBackendError(error: unknown): BackendError {
+    if (error instanceof BackendError) return error;
+    this.#reporter.warnIfBug(error);
+    const detail = messageOf(error);
+    return new BackendError("BACKEND_REFUSED", { backend: this.backend.name, detail }, error);
+  }
+
+  #recordReply(reply: unknown, sentAt: Instant | undefined): void {
+    this.#endSilence();
+    if (sentAt !== undefined) {
+      this.latencyMs = elapsedMs(sentAt, this.#system.now());
+      this.usualLatencyMs += (this.latencyMs - this.usualLatencyMs) * AVERAGE_GAIN;
+      this.peakLatencyMs = Math.max(this.latencyMs, PEAK_DECAY * (this.peakLatencyMs ?? 0));
+    }
+
+    if (this.#health.contact !== "replying") this.#retries.retryNow();
+    const kind = (reply as { readonly kind?: unknown } | null)?.kind;
+    this.#setHealth(afterReply(this.#health, abilityShownBy(kind)));
+  }
+
+  /** A connection that is merely slow to open is not a failure. Its dial is reported if and when it fails. */
+  #recordBackendFault(fault: BackendError, request: RequestKind): void {
+    const dial =
+      CONNECTION_FAULTS.has(fault.code) && fault.code !== "BACKEND_DISCONNECTED"
+        ? this.pendingDial()
+        : undefined;
+    if (dial === undefined || this.isFailing) return this.#recordFault(fault, request, "backend");
+
+    this.#recordFault(fault, request, "dial");
+    if (this.#watchedDial === dial.ended) return;
+    this.#watchedDial = dial.ended;
+    void dial.ended.then((failure) => {
+      if (failure !== undefined) this.#recordFault(failure, request, "backend");
+    });
+  }
+
+  #recordFault(fault: BackendError, request: RequestKind, scope: Failure["scope"]): void {
+    // Closing the session fails pending requests too, which is not the backend's fault.
+    if (this.#closed) return;
+    const isDialing = this.connection()?.kind === "dialing";
+    this.#setHealth(afterFailure(this.#health, { fault, at: this.#system.now(), request, scope, isDialing }));
+  }
+
+  #setHealth(next: Health): void {
+    const before = this.#health.outage?.reported;
+    const error = next.outage?.reported;
+    this.#health = next;
+    if (error === before) return;
+
+    const { name: backend } = this.backend;
+    if (error === undefined) this.#reporter.emit("backendRecovered", () => ({ backend }));
+    else this.#reporter.emit("backendError", () => ({ backend, error }));
+  }
+
+  /** Records that a request got no reply within `afterMs`, and returns the fault. */
+  timedOut(afterMs: number, request: RequestKind): BackendError {
+    const connection = this.connection();
+    const dial = connection?.kind === "dialing" ? connection : undefined;
+    const detail = dial ? `while waiting for ${dial.waitingFor}` : MAY_STILL_EXECUTE;
+    const what = `timed out after ${Math.round(afterMs)} ms ${detail}`;
+    const fault = new BackendError("BACKEND_TIMEOUT", {
+      backend: this.backend.name,
+      detail: what,
+      remedy: dial?.remedy,
+    });
+    this.#recordBackendFault(fault, request);
+    return fault;
+  }
+
+  get health(): Health {
+    return this.#health;
+  }
+
+  /** See {@link faultOf}. */
+  get fault(): BackendError | undefined {
+    return faultOf(this.#health, this.#system.now());
+  }
+
+  /** The latest fault of any request, if it occurred within the last few seconds. */
+  recentFault(): BackendError | undefined {
+    return this.sinceFaultMs(this.#system.now()) < RECENT_FAULT_MS ? this.#health.latest?.fault : undefined;
+  }
+
+  /** Retries a request until the backend acknowledges it, or until it no longer matters. */
+  deliver(delivery: Delivery): void {
+    this.#retries.add(delivery, this.isFailing);
+    this.#exitDelay.restart();
+  }
+
+  /** Delivers what `next` returns after `delayMs`, unless the locker is closed by then. */
+  deliverLater(delayMs: number, next: () => Delivery | undefined): void {
+    this.#retries.after(delayMs, () => {
+      const delivery = next();
+      if (delivery !== undefined) this.deliver(delivery);
+    });
+  }
+
+  /** Starts a dial, unless there is a connection or one is being opened. */
+  connect(): void {
+    if (this.#closed) return;
+    outsideCaller(() => this.#session.connectivity?.connect());
+    // No request may be waiting for this dial, so nothing else would learn why it failed.
+    void this.pendingDial()?.ended.then((failure) => {
+      if (failure !== undefined && !this.isConnected) this.#setHealth(afterUnusedDial(this.#health, failure));
+    });
+  }
+
+  disconnectIfIdle(): void {
+    this.#session.connectivity?.disconnectIfIdle?.();
+  }
+
+  /** Undefined if the backend needs no connection, or doesn't report on it. */
+  connection(): ConnectionState | undefined {
+    return this.#session.connectivity?.state();
+  }
+
+  /** The dial in progress, if there is no connection and nothing suggests that the server is down. */
+  pendingDial(): PendingDial | undefined {
+    const connection = this.connection();
+    return connection?.kind === "dialing" && !connection.isPresumedDown ? connection : undefined;
+  }
+
+  get isConnected(): boolean {
+    return (this.connection()?.kind ?? "open") === "open";
+  }
+
+  /** Infinity if there is no connection, or if the backend needs none. */
+  get connectedForMs(): number {
+    const connection = this.connection();
+    return connection?.kind === "open" ? connection.forMs : Infinity;
+  }
+
+  /** How long every request to the backend takes at present, apart from any wait in this process. */
+  get delayMs(): number {
+    const connection = this.connection();
+    return connection?.kind === "open" ? (connection.delayMs ?? 0) : 0;
+  }
+
+  /** The same, if that shows a queue on the server, and otherwise 0. */
+  get queueDelayMs(): number {
+    const connection = this.connection();
+    return connection?.kind === "open" && connection.delayIncludesCommits === true ? 0 : this.delayMs;
+  }
+
+  get wakes(): boolean {
+    return this.#session.watch !== undefined;
+  }
+
+  get storesJobs(): boolean {
+    return this.#session.storesJobs;
+  }
+
+  /** True if the backend has no wait queue, so that a new caller can take a released key ahead of its waiters. */
+  get lacksWaitQueue(): boolean {
+    return this.#session.hasWaitQueue !== true && this.backend.capabilities.grantsEverything !== true;
+  }
+
+  /** Subscribes to wake-ups; see `BackendSession.watch`. Returns a function that unsubscribes. */
+  watch(listener: (ticket: string, inMs: number) => void): () => void {
+    return outsideCaller(() => this.#session.watch?.(listener)) ?? (() => undefined);
+  }
+
+  /** True if the backend is in service, and has no outage. This ignores the membership. */
+  isVoting(): boolean {
+    return this.isInService() && this.#health.outage === undefined;
+  }
+
+  /** True if the backend replies, and is identified, not quarantined and not a duplicate. It may reject writes. */
+  isInService(): boolean {
+    return (
+      this.#health.contact === "replying" &&
+      this.identity !== undefined &&
+      this.duplicateOf === undefined &&
+      this.quarantine === undefined
+    );
+  }
+
+  /** True if the backend has failed, and no reply has arrived since. */
+  get isFailing(): boolean {
+    return this.#health.contact === "failing";
+  }
+
+  /** Infinity if no request has ever failed. */
+  sinceFaultMs(now: Instant): number {
+    const { latest } = this.#health;
+    return latest === undefined ? Infinity : elapsedMs(latest.at, now);
+  }
+
+  /** How long the backend has owed a reply. A silence is forgotten once nobody has asked for a few seconds. */
+  awaitedMs(now: Instant): number {
+    if (this.#awaitedSince === undefined) return 0;
+    const isCurrent =
+      this.inFlight > 0 || (this.#health.contactFault !== undefined && this.recentFault() !== undefined);
+    return isCurrent ? elapsedMs(this.#awaitedSince, now) : 0;
+  }
+
+  /** A backend that hangs is as slow as its silence is long. */
+  expectedLatencyMs(now: Instant): number {
+    return Math.max(this.usualLatencyMs, this.awaitedMs(now));
+  }
+
+  /**
+   * The time until the pending reply is overdue, or at most 0 if it already is. This is only a hint, since a stalled
+   * process may have unread replies. `allowsForDial` gives a backend that has never replied the time to connect.
+   */
+  overdueInMs(now: Instant, { allowsForDial = false }: { readonly allowsForDial?: boolean } = {}): number {
+    const firstReplyMs = allowsForDial ? FIRST_REPLY_MS : 0;
+    const expectedMs = this.peakLatencyMs === undefined ? firstReplyMs : 2 * this.peakLatencyMs;
+    return Math.max(MIN_OVERDUE_MS, expectedMs) - this.awaitedMs(now);
+  }
+
+  /** Sends pending releases one last time and closes the session, within twice {@link CLOSE_WITHIN_MS}. */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+
+    if (this.#isPending && !this.isFailing) {
+      // A release returns once a quorum has replied, so it may still be in flight to this backend.
+      const flushed = this.#allAnswered().then(() => this.#retries.flush());
+      await orTimeout(this.#system, CLOSE_WITHIN_MS, flushed);
+    }
+
+    this.#closed = true;
+    this.#retries.close();
+    this.#exitDelay.stop();
+    this.#breaker.close();
+    // The caller could do nothing about a session that fails to close.
+    await orTimeout(this.#system, CLOSE_WITHIN_MS, this.#session.close()).catch(() => undefined);
+  }
+
+  #allAnswered(): Promise<void> {
+    if (this.inFlight === 0) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.#whenAllAnswered = resolve;
+    });
+  }
+}
+
+/** A registered symbol, because an application may import its locker as an ES module, and require its jobs. */
+const OPTIONAL_REFUSAL = Symbol.for("quorum-lock.optional-refusal");
+
+/**
+ * Wraps a request that locking doesn't need, so that a refusal does not mark the backend as faulty. memcached can't
+ * list its keys, and a user may be denied the job records, yet both are healthy for locks.
+ */
+export function optionalRequest<T>(request: Promise<T>): Promise<T> {
+  return request.catch((error: unknown) => {
+    const isRefusal =
+      error instanceof BackendError &&
+      (error.code === "BACKEND_NO_PERMISSION" || error.code === "BACKEND_UNSUPPORTED");
+    if (isRefusal) Object.defineProperty(error, OPTIONAL_REFUSAL, { value: true });
+    throw error;
+  });
+}

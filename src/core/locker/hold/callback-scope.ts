@@ -1,0 +1,157 @@
+/**
+ * One call of a function under a lease. Every kind of lock calls its function through this class.
+ *
+ * The function gets a signal of its own, because its lease may be shared with other readers or an enclosing
+ * call. Suppose two reentrant calls take turns, and one branch of the first call's `Promise.all` throws. The
+ * other branch has to stop before the second call starts, although the lease goes on.
+ */
+import { currentContext } from "../../runtime/async-context.js";
+import { formatValue, reportsCompletedWork, TimeoutError } from "../../errors/errors.js";
+import type { ReturnedCallback } from "../../errors/messages.js";
+import { PEEK_SIGNAL } from "../../runtime/peek-signal.js";
+import { calendarOf } from "../time/system.js";
+import { createCallbackController } from "../time/interruption.js";
+import type { HeldLease } from "./held-lease.js";
+import { warnOfUnawaitedWork } from "./unawaited-work.js";
+
+/** A lease on one key or on several. */
+export type CallbackLease = Pick<
+  HeldLease,
+  "core" | "remainingMs" | "abortOnLoss" | "assertHeld" | "releaseInBatch"
+>;
+
+export interface ScopeOptions {
+  /** The lock's name in errors and warnings. */
+  readonly key: string;
+  readonly timeoutMs?: number | undefined;
+  /** True if the callback is called again after a timeout. This only changes the advice in the error. */
+  readonly isRetried?: boolean;
+  /** Called at the timeout, while the callback is still running. */
+  readonly onTimeout?: (error: TimeoutError) => void;
+}
+
+export class CallbackScope<Held extends CallbackLease> {
+  readonly #lease: Held;
+  readonly #options: ScopeOptions;
+  readonly #asyncContext = currentContext();
+  /** Created on first use. Most callbacks never read their signal, which costs about as much as a lock in memory. */
+  #controller: AbortController | undefined;
+  #stopFollowingLease: (() => void) | undefined;
+  #timeout: TimeoutError | undefined;
+  #hasSettled = false;
+  #isSignalRead = false;
+  #deferredAbort: Error | undefined;
+
+  constructor(lease: Held, options: ScopeOptions) {
+    this.#lease = lease;
+    this.#options = options;
+  }
+
+  /**
+   * Calls `callback`, and settles only after the callback has. A callback that exceeds the timeout has failed even if it then
+   * returns, because it may have stopped halfway.
+   */
+  async run<T>(callback: (lease: Held) => T | Promise<T>): Promise<T> {
+    const { core } = this.#lease;
+    const cancelTimeout = this.#startTimeout();
+
+    let result: T;
+    try {
+      result = await core.drain.runCallback(callback, withSignalOf(this, this.#lease));
+    } catch (error) {
+      this.abort(
+        new DOMException("the callback has failed, so the rest of its work must stop", "AbortError"),
+      );
+      // Suppose an inner call with the same timeout has committed a deposit, and says so. Our own TIMEOUT would invite a retry.
+      if (this.#timeout === undefined || reportsCompletedWork(error)) throw error;
+      // After a timeout, Node's own APIs reject with a generic AbortError, which must not replace the real reason.
+      throw this.#timeoutError(this.#timeout, { cause: error });
+    } finally {
+      cancelTimeout?.();
+      this.#hasSettled = true;
+      this.#stopFollowingLease?.();
+    }
+
+    if (this.#timeout !== undefined)
+      throw this.#timeoutError(this.#timeout, { callback: { result, isRetried: this.#options.isRetried } });
+    warnOfUnawaitedWork(core.reporter, this.#options.key, result);
+    return result;
+  }
+
+  /** Aborts when the lease is lost, or when the callback fails or times out. A success leaves it alone. */
+  get signal(): AbortSignal {
+    this.#isSignalRead = true;
+    if (this.#deferredAbort !== undefined) this.abort(this.#deferredAbort);
+    return this.peekSignal();
+  }
+
+  /** The signal, for code other than the callback's own. */
+  peekSignal(): AbortSignal {
+    return this.#ensureController().signal;
+  }
+
+  /** False as long as the callback has never asked for its signal, and so can't have noticed an abort. */
+  get isSignalRead(): boolean {
+    return this.#isSignalRead;
+  }
+
+  /** Only the first reason counts. */
+  abort(reason?: unknown): void {
+    this.#ensureController().abort(reason);
+  }
+
+  /** Aborts as soon as the callback has asked for its signal. One that never does can finish, including its guarded transactions. */
+  abortOnceRead(reason: Error): void {
+    if (this.#isSignalRead) this.abort(reason);
+    else this.#deferredAbort ??= reason;
+  }
+
+  #ensureController(): AbortController {
+    if (this.#controller === undefined) {
+      this.#controller = createCallbackController(this.#asyncContext);
+      this.#stopFollowingLease = this.#lease.abortOnLoss(this.#controller);
+      // A shared lease may outlive millions of callbacks, and must not retain their signals.
+      if (this.#hasSettled) this.#stopFollowingLease();
+    }
+    return this.#controller;
+  }
+
+  #timeoutError(
+    timeout: TimeoutError,
+    end: { readonly cause: unknown } | { readonly callback: ReturnedCallback },
+  ): TimeoutError {
+    return new TimeoutError(timeout, { ...end, hasLeaseEnded: this.#lease.remainingMs === 0 });
+  }
+
+  /** Returns a function that cancels the timeout. */
+  #startTimeout(): (() => void) | undefined {
+    const { key, timeoutMs, onTimeout } = this.#options;
+    if (timeoutMs === undefined) return undefined;
+
+    const { system, reporter } = this.#lease.core;
+    const calendar = calendarOf(system);
+    const timer = calendar.startTimer("watch", timeoutMs, () => {
+      const what = `timed out after ${timeoutMs} ms`;
+      this.#timeout = new TimeoutError({ key, timeoutMs }, { what });
+      onTimeout?.(this.#timeout);
+      // If the callback hangs and ignores its signal, its call never rejects, and this is the only sign of trouble.
+      const message = `the callback of ${formatValue(key)} ${what}, and has been asked to stop; its call waits until it does`;
+      reporter.warn({ code: "LONG_HOLD", message, key });
+      this.abort(this.#timeout);
+    });
+    return () => calendar.cancelTimer(timer);
+  }
+}
+
+/** The lease as a callback sees it. A proxy covers every kind of lease, whatever other members it has. */
+function withSignalOf<Held extends CallbackLease>(scope: CallbackScope<Held>, lease: Held): Held {
+  return new Proxy(lease, {
+    get(target, name): unknown {
+      if (name === "signal") return scope.signal;
+      if (name === PEEK_SIGNAL) return scope.peekSignal();
+      const value: unknown = Reflect.get(target, name);
+      // Private fields can't be reached through a proxy.
+      return typeof value === "function" && name !== "constructor" ? value.bind(target) : value;
+    },
+  });
+}

@@ -1,0 +1,105 @@
+/** A lock that has no holder. It lasts until its TTL ends, or until a process that knows its owner releases it. */
+import { renewalAllowanceMs } from "../../protocol/deadlines.js";
+import { ClosedError, InvalidOptionError } from "../../errors/errors.js";
+import { checkKey } from "../../options/keys.js";
+import { longestExtensionMs } from "../../protocol/owner.js";
+import { after, elapsedMs } from "../../protocol/time.js";
+import { retryDelayMs } from "../../protocol/backoff.js";
+import type { LockerCore } from "../core.js";
+import { awaitConnections } from "../query/await-connections.js";
+import { peekAt } from "../query/query.js";
+import { shortHash } from "../short-hash.js";
+import type { ReleaseOutcome } from "../lease.js";
+import { anyOf, createInterruption, sleep } from "../time/interruption.js";
+import { createAttemptLocks } from "../vote/attempt-locks.js";
+import type { ExtensionOutcome } from "../vote/extend.js";
+import { releaseEverywhere } from "../vote/release.js";
+
+export interface DetachedLock {
+  readonly key: string;
+  readonly owner: string;
+}
+
+const VERSION = "ql1";
+/** An owner, as `AcquireRequest` describes it, and a key. */
+const PAYLOAD = /^([!-{}~]{1,235}) (.+)$/s;
+/** A member that has lost its data accepts the lock again after the time of one attempt (`mayRestoreLocks`). */
+const PATIENCE_IN_ATTEMPTS = 1.5;
+
+/** The checksum makes a damaged string an error. It would otherwise look like a lock that was already released. */
+export function formatDetached({ key, owner }: DetachedLock): string {
+  const payload = Buffer.from(`${owner} ${key}`).toString("base64url");
+  return `${VERSION}.${payload}.${shortHash(payload)}`;
+}
+
+/** Throws `INVALID_OPTION`. Even a damaged string may contain the secret, so the error only describes it. */
+export function parseDetached(text: unknown): DetachedLock {
+  const [, payload = ""] = typeof text === "string" ? text.split(".", 2) : [];
+  const [, owner, key] = PAYLOAD.exec(Buffer.from(payload, "base64url").toString()) ?? [];
+  if (owner !== undefined && key !== undefined && formatDetached({ key, owner }) === text)
+    return { key: checkKey(key), owner };
+
+  const rule = "the unchanged string that lease.detach() resolved to";
+  const got =
+    typeof text === "string" ? `another string, of length ${text.length}` : `a value of type ${typeof text}`;
+  throw new InvalidOptionError(
+    "text",
+    rule,
+    got,
+    `the argument of releaseDetached must be ${rule}; got ${got}`,
+  );
+}
+
+/**
+ * Puts a lock on every member that responds, and resolves to the outcome of the last confirmation.
+ *
+ * Hedging may have left the lock on A and B only, and nobody will heal it once it is detached. If B then lost its
+ * data, B and C would grant the key again.
+ */
+export async function confirmEverywhere(
+  { core, remainingMs }: { readonly core: LockerCore; readonly remainingMs: number },
+  confirm: () => Promise<ExtensionOutcome>,
+): Promise<ExtensionOutcome> {
+  const { system, resolved, closing, clockBounds } = core;
+  const deadlineMs = renewalAllowanceMs(clockBounds.maxValidityMs);
+  const untilAt = after(system.now(), Math.min(PATIENCE_IN_ATTEMPTS * deadlineMs, remainingMs / 3));
+  const leftMs = (): number => Math.max(0, elapsedMs(system.now(), untilAt));
+
+  for (let tries = 1; ; tries++) {
+    const outcome = await confirm();
+    if (outcome.kind !== "extended") return outcome;
+
+    const answered = createInterruption();
+    void outcome.allAnswered().then(() => answered.interrupt());
+    await sleep(system, Math.min(deadlineMs / 2, leftMs()), anyOf(answered, closing));
+
+    // Such a member has just restarted, or has voted for a rival that is about to release that vote.
+    const mayAcceptSoon = outcome.votes().some(({ vote }) => vote === "denied" || vote === "quarantined");
+    if (!mayAcceptSoon || leftMs() < 1) return outcome;
+    await sleep(system, Math.min(retryDelayMs(tries, resolved.retry, system.random()), leftMs()), closing);
+  }
+}
+
+/** See `Locker.releaseDetached`. This may be the first request of its process. */
+export async function releaseDetached(core: LockerCore, lock: DetachedLock): Promise<ReleaseOutcome> {
+  await awaitConnections(core, "quorum");
+  await learnMembership(core);
+  if (core.closing.interrupted()) throw new ClosedError();
+
+  const ttlMs = longestExtensionMs(lock.owner, core.clockBounds.maxValidityMs);
+  const locks = createAttemptLocks({ ...lock, ttlMs }, core.endpoints.length);
+  return releaseEverywhere(core, locks, core.timeLimitMs(ttlMs));
+}
+
+/** Otherwise the endpoints that aren't members would count, and could turn "released" into "not-owner". */
+async function learnMembership(core: LockerCore): Promise<void> {
+  const isKnown = (): boolean => core.membership.quorumConfig.membership !== undefined;
+  if (isKnown()) return;
+
+  await new Promise((resolve, reject) => {
+    const peeks = core.endpoints.map((endpoint) =>
+      peekAt(core, endpoint).then(() => isKnown() && resolve(undefined)),
+    );
+    Promise.all(peeks).then(resolve, reject);
+  });
+}

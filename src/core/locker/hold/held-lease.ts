@@ -1,0 +1,476 @@
+/**
+ * The lease on a lock that was won. It is held until it is released or lost, and never held again after that. It checks the
+ * clock on every use, so it expires without any help from the backends.
+ *
+ * A lease ends in one of three ways:
+ *
+ * - `release`, `releaseInBatch` and `discard` delete its locks.
+ * - `detach` and `abandon` leave them on the backends. The state is "released" all the same.
+ * - `lose` leaves them too, and aborts the signal, because the holder didn't ask for the end.
+ *
+ * Its parts keep the expiry (`lease-expiry.ts`), schedule its renewals (`lease-renewal.ts`) and report what happens to it
+ * (`lease-reporter.ts`).
+ */
+import { inspect, type InspectOptions } from "node:util";
+import { currentContext, type AsyncContext } from "../../runtime/async-context.js";
+import { InvalidOptionError, LeaseLostError, type LossReason } from "../../errors/errors.js";
+import { optionNames, rejectUnknownOptions } from "../../errors/validate.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
+import { renewalAllowanceMs } from "../../protocol/deadlines.js";
+import { extendedUntil } from "../../protocol/extension.js";
+import { ownLabelOf } from "../../protocol/owner.js";
+import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
+import { trustedTtlMs } from "../../protocol/validity.js";
+import type { LockerCore } from "../core.js";
+import type { ExtendOptions, Lease, LeaseJson, ReleaseOutcome } from "../lease.js";
+import { shownOwner } from "../report/events.js";
+import { createCallbackController, orTimeout } from "../time/interruption.js";
+import type { AttemptLocks } from "../vote/attempt-locks.js";
+import { extendEverywhere, type ExtensionOutcome } from "../vote/extend.js";
+import type { Acquired } from "../vote/outcome.js";
+import { releaseEverywhere } from "../vote/release.js";
+import { confirmEverywhere, formatDetached } from "./detached-lock.js";
+import {
+  causeOfLoss,
+  checkExtension,
+  notDetachableError,
+  notExtendedError,
+  tooShortError,
+  type LossCause,
+} from "./lease-errors.js";
+import { LeaseExpiry } from "./lease-expiry.js";
+import { LeaseRenewal, REST_OF_TTL } from "./lease-renewal.js";
+import { LeaseReporter } from "./lease-reporter.js";
+import type { RenewalWorker } from "../renewal-worker/renewal-worker.js";
+import type { Extendable, Renewer } from "./renewer.js";
+
+const EXTEND_OPTIONS = optionNames<ExtendOptions>({ ttlMs: true });
+
+type State = LeaseJson["state"];
+
+/** What the leases of one locker share. */
+export interface LeaseContext {
+  readonly core: LockerCore;
+  readonly renewer: Renewer<HeldLease>;
+  readonly renewalWorker: RenewalWorker | undefined;
+  /** The number of releases in flight. */
+  releasing: number;
+  /** Called once, before any listener learns of the end. `wasBlocked` means that a blocked event loop has cost the lease. */
+  onEnding(lease: HeldLease, wasBlocked: boolean): void;
+}
+
+export class HeldLease implements Lease, Extendable {
+  /** The key as the caller knows it. A recipe may replace it; `lockKey` is the key on the backends. */
+  key: string;
+  readonly token: number;
+  /** The async context of the call that acquired the lease. Its events, logs and abort listeners run there. */
+  readonly asyncContext: AsyncContext = currentContext();
+  readonly reporter: LeaseReporter;
+  readonly #expiry: LeaseExpiry;
+  readonly #renewal: LeaseRenewal<HeldLease>;
+  readonly #locks: AttemptLocks;
+  readonly #context: LeaseContext;
+  readonly #system: System;
+  /** The caller holds the lease itself, so no callback is known to depend on it. */
+  readonly #isManual: boolean;
+  /** What renewals and `extend()` ask for. */
+  #ttlMs: number;
+  #state: State = "held";
+  #lossCause: LossCause | undefined;
+  #signal: AbortSignal | undefined;
+  /** The abort controllers of its own signal, and of the callbacks that run under it. */
+  #controllers: Set<AbortController> | undefined;
+  /** The most recently requested extension. Undefined if none is in flight or queued. */
+  #extending: Promise<ExtensionOutcome> | undefined;
+  /** The number of extensions that are in flight or queued. */
+  #extensions = 0;
+  #releasing: Promise<ReleaseOutcome> | undefined;
+
+  constructor(acquired: Acquired, context: LeaseContext, options: ResolvedAcquire) {
+    const { core, renewer } = context;
+    const { grant } = acquired;
+    this.key = grant.locks.key;
+    this.token = Number(grant.token);
+    this.#expiry = new LeaseExpiry(core, grant);
+    this.#renewal = new LeaseRenewal<HeldLease>(this, renewer, core.clockBounds);
+    this.reporter = new LeaseReporter(this, this.#expiry, acquired, options);
+    this.#locks = grant.locks;
+    this.#context = context;
+    this.#system = core.system;
+    this.#isManual = options.isManual;
+    this.#ttlMs = grant.ttlMs;
+    grant.locks.lease = this;
+  }
+
+  get core(): LockerCore {
+    return this.#context.core;
+  }
+
+  /** The human-readable name of the holder. */
+  get label(): string {
+    return ownLabelOf(this.#locks.owner);
+  }
+
+  /** The key on the backends. */
+  get lockKey(): string {
+    return this.#locks.key;
+  }
+
+  // Validity
+
+  get validUntil(): Instant {
+    return this.#expiry.validUntil;
+  }
+
+  get lossAt(): Instant {
+    return this.#expiry.lossAt;
+  }
+
+  get remainingMs(): number {
+    const now = this.#readClock();
+    return this.#state === "held" ? Math.max(0, elapsedMs(now, this.validUntil)) : 0;
+  }
+
+  assertHeld(forMs = 0): void {
+    if (!(forMs >= 0)) {
+      throw new InvalidOptionError("assertHeld(forMs)", "a non-negative number of milliseconds", forMs);
+    }
+    const remainingMs = this.remainingMs;
+
+    if (this.#state !== "held") throw this.#lossError(this.#state);
+    if (remainingMs < forMs) throw tooShortError(this, { remainingMs, forMs }, this.core.clockBounds);
+  }
+
+  /** Reads the clock, and marks the lease as lost if it has expired. */
+  #readClock(): Instant {
+    const now = this.#system.nowIncludingSuspend();
+    this.#expireAt(now);
+    return now;
+  }
+
+  #expireAt(now: Instant): void {
+    if (this.#state === "held" && now >= this.validUntil) {
+      this.lose("expired", this.#context.renewer.lateMs(now));
+    }
+  }
+
+  // Extending
+
+  async extend(options: ExtendOptions = {}): Promise<number> {
+    rejectUnknownOptions(options, EXTEND_OPTIONS, "the options of extend");
+    const { ttlMs } = options;
+    const wantedMs =
+      ttlMs === undefined ? this.#ttlMs : checkExtension(ttlMs, this.#locks.owner, this.core.clockBounds);
+
+    const startedAt = this.#system.now();
+    const extending = this.extendOnce(wantedMs);
+    this.#system.turn?.sendNow();
+    this.#assertExtended(await extending, startedAt);
+    return this.remainingMs;
+  }
+
+  #assertExtended({ kind, votes }: ExtensionOutcome, startedAt: Instant): void {
+    if (this.#state !== "held") throw this.#lossError(this.#state);
+    if (kind === "extended") return;
+
+    const waitedMs = elapsedMs(startedAt, this.#system.now());
+    throw notExtendedError(this.core, { key: this.key, votes: votes(), waitedMs });
+  }
+
+  /** Extensions run one at a time, so that the replies to two of them can never add up to a quorum. */
+  extendOnce(ttlMs: number, now?: Instant): Promise<ExtensionOutcome> {
+    const before = this.#extending;
+    this.#extensions++;
+    const extension =
+      before === undefined
+        ? this.#extendNow(ttlMs, now ?? this.#system.nowIncludingSuspend())
+        : before.then(() => this.#extendNow(ttlMs, this.#system.nowIncludingSuspend()));
+    // On a lease that is over, the extension has already ended.
+    if (this.#extensions > 0) this.#extending = extension;
+    return extension;
+  }
+
+  #extendNow(wantedMs: number, sentAt: Instant): Promise<ExtensionOutcome> {
+    this.#expireAt(sentAt);
+    if (this.#state !== "held") {
+      this.#extensionEnds();
+      return Promise.resolve({ kind: "over", votes: () => [], allAnswered: () => Promise.resolve() });
+    }
+
+    const { core, validUntil } = this;
+    // If a confirmation asked for the whole TTL, a lock that nobody releases would never end.
+    const ttlMs = wantedMs === REST_OF_TTL ? this.#renewal.restOfTtlMs(this.#expiry, sentAt) : wantedMs;
+    this.#expiry.recordWorkerExtensions(this.#ttlMs);
+
+    // If the extension is longer than the current TTL, its deadline must still leave time for a retry.
+    const shorterMs = Math.min(ttlMs, this.#expiry.ttlMs);
+    const isRenewed = this.#renewal.keepsAlive || wantedMs === REST_OF_TTL;
+    const extending = extendEverywhere(core, {
+      locks: this.#locks,
+      token: BigInt(this.token),
+      ttlMs,
+      deadlineMs: core.timeLimitMs(shorterMs),
+      lateVoteMs: core.lateVoteMs(shorterMs, isRenewed),
+      onOverdue: (outcome) => this.#onAtRisk(outcome),
+      sentAt,
+      validUntil,
+    });
+    // Whatever runs next may block the event loop until the lock has expired.
+    this.#system.turn?.hurry();
+
+    return extending.then((outcome) => {
+      try {
+        return this.#onExtension(outcome, sentAt, ttlMs);
+      } finally {
+        this.#extensionEnds();
+      }
+    });
+  }
+
+  #extensionEnds(): void {
+    if (--this.#extensions === 0) this.#extending = undefined;
+  }
+
+  /** The lease may have ended while the extension was in flight. */
+  #onExtension(outcome: ExtensionOutcome, sentAt: Instant, ttlMs: number): ExtensionOutcome {
+    if (this.#state !== "held") return { ...outcome, kind: "over" };
+    switch (outcome.kind) {
+      case "extended":
+        this.#moveExpiry(sentAt, ttlMs);
+        // Moving the expiry ends the lease if it would violate an invariant.
+        if (this.#state === "held") this.#renewal.onExtended(sentAt, ttlMs);
+        this.reporter.onExtended(outcome.votes);
+        return outcome;
+      case "revoked":
+        this.lose("revoked");
+        return outcome;
+      case "failed":
+      case "over":
+        this.#onAtRisk(outcome);
+        return outcome;
+    }
+  }
+
+  /** The new validity counts from before the extension was sent, as that of the grant does. */
+  #moveExpiry(sentAt: Instant, ttlMs: number): void {
+    const { clockBounds, membership, reporter } = this.core;
+    // Read it only once, because the renewal worker may change it at any time.
+    const before = this.validUntil;
+    const validUntil = extendedUntil(before, { sentAt, ttlMs }, clockBounds);
+    if (validUntil === before) return;
+
+    const { quorum, size } = membership;
+    const promised = { token: BigInt(this.token), fence: 0n, quorum, size, sentAt, ttlMs, validUntil };
+    if (reporter.isSound(this.key, promised)) this.#expiry.moveTo(validUntil, ttlMs);
+    else this.lose("expired");
+  }
+
+  #onAtRisk({ votes }: Pick<ExtensionOutcome, "votes">): void {
+    if (this.remainingMs > 0) this.reporter.onAtRisk(votes);
+  }
+
+  // Renewing
+
+  /** Keeps extending the lease to `ttlMs`. With 0, the lease only lasts until the lock's TTL has passed. */
+  startRenewal(ttlMs: number): void {
+    if (this.#state !== "held") return;
+    if (ttlMs === 0) this.#expiry.unshare();
+    this.#renewal.start(ttlMs);
+  }
+
+  /** Lets the renewal worker extend the lease while this thread is blocked. */
+  share(): void {
+    this.#expiry.share(this.#context.renewalWorker, BigInt(this.token), this.#ttlMs);
+  }
+
+  get isRenewedByWorker(): boolean {
+    return this.#expiry.isRenewedByWorker;
+  }
+
+  /** From now on, renewals and `extend()` ask for this TTL. */
+  adoptTtl(ttlMs: number): void {
+    this.#ttlMs = ttlMs;
+    if (this.#renewal.keepsAlive) this.startRenewal(ttlMs);
+    if (!this.#expiry.isShared) return;
+    this.#expiry.unshare();
+    this.share();
+  }
+
+  // Releasing
+
+  release(): Promise<ReleaseOutcome> {
+    const released = this.releaseInBatch();
+    // The application may block the event loop next, without awaiting the release. A quiet lease is released by our own
+    // code, so its request can wait for a batch.
+    if (!this.reporter.isQuiet) this.#system.turn?.sendNow();
+    return released;
+  }
+
+  /** For a caller that awaits the outcome, so that the request can wait for the others of this turn. */
+  releaseInBatch(): Promise<ReleaseOutcome> {
+    if (this.#releasing !== undefined) return this.#releasing;
+    this.#releasing = this.#releaseOnce(this.#extending);
+
+    // Closing leaves the lock in place, so it has protected the work until now unless it has expired.
+    const state = this.#state;
+    const isStillLocked = state === "closed" && this.#system.now() < this.validUntil;
+    if (isLost(state) && !isStillLocked) this.reporter.onReleasedAfterLoss(state);
+    return this.#releasing;
+  }
+
+  /**
+   * Releases a lease that no caller has received. It doesn't wait for an extension in flight, because the locker may
+   * be about to close. If that extension recreates a lock, its reply causes another release.
+   */
+  discard(): void {
+    this.#releasing ??= this.#releaseOnce(undefined);
+  }
+
+  #releaseOnce(extending: Promise<unknown> | undefined): Promise<ReleaseOutcome> {
+    this.#context.releasing++;
+    // The cheap clock is enough, since this only decides whether the lease is reported as lost.
+    this.#expireAt(this.#system.now());
+    if (this.#state === "held") this.#end("released");
+
+    // An extension that arrived after the release could recreate the lock, so wait for the one in flight.
+    if (extending === undefined) return this.#releaseNow();
+    const deadlineMs = renewalAllowanceMs(trustedTtlMs(this.#ttlMs, this.core.clockBounds));
+    return orTimeout(this.#system, deadlineMs, extending).then(() => this.#releaseNow());
+  }
+
+  #releaseNow(): Promise<ReleaseOutcome> {
+    const { core } = this;
+    this.#expiry.markReleased();
+    core.fairnessPause.onReleasing(this.lockKey, this.#expiry.heldMs());
+
+    return releaseEverywhere(core, this.#locks, core.timeLimitMs(this.#ttlMs)).then((outcome) => {
+      this.#context.releasing--;
+      core.fairnessPause.onReleased(this.lockKey);
+      this.reporter.onReleased(outcome, { wasLost: isLost(this.#state) });
+      return outcome;
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release();
+  }
+
+  // Ending without a release
+
+  async detach(): Promise<string> {
+    if (this.#renewal.keepsAlive) throw notDetachableError(this.key);
+
+    const startedAt = this.#system.now();
+    const outcome = await confirmEverywhere(this, () => this.extendOnce(REST_OF_TTL));
+    this.#readClock();
+    this.#assertExtended(outcome, startedAt);
+
+    this.abandon();
+    return formatDetached(this.#locks);
+  }
+
+  /** Ends the lease, but leaves its locks on the backends until they expire. A later `release` sends nothing. */
+  abandon(): void {
+    if (this.#state === "held") {
+      this.#end("released");
+      this.reporter.onEndedWithoutRelease();
+    }
+    this.#locks.deferral = undefined;
+    this.#releasing ??= Promise.resolve("not-owner");
+  }
+
+  lose(reason: LossReason, lateMs = 0): void {
+    if (this.#state !== "held") return;
+
+    const isPlanned = this.endsAsPlanned(reason);
+    const cause = causeOfLoss(this.core, reason, lateMs);
+    this.#lossCause = cause;
+    this.#end(reason, !isPlanned && cause.blockedMs !== undefined);
+
+    if (isPlanned) this.reporter.onEndedWithoutRelease();
+    else this.reporter.onLost(reason, cause.outage);
+    for (const controller of this.#controllers ?? []) controller.abort(this.#lossError(reason));
+  }
+
+  /**
+   * True if the lock lasts as long as the caller has asked for, although the lease ends now. Throttles leave their locks to
+   * expire all day, so that is no cause for alarm. If work did outlast the lock, its release warns.
+   */
+  endsAsPlanned(reason: LossReason): boolean {
+    const { keepsAlive, ttlEndsAt } = this.#renewal;
+    if (!this.#isManual || keepsAlive) return false;
+    switch (reason) {
+      case "expired":
+        // The lease on a long lock expires before its TTL if it can't be confirmed.
+        return ttlEndsAt === undefined || this.#system.nowIncludingSuspend() >= ttlEndsAt;
+      case "closed":
+        return true;
+      case "revoked":
+        return false;
+    }
+  }
+
+  /** The only way out of the state "held". */
+  #end(state: Exclude<State, "held">, wasBlocked = false): void {
+    this.#state = state;
+    this.#context.onEnding(this, wasBlocked);
+    this.#expiry.unshare();
+    this.#locks.stage = "ended";
+    this.#renewal.stop();
+    this.core.drain.onLeaseEnded(this);
+  }
+
+  // The loss signal
+
+  get signal(): AbortSignal {
+    if (this.#signal === undefined) {
+      const controller = createCallbackController(this.asyncContext);
+      this.#signal = controller.signal;
+      this.abortOnLoss(controller);
+    }
+    return this.#signal;
+  }
+
+  /** Aborts `controller` when the lease is lost, or at once if it has been. Returns a function that cancels this. */
+  abortOnLoss(controller: AbortController): () => void {
+    this.#readClock();
+    if (isLost(this.#state)) controller.abort(this.#lossError(this.#state));
+    else (this.#controllers ??= new Set()).add(controller);
+    return () => this.#controllers?.delete(controller);
+  }
+
+  #lossError(state: Exclude<State, "held">): LeaseLostError {
+    return new LeaseLostError(this, state, this.#lossCause);
+  }
+
+  // Printing
+
+  toJSON(): LeaseJson {
+    const remainingMs = Math.round(this.remainingMs);
+    return {
+      key: this.key,
+      token: this.token,
+      state: this.#state,
+      remainingMs,
+      ...shownOwner(this.#locks.owner),
+    };
+  }
+
+  static {
+    // This isn't a method, because the symbol can't appear in the generated type declarations.
+    Object.defineProperty(this.prototype, inspect.custom, {
+      value(this: HeldLease, _depth: number, options: InspectOptions): string {
+        return `Lease ${inspect(this.toJSON(), options)}`;
+      },
+    });
+  }
+}
+
+/** The leases of a call that locks one key or several. */
+export function leasesIn(held: HeldLease | readonly HeldLease[]): readonly HeldLease[] {
+  return held instanceof HeldLease ? [held] : held;
+}
+
+function isLost(state: State): state is LossReason {
+  return state !== "held" && state !== "released";
+}

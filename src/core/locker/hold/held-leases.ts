@@ -1,0 +1,165 @@
+/** The leases of one locker. It creates them from won attempts, reports them, and ends them when the locker closes. */
+import type { Instant } from "../../protocol/time.js";
+import { ClosedError, type LocalLease } from "../../errors/errors.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
+import type { Acquired } from "../vote/outcome.js";
+import type { LockerCore } from "../core.js";
+import { HeldLease, type LeaseContext } from "./held-lease.js";
+import { BLOCKED_MS } from "../renewal-worker/lease-table.js";
+import type { LeaseJson } from "../lease.js";
+import { releaseEverywhere } from "../vote/release.js";
+import { Renewer } from "./renewer.js";
+import type { RenewalWorker } from "../renewal-worker/renewal-worker.js";
+
+/** The deadline for releasing a lock that was won while the locker was closing. */
+const RELEASE_WITHIN_MS = 1_000;
+/** With more leases than this, `localLease` and `heldKeys` find nothing. An index would slow down every acquire. */
+const MAX_SEARCHED = 1_000;
+
+export class HeldLeases implements LeaseContext {
+  readonly core: LockerCore;
+  readonly renewer: Renewer<HeldLease>;
+  releasing = 0;
+  readonly renewalWorker: RenewalWorker | undefined;
+  /** The number of held leases that are part of a recipe, and so have no events, logs or metrics of their own. */
+  #quiet = 0;
+  /** Counts the leases that ended since the renewer last ran, and were renewed by the worker or lost during a stall. */
+  readonly #blocked = { renewed: 0, lost: 0 };
+  readonly #onLease: () => void;
+
+  constructor(core: LockerCore, renewalWorker: RenewalWorker | undefined, onLease: () => void) {
+    this.core = core;
+    this.renewer = new Renewer(core.system, core.resolved, (now, lateMs) => this.#onRenewerTick(now, lateMs));
+    this.renewalWorker = renewalWorker;
+    this.#onLease = onLease;
+  }
+
+  /** Runs on every tick of the renewer. Shows the renewal worker that this thread is alive, and warns after a stall. */
+  #onRenewerTick(now: Instant, lateMs: number): void {
+    this.renewalWorker?.alive(now);
+    const blocked = this.#blocked;
+    if (lateMs >= BLOCKED_MS) {
+      for (const lease of this.renewer.leases()) {
+        if (lease.isRenewedByWorker) blocked.renewed++;
+        if (now >= lease.lossAt && !lease.endsAsPlanned("expired")) blocked.lost++;
+      }
+      const { renewed, lost } = blocked;
+      if (renewed + lost > 0)
+        this.core.reporter.warn({ code: "EVENT_LOOP_BLOCKED", message: blockText(lateMs, renewed, lost) });
+    }
+    blocked.renewed = 0;
+    blocked.lost = 0;
+  }
+
+  onEnding(lease: HeldLease, wasBlocked: boolean): void {
+    this.core.system.refs?.unref();
+    if (wasBlocked) this.#blocked.lost++;
+    if (lease.isRenewedByWorker) this.#blocked.renewed++;
+    if (lease.reporter.isQuiet) this.#quiet--;
+  }
+
+  /** True if any lease is valid. After a stall or a suspend, the renewer may still list leases that have expired. */
+  hasValid(): boolean {
+    // Not `remainingMs`, which ends a lease that has expired. Explaining that loss asks this question again, without end.
+    const now = this.core.system.nowIncludingSuspend();
+    for (const { validUntil } of this.renewer.each()) if (now < validUntil) return true;
+    return false;
+  }
+
+  /** True while a lease is held, or a release is in flight. */
+  get areInUse(): boolean {
+    return this.renewer.size > 0 || this.releasing > 0;
+  }
+
+  /** The number of held leases, not counting the quiet ones. */
+  get size(): number {
+    return this.renewer.size - this.#quiet;
+  }
+
+  /** This locker's lease on the key, if it has one. */
+  localLease(lockKey: string): LocalLease | undefined {
+    if (this.renewer.size > MAX_SEARCHED) return undefined;
+    const lease = this.renewer.leases().find((each) => each.lockKey === lockKey);
+    return lease && { token: lease.token, isOuter: false };
+  }
+
+  heldKeys(): ReadonlySet<string> {
+    return new Set(
+      this.renewer.size > MAX_SEARCHED ? [] : this.renewer.leases().map(({ lockKey }) => lockKey),
+    );
+  }
+
+  /**
+   * Warns if the renewal worker won't be able to protect this lease. Call this before the first request. Node only
+   * prints a warning in a later tick, and once the lock is won, the callback may block before that.
+   */
+  prepare(key: string, options: ResolvedAcquire): void {
+    this.#workerFor(options)?.check?.(this.core, { key, ttlMs: options.ttlMs });
+  }
+
+  #workerFor({ keepAlive, isScoped }: ResolvedAcquire): RenewalWorker | undefined {
+    return keepAlive && isScoped === true && this.core.resolved.maxBlockMs > 0
+      ? this.renewalWorker
+      : undefined;
+  }
+
+  /** Turns a won attempt into a lease. Throws `CLOSED` if the locker began to close in the same tick as the win. */
+  hold(acquired: Acquired, options: ResolvedAcquire): HeldLease {
+    const { core } = this;
+    const { grant, waitedMs } = acquired;
+    if (core.drain.closingFor(options).interrupted()) {
+      void releaseEverywhere(core, grant.locks, RELEASE_WITHIN_MS);
+      throw new ClosedError();
+    }
+
+    const lease = new HeldLease(acquired, this, options);
+    // The holder may be waiting for nothing but the lease's signal, as a leader does.
+    core.system.refs?.ref();
+    const { isQuiet } = lease.reporter;
+    if (isQuiet) this.#quiet++;
+
+    // Any of these steps may warn, and a listener may then close the locker.
+    lease.startRenewal(options.keepAlive ? grant.ttlMs : 0);
+    if (this.#workerFor(options) !== undefined) lease.share();
+    this.#onLease();
+
+    if (!isQuiet) lease.reporter.announce(waitedMs);
+    return lease;
+  }
+
+  /** Reports a quiet lease as acquired. From then on, it emits events like any other. */
+  announce(lease: HeldLease, waitedMs: number): void {
+    // If the lease is already over, no event would ever report its end.
+    if (!lease.reporter.isQuiet || lease.remainingMs === 0) return;
+    this.#quiet--;
+    lease.reporter.announce(waitedMs);
+  }
+
+  /** The held leases, not counting the quiet ones. */
+  reported(): readonly HeldLease[] {
+    return this.renewer.leases().filter(({ reporter }) => !reporter.isQuiet);
+  }
+
+  toJSON(): readonly LeaseJson[] {
+    return this.reported().map((lease) => lease.toJSON());
+  }
+
+  close(): void {
+    for (const lease of this.renewer.leases()) lease.lose("closed");
+    this.renewer.stop();
+  }
+}
+
+function blockText(ms: number, renewed: number, lost: number): string {
+  const count = (n: number): string => (n === 1 ? "1 lock" : `${n} locks`);
+  const outcomes = [
+    ...(renewed > 0 ? [`The renewal worker extended ${count(renewed)} in the meantime`] : []),
+    ...(lost > 0
+      ? [`${count(lost)} expired because ${lost === 1 ? "it was" : "they were"} not extended`]
+      : []),
+  ];
+  return (
+    `this process was stalled for ${(ms / 1_000).toFixed(1)} s: a callback blocked the event loop, or the process was ` +
+    `suspended. ${outcomes.join(", and ")}. Run blocking work in a child process or a worker thread`
+  );
+}

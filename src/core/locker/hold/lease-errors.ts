@@ -1,0 +1,81 @@
+/** The errors of a lease's methods, and what they say about the cause. */
+import {
+  formatValue,
+  InvalidOptionError,
+  LeaseLostError,
+  NoQuorumError,
+  type LossReason,
+  type VoteReport,
+} from "../../errors/errors.js";
+import { causesText } from "../../errors/messages.js";
+import { checkTtl } from "../../options/checks.js";
+import { longestExtensionMs } from "../../protocol/owner.js";
+import { validityMs, type ClockBounds } from "../../protocol/validity.js";
+import type { LockerCore } from "../core.js";
+import type { Lease } from "../lease.js";
+import { availabilityAtFailure, withConditions } from "../query/condition.js";
+import { BLOCKED_MS } from "../renewal-worker/lease-table.js";
+
+export interface LossCause {
+  /** How long the event loop had been blocked when the lease was lost. */
+  readonly blockedMs?: number;
+  /** What was wrong with the backends, if that is why the lease expired. */
+  readonly outage?: string;
+}
+
+/** `lateMs` is how late the renewer's timer was when the loss was noticed. */
+export function causeOfLoss(core: LockerCore, reason: LossReason, lateMs: number): LossCause {
+  if (lateMs >= BLOCKED_MS) return { blockedMs: lateMs };
+  if (reason !== "expired") return {};
+
+  const { hasQuorum, impaired } = availabilityAtFailure(core);
+  return hasQuorum || impaired.length === 0 ? {} : { outage: causesText(impaired) };
+}
+
+/** For `assertHeld(forMs)` on a lease that is valid, but not for that long. */
+export function tooShortError(
+  lease: Pick<Lease, "key" | "token">,
+  { remainingMs, forMs }: { readonly remainingMs: number; readonly forMs: number },
+  clockBounds: ClockBounds,
+): LeaseLostError {
+  const mostMs = Math.floor(validityMs(clockBounds.maxValidityMs, clockBounds));
+  const limit =
+    forMs > mostMs ? `; maxValidityMs limits every lease to ${mostMs} ms at a time, whatever its TTL` : "";
+  const what =
+    `lease on ${JSON.stringify(lease.key)} with token ${lease.token} has ${Math.floor(remainingMs)} ms of ` +
+    `validity left, but ${forMs} ms are required${limit}`;
+  return new LeaseLostError(lease, "too-short", { what });
+}
+
+/** Returns the TTL that was passed to `extend`, or throws `INVALID_OPTION`. */
+export function checkExtension(ttlMs: number, owner: string, { maxValidityMs }: ClockBounds): number {
+  const longestMs = longestExtensionMs(owner, maxValidityMs);
+  if (checkTtl("extend({ ttlMs })", ttlMs) <= longestMs) return ttlMs;
+
+  const rule = `at most ${longestMs} for this lease (the TTL that it was acquired with, or maxValidityMs if that is more)`;
+  const message =
+    `extend({ ttlMs }) must be ${rule}; got ${ttlMs}. To hold the lock until your work is done, acquire it with ` +
+    "keepAlive: true and don't call extend. To keep others out after the work, use the cooldown in docs/locking/recipes.md";
+  throw new InvalidOptionError("extend({ ttlMs })", rule, ttlMs, message);
+}
+
+export function notExtendedError(
+  core: LockerCore,
+  {
+    key,
+    votes,
+    waitedMs,
+  }: { readonly key: string; readonly votes: readonly VoteReport[]; readonly waitedMs: number },
+): NoQuorumError {
+  return new NoQuorumError(
+    { key, votes: withConditions(core, votes), attempts: 1, waitedMs, retryAfterMs: undefined },
+    core.membership.listMismatch(),
+  );
+}
+
+export function notDetachableError(key: string): InvalidOptionError {
+  const message =
+    `lock ${formatValue(key)} is being renewed, so it can't be detached. Pass ttlMs to acquire or ` +
+    "tryAcquire, without keepAlive, to say how long the lock may last";
+  return new InvalidOptionError("keepAlive", "false for a lease that is detached", true, message);
+}

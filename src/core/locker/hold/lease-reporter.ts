@@ -1,0 +1,136 @@
+/** The events, metrics and warnings of one lease. Those after "acquired" run in the async context of the call that acquired it. */
+import type { AsyncContext } from "../../runtime/async-context.js";
+import type { LossReason, VoteReport } from "../../errors/errors.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
+import { elapsedMs } from "../../protocol/time.js";
+import { validityMs } from "../../protocol/validity.js";
+import type { LockerCore } from "../core.js";
+import type { Lease, ReleaseOutcome } from "../lease.js";
+import { withConditions } from "../query/condition.js";
+import {
+  shownOwner,
+  type LeaseEnd,
+  type LeaseEvent,
+  type LockerEventName,
+  type Reports,
+} from "../report/events.js";
+import type { Acquired } from "../vote/outcome.js";
+import type { HoldWarnings } from "./hold-warnings.js";
+import type { LeaseExpiry } from "./lease-expiry.js";
+
+type ReportedLease = Lease & { readonly core: LockerCore; readonly asyncContext: AsyncContext };
+
+export class LeaseReporter {
+  /** Set when a call has returned the lease, or is about to run a callback under it. */
+  warnings: HoldWarnings | undefined;
+  readonly #lease: ReportedLease;
+  readonly #expiry: LeaseExpiry;
+  readonly #owner: string;
+  #isQuiet: boolean;
+  /** What the event "acquired" will say. It is dropped then, so that the attempt can be garbage-collected. */
+  #unannounced: { readonly acquired: Acquired; readonly ttlMs: number } | undefined;
+
+  constructor(
+    lease: ReportedLease,
+    expiry: LeaseExpiry,
+    acquired: Acquired,
+    { isQuiet, ttlMs }: ResolvedAcquire,
+  ) {
+    this.#lease = lease;
+    this.#expiry = expiry;
+    this.#owner = acquired.grant.locks.owner;
+    this.#isQuiet = isQuiet === true;
+    this.#unannounced = { acquired, ttlMs };
+  }
+
+  /** A lease that is part of a recipe, such as the gate of a semaphore, has no events, logs or metrics unless it is announced. */
+  get isQuiet(): boolean {
+    return this.#isQuiet;
+  }
+
+  /** Reports the lease as acquired, unless that has been done. */
+  announce(waitedMs: number): void {
+    if (this.#unannounced === undefined) return;
+    const { acquired, ttlMs } = this.#unannounced;
+    this.#unannounced = undefined;
+    this.#isQuiet = false;
+
+    const { reporter, clockBounds } = this.#lease.core;
+    reporter.emit("acquired", () =>
+      this.event({
+        validityMs: validityMs(ttlMs, clockBounds),
+        waitedMs,
+        attempts: acquired.attempts,
+        votes: acquired.grant.votes(),
+      }),
+    );
+    reporter.notifyObservers((observer) => observer.acquired(this.#lease, waitedMs));
+  }
+
+  onExtended(votes: () => readonly VoteReport[]): void {
+    this.#emit("extended", () => this.event({ remainingMs: this.#remainingMs(), votes: votes() }));
+    this.#warn((warnings) => warnings.onExtended(this.#lease.key, this.#expiry.heldMs()));
+  }
+
+  /** An extension has failed or is overdue. */
+  onAtRisk(votes: () => readonly VoteReport[]): void {
+    const { core } = this.#lease;
+    this.#emit("atRisk", () =>
+      this.event({ remainingMs: this.#remainingMs(), votes: withConditions(core, votes()) }),
+    );
+  }
+
+  onLost(reason: LossReason, outage: string | undefined): void {
+    this.#emit("lost", () =>
+      this.event({ reason, heldMs: this.#expiry.heldMs(), ...(outage !== undefined && { outage }) }),
+    );
+    this.#notifyEnded(reason);
+  }
+
+  /** The lease has ended as its holder intended, but without a release. */
+  onEndedWithoutRelease(): void {
+    this.#notifyEnded("released");
+  }
+
+  /** The backends have answered the release. If the lease was lost before, its end has already been reported. */
+  onReleased(outcome: ReleaseOutcome, { wasLost }: { readonly wasLost: boolean }): void {
+    this.#emit("released", () => this.event({ outcome, heldMs: this.#expiry.heldMs() }));
+    if (wasLost) return;
+
+    if (outcome === "not-owner") this.#warn((warnings) => warnings.onLockMissing(this.#lease.key));
+    this.#notifyEnded("released");
+  }
+
+  /** The holder has called `release`, but its work had outlasted the lock. */
+  onReleasedAfterLoss(reason: LossReason): void {
+    this.#warn((warnings) => warnings.onReleasedAfterLoss(this.#lease.key, reason));
+  }
+
+  /** Adds the fields that all of the lease's events have. */
+  event<More extends object>(more: More): LeaseEvent & More {
+    const { key, token } = this.#lease;
+    return { key, token, ...shownOwner(this.#owner), ...more };
+  }
+
+  #remainingMs(): number {
+    return elapsedMs(this.#lease.core.system.now(), this.#expiry.validUntil);
+  }
+
+  #emit<Name extends LockerEventName>(name: Name, event: () => Reports[Name]): void {
+    const { core, asyncContext } = this.#lease;
+    if (!this.isQuiet) asyncContext.runInAsyncScope(() => core.reporter.emit(name, event));
+  }
+
+  #notifyEnded(end: LeaseEnd): void {
+    const { core, asyncContext } = this.#lease;
+    if (this.isQuiet || !core.reporter.isObserved) return;
+    asyncContext.runInAsyncScope(() =>
+      core.reporter.notifyObservers((observer) => observer.ended(this.#lease, end, this.#expiry.heldMs())),
+    );
+  }
+
+  #warn(warn: (warnings: HoldWarnings) => void): void {
+    const { warnings } = this;
+    if (warnings !== undefined) this.#lease.asyncContext.runInAsyncScope(() => warn(warnings));
+  }
+}

@@ -1,0 +1,275 @@
+/** Per-call options and their validation. The locker's options supply the defaults. */
+import { InvalidOptionError } from "../errors/errors.js";
+import { optionNames, rejectUnknownOptions, checkInteger } from "../errors/validate.js";
+import { checkKey } from "./keys.js";
+import { checkedSuffix, checkTtl, checkValidity, checkWait } from "./checks.js";
+import { DEFAULTS, LIMITS } from "./limits.js";
+import type { ResolvedOptions } from "./locker.js";
+
+/** Options for a single acquire. They default to the locker's options. */
+export interface AcquireOptions {
+  /**
+   * How long the lock lasts unless it is extended, in milliseconds, up to one day. Default: the locker's `ttlMs`. If it
+   * exceeds `maxValidityMs`, the lease is confirmed in the background until the TTL has passed.
+   *
+   * Passing it to `acquire` or `tryAcquire` turns off renewal, so the lock ends after this time even if your work hasn't.
+   */
+  readonly ttlMs?: number | undefined;
+  /**
+   * How long to wait for a holder to release the lock, in milliseconds. Default: the locker's `waitMs`. Not allowed in `tryAcquire`.
+   *
+   * It is not a timeout. A held lock is reported two round trips after the wait. Silent backends always get five seconds, and can
+   * delay the call until ten seconds after its wait, plus the time to connect.
+   */
+  readonly waitMs?: number | undefined;
+  /**
+   * The only hard limit on a call, as in `AbortSignal.timeout(2_000)`. It rejects the call at once with `ABORTED`, and releases
+   * whatever the backends had granted. It has no effect on a lease that the call has already returned or started its function with.
+   */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Renews the lease until it is released or lost. Default true, except in an `acquire` or `tryAcquire` call that passes
+   * `ttlMs`.
+   */
+  readonly keepAlive?: boolean | undefined;
+  /** A human-readable holder name for this lock, such as a job or request id. Default: the locker's `label`. */
+  readonly label?: string | undefined;
+}
+
+/** Options for a call that runs a callback under a lock. */
+export interface CallbackOptions extends AcquireOptions {
+  /**
+   * How long the callback may take, in milliseconds, not counting the wait. After that, `lease.signal` aborts. The lock is
+   * kept until the callback settles, and the call then rejects with `TIMEOUT`. That never hides an `OUTCOME_UNKNOWN`, or an inner
+   * call's error with `returned`: those are passed on. To free the lock of a callback that hangs, pass
+   * `ttlMs` with `keepAlive: false` instead. Default: no limit.
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Options for `withLock`. */
+export interface WithLockOptions extends CallbackOptions {
+  /**
+   * Lets nested `withLock` calls share this lock, if they set this option too. Default false: a nested call waits for
+   * the lock, and fails after `waitMs`. See `docs/locking/which-lock.md`.
+   *
+   * Inner calls must be awaited. A call from an event listener or a timer also counts as nested, and runs beside the outer
+   * callback with the same token. If the outer callback returns first, the locker warns with `UNAWAITED_WORK`.
+   */
+  readonly reentrant?: boolean | undefined;
+}
+
+/** Options for `close`. */
+export interface CloseOptions {
+  /** How long to wait for held leases to be released, in milliseconds. They are renewed meanwhile. Default 0. */
+  readonly drainMs?: number | undefined;
+}
+
+/** Options for `checkReadiness`. */
+export interface ReadinessOptions {
+  /** How long the servers have to grant the test lock, in milliseconds. Default 5,000. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Options for `isLocked`, `getHolder` and `inspect`. */
+export interface QuestionOptions {
+  /** Aborts the call, which then rejects with `ABORTED`. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Options for `list`. */
+export interface ListOptions extends QuestionOptions {
+  /** List only keys with this prefix. Default: all keys. */
+  readonly prefix?: string | undefined;
+  /** The maximum number of keys. Default 10,000. */
+  readonly limit?: number | undefined;
+}
+
+/** {@link AcquireOptions} after validation, with defaults applied. */
+export interface ResolvedAcquire {
+  readonly ttlMs: number;
+  /** It starts the call's `Wait` (`locker/time/wait.ts`), which knows what is left. */
+  readonly waitMs: number;
+  readonly signal: AbortSignal | undefined;
+  readonly keepAlive: boolean;
+  readonly ownerSuffix: string;
+  /** The lock is scoped to a finite callback, so the renewal worker keeps it alive while that callback blocks the event loop. */
+  readonly isScoped?: boolean | undefined;
+  /** Aborts the wait like `signal`, but is cheaper: creating an AbortController costs a fifth of a request. */
+  readonly until?: { interrupted(): boolean; listen(listener: () => void): () => void };
+  /** Despite `keepAlive`, the lease is only renewed until its call returns. */
+  readonly willLapse?: boolean;
+  /** The lock is internal to a recipe, and emits no events, logs, metrics or traces. */
+  readonly isQuiet?: boolean;
+  /** An error needn't name the holder, as for a semaphore. That saves a request. */
+  readonly isAnonymous?: boolean;
+  /** Restates the error of an internal lock in the caller's terms, for a warning while the call still waits. */
+  readonly restate?: (error: Error) => Error;
+  /** The caller releases the lease, so no call is left that could reject after a loss. */
+  readonly isManual: boolean;
+  /** The lease is manual, and is renewed although the caller didn't ask for that. */
+  readonly mayBeForgotten: boolean;
+  /** The lock starts a scheduled run or a leader, which a draining locker leaves to other hosts. */
+  readonly startsWork?: boolean;
+  /** The call only waits for the holder to go away, as a leader candidate does. It needs no turn, so it takes no ticket and polls slowly. */
+  readonly isStandby?: boolean;
+  /** The attempts don't wait for a slot. A locker must only make one such call at a time. */
+  readonly isUrgent?: boolean;
+}
+
+/** {@link CallbackOptions} after validation, with defaults applied. */
+export interface ResolvedCallback extends ResolvedAcquire {
+  readonly timeoutMs: number | undefined;
+}
+
+/** {@link WithLockOptions} after validation, with defaults applied. */
+export interface ResolvedWithLock extends ResolvedCallback {
+  readonly reentrant: boolean;
+}
+
+/** Among the options of a call, this sets {@link ResolvedAcquire.isStandby}. It is for `quorum-lock run --leader`. @internal */
+export const STANDBY: unique symbol = Symbol("standby");
+
+const ACQUIRE_NAMES = { ttlMs: true, waitMs: true, signal: true, keepAlive: true, label: true } as const;
+const ACQUIRE_OPTIONS = optionNames<AcquireOptions>(ACQUIRE_NAMES);
+
+/** Checks the options of one acquire against those of its locker. Throws `INVALID_OPTION`. */
+export function resolveAcquire(
+  options: AcquireOptions,
+  locker: ResolvedOptions,
+  holder: "caller" | "callback" | "leader",
+): ResolvedAcquire {
+  rejectUnknownOptions(options, ACQUIRE_OPTIONS, "the acquire options");
+  const { ttlMs, waitMs, signal, keepAlive, label } = options;
+
+  checkSignal(signal);
+  if (keepAlive !== undefined && typeof keepAlive !== "boolean") {
+    throw new InvalidOptionError("keepAlive", "true or false", keepAlive);
+  }
+  if (ttlMs !== undefined) checkValidity("ttlMs", checkTtl("ttlMs", ttlMs), locker.clockBounds);
+
+  const isManual = holder === "caller";
+  return {
+    ttlMs: ttlMs ?? locker.ttlMs,
+    waitMs: waitMs === undefined ? locker.waitMs : checkWait(waitMs),
+    signal,
+    keepAlive: keepAlive ?? (!isManual || ttlMs === undefined),
+    ownerSuffix: label === undefined ? locker.ownerSuffix : checkedSuffix(label),
+    isScoped: holder === "callback",
+    isStandby: holder === "leader" || STANDBY in options,
+    isManual,
+    mayBeForgotten: isManual && keepAlive === undefined && ttlMs === undefined,
+  };
+}
+
+/** Checks the options of one `tryAcquire`, which does not wait. Throws `INVALID_OPTION`. */
+export function resolveTry(
+  options: Omit<AcquireOptions, "waitMs">,
+  locker: ResolvedOptions,
+): ResolvedAcquire {
+  return withoutWait(
+    resolveAcquire(options, locker, "caller"),
+    options,
+    "tryAcquire does not wait, so use acquire",
+  );
+}
+
+/** Checks the options of one `tryWithLock`. Throws `INVALID_OPTION`. */
+export function resolveTryWithLock(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
+  return withoutWait(resolveWithLock(options, locker), options, "tryWithLock does not wait, so use withLock");
+}
+
+function withoutWait<T extends ResolvedAcquire>(resolved: T, { waitMs }: AcquireOptions, advice: string): T {
+  if (waitMs !== undefined) {
+    const rule = `omitted: ${advice} instead`;
+    throw new InvalidOptionError("waitMs", rule, waitMs);
+  }
+  return { ...resolved, waitMs: 0 };
+}
+
+const CALLBACK_OPTIONS = optionNames<CallbackOptions>({ ...ACQUIRE_NAMES, timeoutMs: true });
+
+/** Checks the options of a call that runs a callback. Throws `INVALID_OPTION`. */
+export function resolveCallback(options: CallbackOptions, locker: ResolvedOptions): ResolvedCallback {
+  rejectUnknownOptions(options, CALLBACK_OPTIONS, "the callback's options");
+  const { timeoutMs, ...acquire } = options;
+  if (timeoutMs !== undefined) checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
+  return { ...resolveAcquire(acquire, locker, "callback"), timeoutMs };
+}
+
+const WITH_LOCK_OPTIONS = optionNames<WithLockOptions>({
+  ...ACQUIRE_NAMES,
+  reentrant: true,
+  timeoutMs: true,
+});
+
+/** Checks the options of one `withLock`. Throws `INVALID_OPTION`. */
+export function resolveWithLock(options: WithLockOptions, locker: ResolvedOptions): ResolvedWithLock {
+  rejectUnknownOptions(options, WITH_LOCK_OPTIONS, "the withLock options");
+  const { reentrant = false, ...callback } = options;
+  if (typeof reentrant !== "boolean") throw new InvalidOptionError("reentrant", "true or false", reentrant);
+  return { ...resolveCallback(callback, locker), reentrant };
+}
+
+/** {@link ListOptions} after validation, with defaults applied. */
+export interface ResolvedList {
+  readonly prefix: string;
+  readonly limit: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+const CLOSE_OPTIONS = optionNames<CloseOptions>({ drainMs: true });
+
+/** Checks the options of one close, and returns its `drainMs`. Throws `INVALID_OPTION`. */
+export function resolveClose(options: CloseOptions): number {
+  rejectUnknownOptions(options, CLOSE_OPTIONS, "the close options");
+  return checkInteger("drainMs", options.drainMs ?? 0, { min: 0, max: LIMITS.maxWaitMs });
+}
+
+const READINESS_OPTIONS = optionNames<ReadinessOptions>({ timeoutMs: true });
+
+/** Checks the options of one readiness check, and returns its `timeoutMs`. Throws `INVALID_OPTION`. */
+export function resolveReadiness(options: ReadinessOptions): number {
+  rejectUnknownOptions(options, READINESS_OPTIONS, "the readiness options");
+  const { timeoutMs = DEFAULTS.readinessTimeoutMs } = options;
+  return checkInteger("timeoutMs", timeoutMs, { min: 1, max: LIMITS.maxTimeoutMs });
+}
+
+const QUESTION_OPTIONS = optionNames<QuestionOptions>({ signal: true });
+
+/** Checks the options of one question, and returns its `signal`. Throws `INVALID_OPTION`. */
+export function resolveQuestion(call: string, options: QuestionOptions): AbortSignal | undefined {
+  rejectUnknownOptions(options, QUESTION_OPTIONS, `the ${call} options`);
+  return checkSignal(options.signal);
+}
+
+const LIST_OPTIONS = optionNames<ListOptions>({ prefix: true, limit: true, signal: true });
+
+/** Checks the options of one list. Throws `INVALID_OPTION`. */
+export function resolveList(options: ListOptions): ResolvedList {
+  rejectUnknownOptions(options, LIST_OPTIONS, "the list options");
+  const { prefix = "", limit = DEFAULTS.limit } = options;
+  // An invalid prefix would match nothing, which could be mistaken for "no locks are held".
+  if (typeof prefix !== "string" || (prefix !== "" && !isKey(prefix))) {
+    throw new InvalidOptionError("prefix", "a valid key prefix", prefix);
+  }
+  return {
+    prefix,
+    limit: checkInteger("limit", limit, { min: 1, max: LIMITS.maxLimit }),
+    signal: checkSignal(options.signal),
+  };
+}
+
+function checkSignal(signal: AbortSignal | undefined): AbortSignal | undefined {
+  if (signal === undefined || signal instanceof AbortSignal) return signal;
+  throw new InvalidOptionError("signal", "an AbortSignal", signal);
+}
+
+function isKey(text: string): boolean {
+  try {
+    checkKey(text);
+    return true;
+  } catch {
+    return false;
+  }
+}

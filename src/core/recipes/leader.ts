@@ -1,0 +1,174 @@
+/** Leader election: one of many processes runs a function, and another takes over when it stops or fails. */
+import { AbortedError, formatValue, isCleanStop } from "../errors/errors.js";
+import { notAFunctionError, optionNames, rejectUnknownOptions } from "../errors/validate.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import { CallbackScope } from "../locker/hold/callback-scope.js";
+import { lossOf } from "../locker/hold/run-under.js";
+import type { Lease } from "../locker/lease.js";
+import { refusalOf } from "../locker/report/acquire-failure.js";
+import { either, sleep } from "../locker/time/interruption.js";
+import { checkKey } from "../options/keys.js";
+import { resolveAcquire, type AcquireOptions, type ResolvedAcquire } from "../options/calls.js";
+import { LIMITS } from "../options/limits.js";
+import { sentenceWithoutPasswords } from "../errors/secrets.js";
+import { retryDelayMs, type RetryBounds } from "../protocol/backoff.js";
+import { elapsedMs } from "../protocol/time.js";
+import type { RecipeContext } from "./recipe.js";
+
+/** Options for `locker.runAsLeader`. */
+export interface LeaderOptions extends Pick<AcquireOptions, "ttlMs" | "label"> {
+  /**
+   * Stops campaigning, or asks the running function to finish through {@link Lease.signal}. Pass your shutdown
+   * signal: the next process then takes over within a second instead of a whole TTL. The lease's signal aborts with an
+   * `AbortError`, which has any other reason of this signal as its `cause`.
+   */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Runs while this process is the leader. {@link Lease.signal} aborts when it must stop: leadership is lost, the
+ * caller's signal has aborted, or the locker is closing. Leadership ends when the function returns, and the signal then
+ * aborts too.
+ */
+export type LeaderFunction = (lease: Lease) => unknown;
+
+/** How a term as the leader ended. Only "finished" ends the campaign. */
+type TermOutcome = "finished" | "lost" | "failed";
+
+/** The pause after the function has thrown. It starts over after a term that has lasted longer than the maximum. */
+const BACKOFF: RetryBounds = { minDelayMs: 1_000, maxDelayMs: 30_000 };
+
+const KNOWN = optionNames<LeaderOptions>({ signal: true, ttlMs: true, label: true });
+
+/** Campaigns, runs `work` as the leader, and campaigns again after a loss or an error. See `Recipes.runAsLeader`. @internal */
+export async function runAsLeader(
+  context: RecipeContext,
+  name: string,
+  options: LeaderOptions,
+  work: LeaderFunction,
+): Promise<void> {
+  rejectUnknownOptions(options, KNOWN, "the options of runAsLeader");
+  if (typeof work !== "function") throw notAFunctionError("runAsLeader(…, work)", work);
+  checkKey(name);
+
+  // Not "callback". A leader that blocks isn't leading, so another process should take over after one TTL.
+  const wanted = resolveAcquire(options, context.core.resolved, "leader");
+  const { system, draining } = context.core;
+  let failures = 0;
+  for (;;) {
+    const lease = await campaign(context, name, wanted);
+    if (lease === undefined) return;
+
+    const electedAt = system.now();
+    const outcome = await serve(context, lease, { signal: options.signal, work });
+    if (outcome === "finished") return;
+
+    if (elapsedMs(electedAt, system.now()) > BACKOFF.maxDelayMs) failures = 0;
+    if (outcome === "failed") {
+      const delayMs = retryDelayMs(++failures, BACKOFF, system.random());
+      await sleep(system, delayMs, either(draining, options.signal));
+    }
+  }
+}
+
+/** Waits until this process is the leader. Resolves to undefined if the caller's signal aborts. */
+async function campaign(
+  { acquire }: RecipeContext,
+  name: string,
+  options: ResolvedAcquire,
+): Promise<HeldLease | undefined> {
+  for (;;) {
+    try {
+      return await acquire(name, { ...options, waitMs: LIMITS.maxWaitMs, startsWork: true });
+    } catch (error) {
+      // If the locker was closed in the same turn, the error is `CLOSED`, but the abort takes precedence.
+      if (error instanceof AbortedError || options.signal?.aborted === true) return undefined;
+      // A failed acquire only means that the longest possible wait, 24 days, has run out.
+      if (refusalOf(error) === undefined) throw error;
+    }
+  }
+}
+
+/** Runs the function once, and steps down. */
+async function serve(
+  { core: { fairnessPause, draining, reporter } }: RecipeContext,
+  lease: HeldLease,
+  { signal, work }: { readonly signal: AbortSignal | undefined; readonly work: LeaderFunction },
+): Promise<TermOutcome> {
+  const scope = new CallbackScope(lease, { key: lease.key });
+  const stopping = either(draining, signal);
+  const askToStop = (): void => scope.abort(stopReasonOf(signal));
+  // Closing without a drain loses the lease in the same turn. Deferring the abort lets that loss be the reason.
+  const stopListening = stopping.listen(() =>
+    signal?.aborted === true ? askToStop() : queueMicrotask(askToStop),
+  );
+  if (stopping.interrupted()) askToStop();
+
+  // Whatever the function has left running must stop before another process leads, even if it resigns by itself.
+  const release = lease.release.bind(lease);
+  lease.release = () => {
+    scope.abort();
+    return release();
+  };
+
+  const [outcome] = await Promise.allSettled([scope.run((own) => untilStopped(work, own))]);
+  stopListening();
+  const loss = lossOf(lease);
+  const hasStopped = outcome.status === "fulfilled";
+  const hasReturnedEarly = hasStopped && loss === undefined && !stopping.interrupted();
+  await lease.release();
+  if (hasReturnedEarly) {
+    const message =
+      `the leader function of ${formatValue(lease.key)} returned, so this process no longer leads or campaigns. ` +
+      "Wait until lease.signal aborts, or call lease.release() to resign";
+    reporter.warnOnce({ code: "UNAWAITED_WORK", message, key: lease.key });
+  }
+
+  const isLost = loss !== undefined && loss.reason !== "released";
+  if (!isLost) fairnessPause.onResigned(lease.key);
+  if (hasStopped) return isLost ? "lost" : "finished";
+  if (!isLost && stopping.interrupted()) throw outcome.reason;
+
+  // Suppose the function needs an API that is briefly down. If an error ended the campaign, each replica in turn would
+  // be elected, fail and leave, and nobody would lead once the API was back.
+  const why = sentenceWithoutPasswords(String(outcome.reason));
+  const what = isLost
+    ? "failed after losing leadership"
+    : "failed, so this process has stepped down and will campaign again";
+  const message = `the leader function of ${formatValue(lease.key)} ${what}: ${why}`;
+  reporter.warn({ code: "CALLBACK_FAILED", message, key: lease.key, error: outcome.reason });
+  return "failed";
+}
+
+/** A function that is asked to stop may do so by throwing the abort error, or one that it has caused, such as a guard's rollback. */
+async function untilStopped(work: LeaderFunction, lease: Lease): Promise<void> {
+  const { signal } = lease;
+  try {
+    await work(lease);
+  } catch (error) {
+    if (!signal.aborted || !hasObeyed(error, signal.reason)) throw error;
+  }
+}
+
+/** Libraries throw abort errors of their own, and the function may have passed the caller's signal to them. */
+function hasObeyed(error: unknown, reason: unknown): boolean {
+  const isCallersOwn = reason instanceof DOMException && error === reason.cause;
+  return (
+    !isCallersOwn && (isCleanStop(error, reason) || isAbortError(error) || error instanceof AbortedError)
+  );
+}
+
+/**
+ * The lease's signal never aborts with the caller's own error. A function that gives up with `abort(error); throw error` would look like
+ * one that has obeyed its signal, and every replica would leave in silence.
+ */
+function stopReasonOf(signal: AbortSignal | undefined): unknown {
+  const cause: unknown = signal?.reason;
+  const isPlainAbort = cause instanceof DOMException && isAbortError(cause);
+  if (cause === undefined || isPlainAbort) return cause;
+  return Object.assign(new DOMException("the leader was asked to stop", "AbortError"), { cause });
+}
+
+function isAbortError(error: unknown): boolean {
+  return error instanceof Error && error.name === "AbortError";
+}

@@ -1,0 +1,99 @@
+/** What the recipes in this folder share. Each of them is built from the exclusive locks of one locker. */
+import { InvalidKeyError, InvalidOptionError, LockHeldError, NoQuorumError } from "../errors/errors.js";
+import { notAFunctionError } from "../errors/validate.js";
+import { checkKey } from "../options/keys.js";
+import type { LockerCore } from "../locker/core.js";
+import type { HeldLease } from "../locker/hold/held-lease.js";
+import { awaitBriefly } from "../locker/vote/release.js";
+import type { CallbackOptions, ResolvedAcquire } from "../options/calls.js";
+import { LIMITS } from "../options/limits.js";
+import { either, within } from "../locker/time/interruption.js";
+import type { Wait } from "../locker/time/wait.js";
+import type { Acquired } from "../locker/vote/outcome.js";
+
+export interface RecipeContext {
+  readonly core: LockerCore;
+  /** The keys that this locker holds. Only a hint: it is empty when there are too many to list. */
+  readonly heldKeys: () => ReadonlySet<string>;
+  readonly acquire: (key: string, options: ResolvedAcquire) => Promise<HeldLease>;
+  /** Acquires all keys or none. */
+  readonly acquireEach: (
+    keys: readonly string[],
+    options: ResolvedAcquire,
+    wait: Wait,
+  ) => Promise<readonly HeldLease[]>;
+  /** Acquires one of the locks of a call, without an event, log line, metric or span. */
+  readonly acquireQuietly: (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
+  /** The two halves of `acquireQuietly`, for a lock that goes to another call than the one that has asked for it. */
+  readonly win: (key: string, options: ResolvedAcquire, wait: Wait) => Promise<Acquired>;
+  readonly hold: (acquired: Acquired, options: ResolvedAcquire) => HeldLease;
+  /** Runs a call that acquires such locks within one wait. Only its resulting lease, or a single failure, is reported. */
+  readonly asOneCall: <T extends HeldLease>(
+    name: string,
+    options: ResolvedAcquire,
+    call: (wait: Wait) => Promise<T>,
+  ) => Promise<T>;
+}
+
+/** Room for what a recipe appends to a name; the longest is "#permit-gate". */
+const SUFFIX_BYTES = 12;
+const MAX_NAME_BYTES = LIMITS.maxKeyBytes - SUFFIX_BYTES;
+const encoder = new TextEncoder();
+
+export function hasRoomForSuffix(name: string): boolean {
+  return encoder.encode(name).length <= MAX_NAME_BYTES;
+}
+
+/** Validates a name to which a recipe appends a suffix. Throws `INVALID_KEY`. */
+export function checkName(name: string): string {
+  if (hasRoomForSuffix(checkKey(name))) return name;
+  const rule = `at most ${MAX_NAME_BYTES} bytes in UTF-8 here, to leave room for an internal suffix`;
+  throw new InvalidKeyError(rule, name);
+}
+
+/** The arguments of a call that takes a callback after optional options. Throws `INVALID_OPTION`. */
+export function optionsAndCallback<Callback extends (...args: never) => unknown>(
+  call: string,
+  first: CallbackOptions | Callback,
+  second: Callback | undefined,
+): [options: CallbackOptions, callback: Callback] {
+  if (typeof first !== "function") {
+    if (typeof second !== "function") throw notAFunctionError("callback", second);
+    return [first, second];
+  }
+  if (second === undefined) return [{}, first];
+  const rule = "called as (callback) or (options, callback)";
+  throw new InvalidOptionError(call, rule, "(callback, …)", `${call} must be ${rule}`);
+}
+
+/** Waits for a call's own releases, unless it is interrupted. Otherwise its next request could find a key held by itself. */
+export function awaitReleases(
+  { system, closing }: LockerCore,
+  { signal }: ResolvedAcquire,
+  releases: readonly Promise<unknown>[],
+): Promise<unknown> {
+  return within(system, Infinity, either(closing, signal), Promise.all(releases));
+}
+
+/**
+ * Waits for the releases of a call that is about to reject with `error`. Its thread may go to sleep afterwards, as in a thread pool or a
+ * serverless function, and a release that hadn't left yet would block its key until it expired. Only a refusal shows that the
+ * backends are answering, so an abort or an outage waits only briefly.
+ */
+export async function awaitLastReleases(
+  core: LockerCore,
+  options: ResolvedAcquire,
+  { releases, error }: { readonly releases: readonly Promise<unknown>[]; readonly error: unknown },
+): Promise<void> {
+  if (releases.length === 0) return;
+  if (error instanceof LockHeldError) await awaitReleases(core, options, releases);
+  await awaitBriefly(core, options.ttlMs, Promise.all(releases));
+}
+
+/** For a call that needs several locks, and has run out of time to start over. */
+export function partsExpiredError(key: string, attempts: number, wait: Wait): NoQuorumError {
+  return new NoQuorumError(
+    { key, votes: [], attempts, waitedMs: wait.waitedMs(), retryAfterMs: undefined },
+    "parts of the lock expired before the rest was granted: the backends are slow, or this process was stalled",
+  );
+}

@@ -1,0 +1,69 @@
+/**
+ * Decides when a busy store's batch leaves: at the end of the turn of the event loop, so that calls from separate
+ * HTTP requests share it. `process.nextTick` would run after each of their callbacks.
+ */
+import type { Turn } from "../protocol/time.js";
+import { realTime } from "../runtime/real-time.js";
+
+let waiting = new Set<() => void>();
+let hasBegun = false;
+/** Both last until the current callback has returned. */
+let isHurried = false;
+let hasSentNow = false;
+
+/** The turns of this process's event loop. */
+export const processTurn: Turn = { atEnd, afterCallback, hurry, sendNow };
+
+function atEnd(send: () => void): void {
+  begin();
+  waiting.add(send);
+}
+
+function afterCallback(send: () => void): void {
+  atEnd(send);
+  realTime.nextTick(() => {
+    if (waiting.delete(send)) send();
+  });
+}
+
+function hurry(): void {
+  if (isHurried) return;
+  isHurried = true;
+  realTime.nextTick(endCallback);
+  // After a timer, ticks run before promises, and a store may await something before its operation joins a batch.
+  void Promise.resolve().then(() => realTime.nextTick(sendWaiting));
+}
+
+function sendNow(): void {
+  hurry();
+  // Otherwise releasing a thousand leases would take a thousand requests.
+  if (hasSentNow || waiting.size === 0) return;
+  hasSentNow = true;
+  sendWaiting();
+}
+
+function endCallback(): void {
+  isHurried = false;
+  hasSentNow = false;
+  sendWaiting();
+}
+
+function begin(): void {
+  if (hasBegun) return;
+  hasBegun = true;
+  // `process.exit()` ends the turn too, and a release that stayed behind would block its key until it expires.
+  process.on("exit", sendWaiting);
+  realTime.setImmediate(end);
+}
+
+function end(): void {
+  hasBegun = false;
+  process.off("exit", sendWaiting);
+  sendWaiting();
+}
+
+function sendWaiting(): void {
+  const due = waiting;
+  waiting = new Set();
+  for (const send of due) send();
+}

@@ -1,0 +1,301 @@
+/**
+ * `quorum-lock inspect`: shows who holds a lock. To add a field to `--json` and its docs, add it to one of the
+ * tables below. `list` uses `keyFields` too, and `release` the same text.
+ */
+import { majority } from "../../../core/protocol/quorum.js";
+import { messageWithoutBackend, BackendError } from "../../../core/errors/errors.js";
+import { formatMs } from "../../../config/duration.js";
+import type { BackendView, KeyReport } from "../../../core/admin/inspect.js";
+import type { HolderReport, LockReport } from "../../../core/admin/inspect-lock.js";
+import type { Locker } from "../../../core/api/locker.js";
+import { reportOf } from "../../../jobs/admin/jobs.js";
+import { jobContextOf } from "../../../jobs/create-jobs.js";
+import type { JobReport } from "../../../jobs/records/job-report.js";
+import { isJobName } from "../../../jobs/records/job-store.js";
+import { awaitConnections } from "../../../core/locker/query/await-connections.js";
+import { readCommonOptions, readKey } from "../common-options.js";
+import { CommandLineError, EXIT } from "../exit-codes.js";
+import { withRemedy } from "../../../core/errors/remedies.js";
+import { watch } from "../output/watch.js";
+import { FAULT_FIELDS, field, list, oneOf, printJson, type JsonFields } from "../output/json.js";
+import { withLocker, withOperatorLocker } from "../open-locker.js";
+import type { Arguments } from "../command-spec.js";
+import { jobText } from "../output/job-text.js";
+import { painted } from "../output/table.js";
+import { isDown } from "../../diagnosis/outage.js";
+import { lockStatus, NEW, UNUSED } from "../../diagnosis/lock-summary.js";
+import { wrapped } from "../output/layout.js";
+import { coloursOfStdout, elapsedText, pastText, print } from "../output/terminal.js";
+import { keyText, printable, timeZoneText } from "../../diagnosis/text.js";
+
+const { bold, dim, good, doubtful, bad } = coloursOfStdout();
+
+/** Prints the report, and then throws a `CommandLineError` if the state is unknown. */
+/** A report, and the job of the same name if there is one. */
+type WithJob<Report> = Report & { readonly job?: JobReport | undefined };
+
+export async function inspect(args: Arguments): Promise<number> {
+  const key = readKey(args);
+  // A watch shows the failed backends on its screen.
+  const open = args.has("watch") ? withLocker : withOperatorLocker;
+  return open(await readCommonOptions(args), async (locker) => {
+    const poll = async (): Promise<WithJob<LockReport>> => {
+      const report = await inspectWithJob(locker, key);
+      rejectWrongMembership(report.backends, report.quorum);
+      return report;
+    };
+    if (args.has("watch")) return watch(args, { poll, fields, textOf: reportText });
+
+    const report = await poll();
+    if (args.has("json")) printJson(report, fields);
+    else print(reportText(report));
+    if (report.state !== "unknown") return EXIT.ok.code;
+    const faults = report.backends.flatMap((view) =>
+      view.kind === "fault" && !isDown(locker, view.backend) ? [view.error] : [],
+    );
+    throw new CommandLineError(
+      EXIT.unavailable,
+      withRemedy(`cannot determine who holds ${keyText(key)}`, faults),
+    );
+  });
+}
+
+export async function inspectWithJob(locker: Locker, key: string): Promise<WithJob<LockReport>> {
+  const [report, job] = await Promise.all([locker.admin.inspect(key), jobOf(locker, key)]);
+  return { ...report, job };
+}
+
+async function jobOf(locker: Locker, name: string): Promise<JobReport | undefined> {
+  const { core } = jobContextOf(locker);
+  try {
+    await awaitConnections(core, "quorum");
+    return isJobName(name) ? await reportOf(core, name) : undefined;
+  } catch (error) {
+    // The report on the lock already shows which backends have failed.
+    if (error instanceof BackendError) return undefined;
+    throw error;
+  }
+}
+
+const BACKEND: JsonFields<BackendView> = {
+  backend: field("string", "the backend's name", "backend"),
+  kind: field(oneOf("locked", "free", "fault"), "fault: the backend failed or timed out", "kind"),
+  role: field(
+    `${oneOf("holder", "possible-holder", "rival", "orphan")} | null`,
+    "the role of its lock's owner; orphan: a leftover that cannot reach a quorum; null without a lock",
+    "role",
+  ),
+  ownerHash: field("string | null", "the owner of its lock", "ownerHash"),
+  label: field("string | null", "the label of that owner", "label"),
+  fence: field("token | null", "the value that this backend granted for its lock", "fence"),
+  counter: field("token | null", "the highest value that it has granted", "counter"),
+  remainingMs: field("integer | null", "time until its lock expires", "remainingMs"),
+  quarantinedMs: field("integer | null", "time until it votes again; null if it is voting", "quarantinedMs"),
+  unused: field("boolean", UNUSED, (view) => view.kind !== "fault" && view.unused === true),
+  ...FAULT_FIELDS,
+};
+
+const STATES = oneOf("held", "contended", "orphan", "free", "unknown");
+
+export const keyFields: JsonFields<WithJob<KeyReport>> = {
+  key: field("string", "the name of the lock", "key"),
+  state: field(
+    STATES,
+    "held: one owner has a quorum; contended: several owners, none with a quorum; orphan: left over, without a " +
+      "quorum; unknown: too few backends can vote",
+    "state",
+  ),
+  ownerHash: field(
+    "string | null",
+    "the holder, or the owner of an orphan: the first 8 hex digits of a SHA-256 hash, as in events and logs",
+    "ownerHash",
+  ),
+  label: field("string | null", "the label of that owner; by default its host name and process id", "label"),
+  heldSince: field(
+    "string | null",
+    "roughly when the lock was acquired (ISO 8601, UTC); null without a holder, or if unknown",
+    "heldSince",
+  ),
+  token: field("token | null", "the holder's fencing token, if enough backends report it", "token"),
+  remainingMs: field(
+    "integer | null",
+    "time until the lock expires unless renewed; without a holder, until the last leftover expires",
+    "remainingMs",
+  ),
+  counter: field("token", 'the highest counter on any backend; "0" for none', "counter"),
+  waiters: field(
+    "integer",
+    "how many processes are waiting; only Redis, PostgreSQL and etcd report this",
+    "waiters",
+  ),
+  waitingSince: field(
+    "string | null",
+    "when the first waiter started waiting; null if none is known",
+    "waitingSince",
+  ),
+  lastRunAt: field(
+    "string | null",
+    "the scheduled time or start of a run-once job's last run; null if there is none, and always null in list",
+    ({ job }) => job?.scheduledAt,
+  ),
+  quorum: field("integer", "how many backends must agree", "quorum"),
+  backends: list("in the configured order", ({ backends }) => backends, BACKEND),
+};
+
+const HOLDER: JsonFields<HolderReport> = {
+  state: field(
+    oneOf("held", "partial", "unknown"),
+    "partial: a writer has only some slots, usually while it waits for readers; unknown: too few backends can vote",
+    "state",
+  ),
+  keys: field("string[]", "the keys that it has locked, as release takes them", "keys"),
+  ownerHash: field("string", "its owner, as in events and logs", "ownerHash"),
+  label: field("string | null", "the label of that owner", "label"),
+  heldSince: field("string | null", "roughly when it acquired the lock", "heldSince"),
+  token: field("token | null", "its fencing token, if enough backends report it", "token"),
+  remainingMs: field("integer", "time until its lock expires unless renewed", "remainingMs"),
+};
+
+export const fields: JsonFields<LockReport> = {
+  ...keyFields,
+  plainState: field(
+    STATES,
+    "the state of the plain lock, which the fields above describe; state also counts permits, readers and writers",
+    "plainState",
+  ),
+  permits: list("the permits of a semaphore that are in use", ({ permits }) => permits, HOLDER),
+  readers: list("the processes that hold a read lock", ({ readers }) => readers, HOLDER),
+  writers: list("the writers of a read/write lock; at most one holds it", ({ writers }) => writers, HOLDER),
+};
+
+export function reportText(report: WithJob<LockReport>): string {
+  const { key, state, plainState, job, permits, readers, writers, backends } = report;
+  const holders = [
+    ...permits.map((each) => holderLine("permit", each)),
+    ...readers.map((each) => holderLine("reader", each)),
+    ...writers.map((each) => holderLine("writer", each)),
+  ];
+  if (holders.length === 0) return plainText(report);
+
+  const counts = [
+    ...countText(permits, "permit in use", "permits in use"),
+    ...countText(readers, "reader", "readers"),
+    ...countText(
+      writers.filter((each) => each.state !== "partial"),
+      "writer",
+      "writers",
+    ),
+    ...countText(
+      writers.filter((each) => each.state === "partial"),
+      "waiting writer",
+      "waiting writers",
+    ),
+  ];
+  const caveat = state === "unknown" ? "too few backends can vote; the others report " : "";
+  const hasPlainLock = job !== undefined || backends.some(({ kind }) => kind === "locked");
+  const faults = backends.filter(({ kind }) => kind === "fault");
+  return [
+    wrapped(`${bold(keyText(key))} is ${painted(lockStatus(report))}: ${caveat}${counts.join(", ")}`),
+    ...holders,
+    ...(hasPlainLock
+      ? ["As a plain lock:", plainText({ ...report, state: plainState })]
+      : faults.map((view) => `  ${view.backend}  ${backendText(view)}`)),
+  ].join("\n");
+}
+
+function countText({ length }: readonly HolderReport[], one: string, many: string): readonly string[] {
+  return length === 0 ? [] : [`${length} ${length === 1 ? one : many}`];
+}
+
+function holderLine(kind: "permit" | "reader" | "writer", holder: HolderReport): string {
+  const { state, keys, heldSince, token, remainingMs = 0 } = holder;
+  const what = keys.length === 1 ? keyText(keys.join()) : `${keys.length} slots`;
+  const status = state === "unknown" ? doubtful("possibly held") : good("held");
+  const heldFor = heldSince === undefined ? "" : ` for ${elapsedText(heldSince)}`;
+  const which = token === undefined || kind === "reader" ? "" : `, token ${token}`;
+  return `  ${kind}  ${what} ${status} by ${holderText(holder)}${heldFor}${which}, expires in ${formatMs(remainingMs)}`;
+}
+
+function plainText(report: WithJob<KeyReport>): string {
+  const { state, key, waiters, waitingSince, job, backends } = report;
+  const word = painted({ ...lockStatus(report), text: state === "orphan" ? "an orphan" : state });
+  const who = waiters === 1 ? "1 process waiting" : `${waiters} processes waiting, the first`;
+  const width = Math.max(...backends.map(({ backend }) => backend.length));
+  return [
+    wrapped(`${bold(keyText(key))} is ${word}${meaning(report)}`),
+    ...(waitingSince === undefined ? [] : [`${who} since ${pastText(waitingSince)}.`]),
+    ...(job === undefined ? [] : [wrapped(`Job: ${jobText(job)}. ${timeZoneText()}`)]),
+    ...backends.map((view) => `  ${view.backend.padEnd(width)}  ${backendText(view)}`),
+  ].join("\n");
+}
+
+/** Continues the sentence "KEY is STATE". */
+function meaning(report: KeyReport): string {
+  const { state, backends, quorum, remainingMs = 0, token, counter, heldSince } = report;
+  const left = formatMs(remainingMs);
+  const count = (test: (view: BackendView) => boolean): number => backends.filter(test).length;
+  const locked = count(({ kind }) => kind === "locked");
+  const n = backends.length;
+  switch (state) {
+    case "held": {
+      const holding = count((view) => view.kind === "locked" && view.role === "holder");
+      const which = token === undefined ? "token unknown" : `token ${token}`;
+      const heldFor = heldSince === undefined ? "" : ` for ${elapsedText(heldSince)}`;
+      return ` by ${holderText(report)}${heldFor}; expires in ${left} unless renewed; ${which}, on ${holding} of ${n} backends`;
+    }
+    case "contended":
+      return `: the votes are split, and no owner has the ${quorum} needed; the last of their locks expires in ${left}`;
+    case "orphan":
+      return (
+        `: ${holderText(report)} has it on only ${locked} of ${n} backends (${quorum} needed). It is left over ` +
+        `from a crashed process or a failed attempt, and expires in ${left}`
+      );
+    case "free":
+      return counter === 0 ? ": not used recently" : `: the next token will be above ${counter}`;
+    case "unknown":
+      return ": too few backends can vote; another process may hold it";
+  }
+}
+
+/** Such as "web-3:4121 (owner 2ddcd1f0)". */
+function holderText({ label, ownerHash }: Pick<KeyReport, "label" | "ownerHash">): string {
+  return label === undefined ? `owner ${ownerHash}` : `${keyText(label)} (owner ${ownerHash})`;
+}
+
+const ROLES = {
+  holder: "held",
+  "possible-holder": "possibly held",
+  rival: "contended",
+  orphan: "orphaned",
+} as const;
+
+function backendText(view: BackendView): string {
+  if (view.kind === "fault") return bad(`failed: ${printable(messageWithoutBackend(view.error))}`);
+  const { unused, quarantinedMs } = view;
+  // A backend that responds but doesn't vote may have lost a lock, so its "free" needs a caveat.
+  const why = unused === true ? NEW : `may have lost locks; quarantined for ${formatMs(quarantinedMs ?? 0)}`;
+  const caveat = quarantinedMs !== undefined || unused === true ? doubtful(`, ${why}`) : "";
+  if (view.kind === "free") return dim("free") + caveat;
+
+  // The first line of the report already names the holder.
+  const { role, fence, remainingMs } = view;
+  const status = role === "holder" ? good(ROLES[role]) : `${doubtful(ROLES[role])}, ${holderText(view)}`;
+  return `${status}, token ${fence}, expires in ${formatMs(remainingMs)}${caveat}`;
+}
+
+/**
+ * Throws if the options don't match the backends. Backends with different settings are tolerated as long as the
+ * others form a quorum.
+ */
+export function rejectWrongMembership(
+  backends: readonly { readonly backend: string; readonly error?: BackendError }[],
+  quorum: number = majority(backends.length),
+): void {
+  const errors = backends.flatMap(({ error }) => error ?? []);
+  const foreign = errors.filter(({ code }) => code === "BACKEND_METADATA_MISMATCH");
+  const wrong =
+    backends.length - foreign.length < quorum
+      ? foreign[0]
+      : errors.find(({ code }) => code === "BACKEND_SAME_SERVER");
+  if (wrong !== undefined) throw wrong;
+}

@@ -1,0 +1,53 @@
+/** Reads the common options, and merges them with environment variables and the configuration file. */
+import { readEnvironment } from "../../config/environment.js";
+import { type Entry, NOTHING, type RawConfig, urlList } from "../../config/entry.js";
+import { readFile } from "../../config/file.js";
+import { SINGLE_HOST_URL } from "../../config/kinds/sqlite.js";
+import { readConfig, type Config } from "../../config/read-config.js";
+import { flagOf, SETTING_NAMES } from "../../config/schema.js";
+import { splitList } from "../../config/url.js";
+import { InvalidKeyError, formatValue } from "../../core/errors/errors.js";
+import { checkKey } from "../../core/options/keys.js";
+import { LIMITS } from "../../core/options/limits.js";
+import { CommandLineError, EXIT } from "./exit-codes.js";
+import type { Arguments } from "./command-spec.js";
+
+/** Rejects with an `InvalidConfigError`. `minTtlMs` is the shortest TTL that the command can use. */
+export async function readCommonOptions(
+  args: Arguments,
+  minTtlMs: number = LIMITS.minTtlMs,
+): Promise<Config> {
+  const { env } = process;
+  const sources = [argumentsOf(args), readEnvironment(env), await readFile(entryOf(args, "--config"), env)];
+  return readConfig(sources, minTtlMs);
+}
+
+/** There is no default backend. With a local one, a host that lacks its configuration would run its job beside all others. */
+export function requireBackends({ backends }: Config): void {
+  if (backends.length > 0) return;
+  const line =
+    "no backend is configured: set QUORUM_LOCK_BACKENDS or pass --backend, for example redis://localhost. " +
+    `To lock on a single host only, use a file such as ${SINGLE_HOST_URL}`;
+  throw new CommandLineError(EXIT.usage, line);
+}
+
+export function readKey(args: Arguments): string {
+  try {
+    return checkKey(args.positional("KEY"));
+  } catch (error) {
+    if (!(error instanceof InvalidKeyError)) throw error;
+    throw new CommandLineError(EXIT.usage, `KEY must be ${error.rule}; got ${formatValue(error.key)}`);
+  }
+}
+
+function argumentsOf(args: Arguments): RawConfig {
+  const settings = new Map(SETTING_NAMES.map((name) => [name, entryOf(args, flagOf(name))]));
+  const urls = args.all("backend").flatMap(splitList);
+  const backends = urls.length === 0 ? undefined : urlList({ kind: "option", name: "--backend" }, urls);
+  return { ...NOTHING, settings, backends };
+}
+
+function entryOf(args: Arguments, flag: string): Entry | undefined {
+  const text = args.one(flag.slice(2));
+  return text === undefined ? undefined : { text, place: { kind: "option", name: flag } };
+}

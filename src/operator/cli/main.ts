@@ -1,0 +1,24 @@
+#!/usr/bin/env node
+/** The entry point of the `quorum-lock` CLI. */
+import { processRefs } from "../../core/runtime/process-refs.js";
+import { dispatch } from "./dispatch.js";
+import { explain } from "./explain.js";
+import { printError } from "./output/terminal.js";
+
+function fail(error: unknown): never {
+  const { exitCode, line } = explain(error);
+  printError(line);
+  // If a command is running, the watchdog notices this exit and terminates it.
+  process.exit(exitCode);
+}
+
+process.on("uncaughtException", fail);
+process.on("unhandledRejection", fail);
+// Node's default listener adds the process id and a hint about Node flags. Deprecation warnings are meant for the
+// authors of client libraries, so they are dropped.
+process.removeAllListeners("warning").on("warning", ({ name, message }) => {
+  if (name !== "DeprecationWarning") printError(message);
+});
+// Whatever a command waits for, the process must not run out of work and exit with 0 before the command has ended.
+processRefs.ref();
+dispatch(process.argv.slice(2)).then((code) => process.exit(code), fail);

@@ -1,0 +1,117 @@
+/**
+ * The CLI's output. It writes to the file descriptors directly, because Node's streams switch a pipe to
+ * non-blocking mode, and a command that shares the pipe could then fail with EAGAIN.
+ */
+import { formatMs } from "../../../config/duration.js";
+import { writeSync } from "node:fs";
+import { isatty } from "node:tty";
+import styles, { type CSPair } from "ansi-styles";
+import { Help } from "commander";
+import { sentenceWithoutPasswords } from "../../../core/errors/secrets.js";
+import { EXIT } from "../exit-codes.js";
+import { printable } from "../../diagnosis/text.js";
+
+/** The width to assume if the terminal reports 0. */
+export const COLUMNS = 80;
+
+const STDIN = 0;
+const STDOUT = 1;
+const STDERR = 2;
+const TRY_EVERY_MS = 5;
+/** A message to stderr is dropped after a second, because blocking any longer could delay terminating the command. */
+const MAX_MESSAGE_TRIES = 200;
+
+type Colours = Readonly<
+  Record<"bold" | "dim" | "good" | "active" | "doubtful" | "bad", (text: string) => string>
+>;
+
+/** Prints to stdout, however slow the reader is. Exits if that fails, silently if the pipe was closed. */
+export function print(text: string): void {
+  const error = write(STDOUT, `${text}\n`, Infinity);
+  if (error === undefined) return;
+  // 128 + SIGPIPE
+  if (error === "EPIPE") process.exit(141);
+  printError(`cannot write the output (${error})`);
+  process.exit(EXIT.internal.code);
+}
+
+export function printError(line: string): void {
+  const text = `quorum-lock: ${printable(sentenceWithoutPasswords(line))}`;
+  // Logs and scripts get a single line. On a terminal it is wrapped, which would otherwise happen mid-word.
+  // Commander is loaded anyway, unlike the libraries of `layout.ts`.
+  write(STDERR, `${isatty(STDERR) ? new Help().boxWrap(text, proseColumns()) : text}\n`);
+}
+
+/** For routine messages. Under cron, any output would be mailed to the administrator. */
+export function printErrorIfTerminal(line: string): void {
+  if (isatty(STDERR)) printError(line);
+}
+
+/** Respects https://no-color.org. */
+export function coloursOfStdout(): Colours {
+  const coloured = canRedraw() && (process.env["NO_COLOR"] ?? "") === "";
+  const style =
+    ({ open, close }: CSPair) =>
+    (text: string): string =>
+      coloured ? open + text + close : text;
+  return {
+    bold: style(styles.bold),
+    dim: style(styles.dim),
+    good: style(styles.green),
+    active: style(styles.cyan),
+    doubtful: style(styles.yellow),
+    bad: style(styles.red),
+  };
+}
+
+export function canRedraw(): boolean {
+  return isatty(STDOUT) && process.env["TERM"] !== "dumb";
+}
+
+/** The width of the terminal. Undefined if stdout is a pipe or a file. */
+export function columnsOfStdout(): number | undefined {
+  return isatty(STDOUT) ? process.stdout.columns || COLUMNS : undefined;
+}
+
+/** The width at which sentences are wrapped. */
+export function proseColumns(): number {
+  return Math.min(COLUMNS, columnsOfStdout() ?? COLUMNS);
+}
+
+export function canAsk(): boolean {
+  return isatty(STDIN) && isatty(STDERR);
+}
+
+export function writeStderr(text: string): void {
+  write(STDERR, text);
+}
+
+export function writeStdout(text: string): void {
+  write(STDOUT, text);
+}
+
+/** Writes the whole text, or returns the code of the error that stopped it. */
+function write(fd: number, text: string, maxTries = MAX_MESSAGE_TRIES): string | undefined {
+  let rest = Buffer.from(text);
+  for (let tries = 0; rest.length > 0 && tries < maxTries; tries++) {
+    try {
+      rest = rest.subarray(writeSync(fd, rest));
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "EAGAIN") return code;
+      // Another process made the pipe non-blocking, and its reader is slow.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, TRY_EVERY_MS);
+    }
+  }
+  return undefined;
+}
+
+/** Such as "2026-12-20T04:00:00Z, 12m ago". */
+export function pastText(moment: Date): string {
+  return `${moment.toISOString().replace(/\.\d+/, "")}, ${elapsedText(moment)} ago`;
+}
+
+/** The time since `moment`, such as "12m". It comes from another host's clock, so the result is clamped at zero. */
+export function elapsedText(moment: Date): string {
+  return formatMs(Math.max(0, Date.now() - moment.getTime()));
+}

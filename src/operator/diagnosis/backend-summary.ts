@@ -1,0 +1,83 @@
+/** The status and order of backends, for the terminal and the dashboard. */
+import { formatMs } from "../../config/duration.js";
+import { groupedByText } from "../../core/errors/messages.js";
+import { findingsOf, type BackendReport, type CheckFinding, type CheckReport } from "./diagnose.js";
+import type { BackendClass } from "../../core/locker/query/classify.js";
+import { printable } from "./text.js";
+import type { Status } from "./tone.js";
+
+/** The topics of the findings that can keep a backend from voting. */
+const VOTING_TOPICS: ReadonlySet<CheckFinding["topic"]> = new Set([
+  "connection",
+  "state",
+  "role",
+  "access",
+  "test-lock",
+]);
+const STATUSES: Readonly<Record<BackendClass, Status>> = {
+  voting: { text: "healthy", tone: "good" },
+  quarantined: { text: "quarantined", tone: "doubtful" },
+  new: { text: "not in service", tone: "neutral" },
+  refused: { text: "unusable", tone: "bad" },
+  unreachable: { text: "unreachable", tone: "bad" },
+  duplicate: { text: "duplicate", tone: "bad" },
+};
+
+/** Why there is no quorum, in one line. Undefined if there is one. */
+export function outageText({ availability, backends }: CheckReport): string | undefined {
+  if (availability.level !== "problem") return undefined;
+  const causes = backends.flatMap(({ backend, state, findings }) => {
+    // A backend that answers may still be unable to grant a lock.
+    const cause = findings.find(
+      ({ level, topic, rejectsWrites }) =>
+        rejectsWrites === true ||
+        (VOTING_TOPICS.has(topic) && (level === "problem" || (topic === "state" && state !== "voting"))),
+    );
+    return cause === undefined ? [] : [{ backend, text: cause.text }];
+  });
+  return printable(`No quorum: ${groupedByText(causes).join("; ") || availability.text}`);
+}
+
+/** A stable sort. */
+export function problemsFirst<T>(
+  items: readonly T[],
+  findingsIn: (item: T) => readonly CheckFinding[],
+): readonly T[] {
+  const rank = (item: T): number => (hasProblem(findingsIn(item)) ? 0 : 1);
+  return items.toSorted((a, b) => rank(a) - rank(b));
+}
+
+function hasProblem(findings: readonly CheckFinding[]): boolean {
+  return findings.some(({ level }) => level === "problem");
+}
+
+export function backendStatus({ state, findings }: BackendReport): Status {
+  if (state === "voting" && hasProblem(findings)) return { text: "unhealthy", tone: "bad" };
+  return STATUSES[state];
+}
+
+/** Whether there is a quorum, and whether `check` finds other problems although there is one. */
+export function quorumStatus(report: CheckReport): Status {
+  const { level } = report.availability;
+  if (level === "problem") return { text: "no quorum", tone: "bad" };
+
+  const problems = findingsOf(report).filter(({ finding }) => finding.level === "problem").length;
+  if (level === "warning") return { text: "quorum at risk", tone: "doubtful" };
+  if (problems > 0) return { text: `quorum, but ${plural(problems, "problem")}`, tone: "bad" };
+  return report.votes === 0 ? STATUSES.new : { text: "quorum ok", tone: "good" };
+}
+
+export function findingStatus({ level, text }: CheckFinding): Status {
+  return {
+    text: printable(text),
+    tone: ({ good: "good", warning: "doubtful", problem: "bad" } as const)[level],
+  };
+}
+
+export function latencyText(ms: number): string {
+  return ms < 10 ? `${ms.toFixed(1)}ms` : formatMs(ms);
+}
+
+export function plural(count: number, word: string): string {
+  return `${count === 0 ? "no" : count} ${word}${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,108 @@
+/** What an operator sees of a lock in a list. `list` and the dashboard both use this. All strings are printable. */
+import type { KeyReport } from "../../core/admin/inspect.js";
+import type { ListCoverage, ListedBackend } from "../../core/admin/list.js";
+import type { Locker } from "../../core/api/locker.js";
+import { messageWithoutBackend } from "../../core/errors/errors.js";
+import type { ListOptions } from "../../core/options/calls.js";
+import { ageText, keyText, printable, roughMs } from "./text.js";
+import type { Status, Tone } from "./tone.js";
+
+export interface FoundLocks extends ListCoverage {
+  /** Locks without a certain holder first, then those with the most waiters, then the oldest. */
+  readonly reports: readonly KeyReport[];
+}
+
+export interface LockSummary {
+  readonly key: string;
+  readonly status: Status;
+  readonly holder: string;
+  readonly heldFor: string;
+  readonly expiresIn: string;
+  readonly waiters: string;
+  /** On how many backends the key is locked, such as "2 of 3". */
+  readonly backends: string;
+  readonly token: string;
+}
+
+const STATES: Readonly<Record<KeyReport["state"], { readonly tone: Tone; readonly rank: number }>> = {
+  unknown: { tone: "bad", rank: 0 },
+  contended: { tone: "doubtful", rank: 1 },
+  orphan: { tone: "doubtful", rank: 2 },
+  held: { tone: "good", rank: 3 },
+  free: { tone: "neutral", rank: 4 },
+};
+const NONE = "-";
+
+export const UNUSED = "never used, or lost its data";
+export const NEW: string = `${UNUSED} (check that your clients use the same address)`;
+
+export async function findLocks(locker: Locker, options: ListOptions): Promise<FoundLocks> {
+  const listing = locker.admin.list(options);
+  const reports: KeyReport[] = [];
+  for await (const report of listing) reports.push(report);
+
+  const since = ({ heldSince }: KeyReport): number => heldSince?.getTime() ?? Number.MAX_VALUE;
+  reports.sort(
+    (a, b) =>
+      STATES[a.state].rank - STATES[b.state].rank ||
+      b.waiters - a.waiters ||
+      since(a) - since(b) ||
+      (a.key < b.key ? -1 : 1),
+  );
+  return { ...listing.coverage, reports };
+}
+
+export function lockStatus({ state }: KeyReport): Status {
+  return { text: state, tone: STATES[state].tone };
+}
+
+export function summarizeLock(report: KeyReport): LockSummary {
+  const { key, label, ownerHash, heldSince, remainingMs, waiters, backends, token } = report;
+  const owner = ownerHash === undefined ? NONE : `owner ${ownerHash}`;
+  return {
+    key: keyText(key),
+    status: lockStatus(report),
+    holder: label === undefined ? owner : keyText(label),
+    heldFor: heldSince === undefined ? NONE : ageText(heldSince),
+    expiresIn: remainingMs === undefined ? NONE : roughMs(remainingMs),
+    waiters: waiters === 0 ? NONE : String(waiters),
+    backends: `${backends.filter(({ kind }) => kind === "locked").length} of ${backends.length}`,
+    token: token === undefined ? NONE : String(token),
+  };
+}
+
+/** Such as "12 locks, 3 waiting". */
+export function locksStatus({ reports, truncated, complete }: FoundLocks): Status {
+  if (reports.length === 0 && !complete) return { text: "locks unknown", tone: "doubtful" };
+
+  const waiting = reports.reduce((sum, { waiters }) => sum + waiters, 0);
+  const isPartial = truncated || !complete;
+  const count = `${isPartial ? "at least " : ""}${reports.length} ${reports.length === 1 ? "lock" : "locks"}`;
+  return {
+    text: waiting === 0 ? count : `${count}, ${waiting} waiting`,
+    tone: truncated || complete ? "neutral" : "doubtful",
+  };
+}
+
+/** Which backends are missing from a listing, and why. Undefined if none is. */
+export function coverageText({
+  complete,
+  backends,
+}: Pick<ListCoverage, "complete" | "backends">): string | undefined {
+  const missing = backends.filter(({ outcome }) => outcome !== "listed").map(whyNotListed);
+  if (complete && missing.length === 0) return undefined;
+  const consequence = complete ? "some backends were skipped" : "held locks may be missing";
+  return missing.length === 0 ? consequence : `${consequence}: ${missing.join("; ")}`;
+}
+
+const OUTCOMES = {
+  quarantined: "quarantined, may have lost locks",
+  unused: NEW,
+  unfinished: "scan incomplete",
+  listed: "",
+};
+
+function whyNotListed(listed: ListedBackend): string {
+  const why = listed.outcome === "fault" ? messageWithoutBackend(listed.error) : OUTCOMES[listed.outcome];
+  return printable(`${listed.backend}: ${why}`);
+}

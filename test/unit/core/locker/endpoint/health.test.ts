@@ -1,0 +1,113 @@
+import { expect, test } from "vitest";
+import { BackendError } from "../../../../../src/index.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
+import type { Backend } from "../../../../../src/core/store/backend.js";
+import { createStage, startedClient } from "../stage.js";
+import { itReportsHealthTruthfully, SETTLE_MS, setUp } from "./health.cases.js";
+
+itReportsHealthTruthfully(25);
+
+test("leaving a wait queue is no sign of life", async () => {
+  const { stage, locker, server, events } = await setUp();
+  const abort = new AbortController();
+  const waiting = locker.acquire("theirs", { signal: abort.signal });
+  await stage.time.advance(1);
+  server.ailment = "dead";
+  await stage.wait(locker.admin.inspect("theirs"));
+
+  abort.abort();
+  await stage.error(waiting);
+  await stage.time.advance(1);
+  expect([events("backendError").length, events("backendRecovered").length]).toEqual([1, 0]);
+});
+
+test.for([
+  ["a waiter", "dead", "wait"],
+  ["a holder", "read-only", "extend"],
+] as const)("%s sees a %s backend recover without taking a lock", async ([, ailment, call]) => {
+  const { server, play, state } = await setUp();
+  server.ailment = ailment;
+  await play(call);
+  expect(state()).toBe("faulty");
+
+  server.ailment = undefined;
+  await play(call);
+  expect(state()).toBe("voting");
+});
+
+test.for([
+  ["dead", 60_000],
+  ["full", 900_000],
+] as const)(
+  "a backend that was %s and only answers reads is faulty for %i ms, and then unknown",
+  async ([ailment, ms]) => {
+    const { stage, server, play, state, events } = await setUp();
+    server.ailment = ailment;
+    await play("lock");
+    server.ailment = undefined;
+    await stage.time.advance(ms - SETTLE_MS - 1_000);
+    expect(state()).toBe("faulty");
+    await stage.time.advance(2_000);
+    expect(state()).toBe("unknown");
+
+    server.ailment = "dead";
+    await play("inspect");
+    expect([state(), events("backendError").length]).toEqual(["faulty", 2]);
+  },
+);
+
+test.for(["read-only", "full"] as const)(
+  "a standby reports a %s backend for as long as that lasts",
+  async (ailment) => {
+    const { stage, locker, server, play, state, events } = await setUp();
+    server.ailment = ailment;
+    await play("lock");
+    void locker.runAsLeader("theirs", {}, () => undefined);
+    await stage.time.advance(20_000);
+    expect([state(), events("backendRecovered")]).toEqual(["faulty", []]);
+
+    server.ailment = undefined;
+    const grants = server.granted.length;
+    await stage.time.advance(7_000);
+    expect(state()).toBe("voting");
+    await stage.time.advance(20_000);
+    expect(server.granted).toHaveLength(grants + 1);
+  },
+);
+
+test("a hung backend that no call waits for isn't voting once its vote would be too late", async () => {
+  const { stage, locker, links, state } = await setUp();
+  links[0]?.hang();
+  await stage.wait(locker.acquire("key"));
+  await stage.time.advance(1_900);
+  expect(state()).toBe("voting");
+  await stage.time.advance(100);
+  expect(state()).toBe("unknown");
+});
+
+test("an outage is reported again when its cause turns out to need an operator", async () => {
+  const { server, play, events } = await setUp();
+  for (const ailment of ["dead", "hung", "full", "dead", "full"] as const) {
+    server.ailment = ailment;
+    await play("lock");
+  }
+  expect(events("backendError").map(({ error }) => error.detail)).toEqual(["it is dead", "it is full"]);
+  expect(events("warning").filter(({ code }) => code === "BACKEND_NOT_VOTING")).toHaveLength(2);
+});
+
+test("a backend that has no room for a job record doesn't recover by answering reads", async () => {
+  const stage = createStage();
+  const backend = stage.memoryBackends[0] as Backend;
+  const { open } = backend;
+  const swapJob = () =>
+    Promise.reject(new BackendError("BACKEND_OUT_OF_MEMORY", { backend: "b1", detail: "it is full" }));
+  Object.assign(backend, {
+    open: (deployment) => ({ ...open(deployment), swapJob }),
+  } satisfies Partial<Backend>);
+  const { locker } = await startedClient(stage);
+
+  await createJobs(locker).schedule("job", { cron: "0 0 29 2 *" }, () => undefined);
+  await stage.time.advance(30_000);
+  await stage.wait(locker.admin.inspect("job"));
+  expect(locker.status().backends[0]?.state).toBe("faulty");
+});

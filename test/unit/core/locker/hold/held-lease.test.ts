@@ -1,0 +1,333 @@
+import { inspect } from "node:util";
+import { describe, expect, test } from "vitest";
+import { noop } from "../../../../../src/backends/noop.js";
+import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
+import type { HeldLease } from "../../../../../src/core/locker/hold/held-lease.js";
+import { startedStage, type Stage } from "../stage.js";
+import { tryWithDetails } from "../../../../tools/try-with-details.js";
+
+/** When the signal aborted, in true time. Undefined until it does. */
+function abortedAt(stage: Stage, lease: Lease): () => number | undefined {
+  let atMs: number | undefined;
+  lease.signal.addEventListener("abort", () => {
+    atMs = stage.time.trueMs();
+  });
+  return () => atMs;
+}
+
+describe("the loss signal", () => {
+  test.each([50, 60, 100, 137, 250, 251, 300, 500, 999, 1_000, 2_500, 10_000, 60_000])(
+    "comes between 50 ms before the end of validity and the end, with all backends hung, at ttlMs = %i",
+    async (ttlMs) => {
+      for (const ratePpm of [-5_000, -1_234, 0, 777, 5_000]) {
+        for (const keepAlive of [false, true]) {
+          const { stage, locker, links, process } = await startedStage({ clock: { ratePpm } });
+          const lease = await stage.wait(locker.acquire("key", { ttlMs, keepAlive }));
+          const validFromNow = lease.remainingMs / (1 + ratePpm / 1e6);
+          const endsAt = stage.time.trueMs() + validFromNow;
+          const aborted = abortedAt(stage, lease);
+          for (const link of links) link.hang();
+          await stage.time.advance(ttlMs + 1_000);
+          expect(aborted()).toBeLessThanOrEqual(endsAt + 1e-6);
+          expect(aborted()).toBeGreaterThanOrEqual(endsAt - 50);
+          expect((lease.signal.reason as LeaseLostError).reason).toBe("expired");
+          expect(lease.remainingMs).toBe(0);
+          expect(process.now()).toBeGreaterThan(0);
+        }
+      }
+    },
+  );
+
+  test("comes once if the holder reads an expired lease before any timer has noticed", async () => {
+    const { stage, locker, process } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 500, keepAlive: true }));
+    const reasons: string[] = [];
+    locker.on("lost", ({ reason }) => reasons.push(reason));
+    process.stall(600);
+    await stage.time.advance(550);
+    expect(lease.remainingMs).toBe(0);
+    expect(reasons).toEqual(["expired"]);
+  });
+
+  test("comes for many leases of one locker, each at its own expiry", async () => {
+    const { stage, locker } = await startedStage();
+    for (let i = 0; i < 60; i++) {
+      const lease = await stage.wait(locker.acquire(`key-${i}`, { ttlMs: 50 + 37 * ((i * 7) % 60) }));
+      const endsAt = stage.time.trueMs() + lease.remainingMs;
+      const aborted = abortedAt(stage, lease);
+      if (i % 3 === 0) await stage.time.advance(11);
+      void stage.time.sleep(endsAt - stage.time.trueMs() + 1).then(() => {
+        expect(aborted()).toBeLessThanOrEqual(endsAt + 1e-6);
+        expect(aborted()).toBeGreaterThanOrEqual(endsAt - 50);
+      });
+    }
+    await stage.time.advance(5_000);
+  });
+
+  test("does not come for a lease that was released", async () => {
+    const { stage, locker } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    const aborted = abortedAt(stage, lease);
+    await stage.wait(lease.release());
+    await stage.time.advance(5_000);
+    expect(aborted()).toBeUndefined();
+    expect(lease.signal.aborted).toBe(false);
+  });
+
+  test("is already aborted if it is first accessed after the loss", async () => {
+    const { stage, locker } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { keepAlive: false }));
+    await stage.time.advance(5_000);
+    expect(lease.signal.aborted).toBe(true);
+    expect((lease.signal.reason as LeaseLostError).code).toBe("LEASE_LOST");
+  });
+});
+
+describe("a process that did not run for a while", () => {
+  test.each(["suspend", "stall"] as const)(
+    "sees on its first check after a %s that the lease is over",
+    async (how) => {
+      const { stage, locker, process, events } = await startedStage();
+      const lease = await stage.wait(locker.acquire("key"));
+      process[how](5_000);
+      await stage.time.advance(5_000.5);
+      expect(lease.remainingMs).toBe(0);
+      expect(() => lease.assertHeld()).toThrow(
+        expect.objectContaining({ code: "LEASE_LOST", reason: "expired" }),
+      );
+      expect(events("lost")).toHaveLength(1);
+    },
+  );
+
+  test.each(["suspend", "stall"] as const)("sees after a short %s how much validity is left", async (how) => {
+    const { stage, locker, process } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { keepAlive: false }));
+    const before = lease.remainingMs;
+    process[how](300);
+    await stage.time.advance(300);
+    expect(lease.remainingMs).toBeCloseTo(before - 300, 6);
+    expect(() => lease.assertHeld(before)).toThrow(expect.objectContaining({ reason: "too-short" }));
+    expect(() => lease.assertHeld(500)).not.toThrow();
+  });
+
+  test("gets no extension whose answers came after a suspend that outlasted the lease", async () => {
+    const { stage, locker, process, links } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    for (const link of links) link.setDelay({ toMs: [1, 1], backMs: [10, 10] });
+    const extending = lease.extend({ ttlMs: 60_000 });
+    await stage.time.advance(5);
+    process.suspend(5_000);
+    expect((await stage.error(extending)).code).toBe("LEASE_LOST");
+  });
+
+  test("is unaffected by jumps of its wall clock", async () => {
+    const { stage, locker, process, heard } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    const before = lease.remainingMs;
+    for (const ms of [3_600_000, -7_200_000, 86_400_000]) {
+      process.jumpWall(ms);
+      await stage.time.advance(10);
+    }
+    expect(lease.remainingMs).toBeCloseTo(before - 30, 6);
+    await stage.wait(lease.extend());
+    await stage.wait(lease.release());
+    expect((await stage.wait(tryWithDetails(locker, "key"))).acquired).toBe(true);
+    expect(heard.map(({ name }) => name)).toEqual(["acquired", "extended", "released", "acquired"]);
+  });
+});
+
+describe("extend", () => {
+  test("counts from just before it was sent, and never shortens the lease", async () => {
+    const { stage, locker, links } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 5_000 }));
+    for (const link of links) link.setDelay({ toMs: [20, 20], backMs: [20, 20] });
+    await stage.time.advance(1_000);
+    const sentAt = stage.time.trueMs();
+    const left = await stage.wait(lease.extend());
+    expect(left).toBeCloseTo((5_000 * 0.995) / 1.005 - 1 - (stage.time.trueMs() - sentAt), 6);
+    expect(await stage.wait(lease.extend({ ttlMs: 1_000 }))).toBeGreaterThan(4_800);
+    expect(await stage.wait(lease.extend({ ttlMs: 50_000 }))).toBeGreaterThan(49_000);
+  });
+
+  test("rejects with LEASE_LOST when the lease is over, and sends nothing", async () => {
+    const { stage, locker, links } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    await stage.wait(lease.release());
+    expect(((await stage.error(lease.extend())) as LeaseLostError).reason).toBe("released");
+    expect(links.map(({ calls }) => calls.extend)).toEqual([0, 0, 0]);
+  });
+
+  test("runs one round at a time", async () => {
+    const { stage, locker, links } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    const all = Promise.all([
+      lease.extend({ ttlMs: 2_000 }),
+      lease.extend({ ttlMs: 3_000 }),
+      lease.extend({ ttlMs: 4_000 }),
+    ]);
+    await stage.time.advance(1);
+    expect(links.map(({ calls }) => calls.extend)).toEqual([1, 1, 1]);
+    await stage.wait(all);
+    expect(links.map(({ calls }) => calls.extend)).toEqual([3, 3, 3]);
+  });
+
+  test("does not restore a lock that was force-released on one backend, and continues with the others", async () => {
+    const { stage, locker } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    await stage.session(0).forceRelease("key");
+    expect(await stage.wait(lease.extend())).toBeGreaterThan(900);
+    expect((await stage.owners("key"))[0]).toBeUndefined();
+  });
+});
+
+describe("a lease", () => {
+  test("describes itself to JSON.stringify and util.inspect, but never shows the owner", async () => {
+    const { stage, locker } = await startedStage({ label: "web-1" });
+    const lease = await stage.wait(locker.acquire("key"));
+    const [owner = ""] = (await stage.owners("key"))[0]?.split(":") ?? [];
+    expect(owner).toMatch(/^[0-9a-f]{32}$/);
+    const json = JSON.parse(JSON.stringify(lease)) as object;
+    expect(json).toEqual({
+      key: "key",
+      token: lease.token,
+      state: "held",
+      remainingMs: expect.any(Number) as number,
+      ownerHash: expect.stringMatching(/^[0-9a-f]{8}$/) as string,
+      label: "web-1",
+    });
+    for (const text of [JSON.stringify(lease), inspect(lease, { depth: 10, showHidden: true })]) {
+      expect(text).not.toContain(owner);
+      expect(text).toContain(lease.token);
+    }
+    await stage.wait(lease.release());
+    expect(lease.toJSON()).toMatchObject({ state: "released", remainingMs: 0 });
+  });
+
+  test("is released by Symbol.asyncDispose", async () => {
+    const { stage, locker } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    await stage.wait(Promise.resolve(lease[Symbol.asyncDispose]()));
+    expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("that is abandoned lets its lock expire, even while an extension is in flight", async () => {
+    const { stage, locker, links } = await startedStage();
+    const lease = (await stage.wait(locker.acquire("key", { ttlMs: 1_000 }))) as HeldLease;
+    const [owner] = await stage.owners("key");
+    expect(owner).toBeDefined();
+    for (const link of links) link.setDelay({ toMs: [10, 10], backMs: [10, 10] });
+    lease.extend().catch(() => undefined);
+    lease.abandon();
+    expect(lease.remainingMs).toBe(0);
+    expect(await stage.wait(lease.release())).toBe("not-owner");
+    await stage.time.advance(900);
+    expect(await stage.owners("key")).toEqual([owner, owner, owner]);
+    await stage.time.advance(200);
+    expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
+  });
+
+  test('says "not-owner" and "unknown" when its release found nothing, or nobody', async () => {
+    const { stage, locker, links } = await startedStage();
+    const first = await stage.wait(locker.acquire("first", { keepAlive: false }));
+    await stage.time.advance(2_000);
+    expect(await stage.wait(first.release())).toBe("not-owner");
+    const kept = await stage.wait(locker.acquire("kept by a quorum"));
+    await stage.session(0).forceRelease(kept.key);
+    expect(await stage.wait(kept.release())).toBe("released");
+    const second = await stage.wait(locker.acquire("second"));
+    for (const link of links) link.hang();
+    expect(await stage.lasting(second.release())).toBe(500);
+    expect(await second.release()).toBe("unknown");
+  });
+
+  test.each([-1, Number.NaN, "soon" as unknown as number])("rejects assertHeld(%s)", async (forMs) => {
+    const { stage, locker } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key"));
+    expect(() => lease.assertHeld(forMs)).toThrow(expect.objectContaining({ code: "INVALID_OPTION" }));
+  });
+
+  test.each([0, -1, 49, 1.5, Number.NaN, 60_001, "1s" as unknown as number])(
+    "refuses extend(%s)",
+    async (ttlMs) => {
+      const { stage, locker } = await startedStage();
+      const lease = await stage.wait(locker.acquire("key"));
+      expect((await stage.error(lease.extend({ ttlMs }))).code).toBe("INVALID_OPTION");
+    },
+  );
+});
+
+test.each([
+  [900, []],
+  [1_000, ["LOST_BEFORE_RELEASE"]],
+  [600_000, ["LOST_BEFORE_RELEASE"]],
+])(
+  "a lease of one second that is released %i ms after its locker was closed warns of %j",
+  async (ms, codes) => {
+    const { stage, locker, events } = await startedStage();
+    const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
+    const closing = locker.close();
+    await stage.time.advance(ms);
+    await stage.wait(Promise.all([closing, lease.release()]));
+    expect(events("warning").map(({ code }) => code)).toEqual(codes);
+  },
+);
+
+test("a lease that has ended can't be put back into the renewer", async () => {
+  const { stage, locker } = await startedStage();
+  const lease = (await stage.wait(locker.acquire("key"))) as HeldLease;
+  await stage.wait(lease.release());
+  lease.startRenewal(0);
+  expect(locker.status().leases).toBe(0);
+});
+
+describe("a lock that is left to expire", () => {
+  const HOUR = 3_600_000;
+
+  test.each<[string, (locker: Locker) => Promise<Pick<Lease, "signal" | "release">>]>([
+    ["one key", (locker) => locker.acquire("a", { ttlMs: 500 })],
+    ["a long lock", (locker) => locker.acquire("a", { ttlMs: 150_000 })],
+    ["several keys", (locker) => locker.acquire(["a", "b"], { ttlMs: 500 })],
+    ["a permit", (locker) => locker.semaphore("a", { permits: 2 }).acquire({ ttlMs: 500 })],
+  ])("aborts its signal, and only a late release warns: %s", async (_, acquire) => {
+    for (const stallMs of [0, 160_000]) {
+      const { stage, locker, process, events } = await startedStage();
+      const lease = await stage.wait(acquire(locker));
+      const { signal } = lease;
+      process.stall(stallMs);
+      await stage.time.advance(170_000);
+      expect(signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "expired" });
+      expect([events("lost"), events("warning")]).toEqual([[], []]);
+
+      await stage.wait(lease.release());
+      expect(events("warning")).toMatchObject([{ code: "LOST_BEFORE_RELEASE" }]);
+    }
+  });
+
+  test("isn't reported as lost when its locker closes", async () => {
+    const { stage, locker, events } = await startedStage();
+    const { signal } = await stage.wait(locker.acquire("a", { ttlMs: HOUR }));
+    await stage.wait(locker.close());
+    expect([signal.aborted, events("lost")]).toEqual([true, []]);
+  });
+
+  test.each(["expired", "revoked"])("is reported as lost if it is %s before its TTL", async (reason) => {
+    const { stage, locker, links, events } = await startedStage();
+    await stage.wait(locker.acquire("a", { ttlMs: HOUR }));
+    if (reason === "revoked") await stage.wait(locker.admin.forceRelease("a"));
+    else for (const link of links) link.kill();
+    await stage.time.advance(70_000);
+    expect(events("lost")).toMatchObject([{ reason }]);
+  });
+});
+
+test("a lease is reported as lost if the warning about its first lock makes a listener close the locker", async () => {
+  const locker = createLocker({ backends: [noop()] });
+  const losses: string[] = [];
+  locker.on("lost", ({ reason }) => losses.push(reason));
+  locker.on("warning", () => void locker.close());
+
+  await locker.acquire("key", { keepAlive: true });
+  expect(losses).toEqual(["closed"]);
+  expect(locker.status().leases).toBe(0);
+});

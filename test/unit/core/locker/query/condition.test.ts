@@ -1,0 +1,203 @@
+import { expect, test } from "vitest";
+import { CommandLineError, EXIT } from "../../../../../src/operator/cli/exit-codes.js";
+import { explainedByOutage } from "../../../../../src/operator/cli/quorum-warning.js";
+import { BackendError, createLocker } from "../../../../../src/index.js";
+import { notConnectedFault, stuckDialFault } from "../../../../../src/core/store/backend-errors.js";
+import type { Backend } from "../../../../../src/core/store/backend.js";
+import type { Connectivity } from "../../../../../src/core/store/connectivity.js";
+import { findLocks, locksStatus } from "../../../../../src/operator/diagnosis/lock-summary.js";
+import { diagnose } from "../../../../../src/operator/diagnosis/diagnose.js";
+import { conditionsOf, outageOf } from "../../../../../src/operator/diagnosis/outage.js";
+import type { FaultyBackend } from "../../../../../src/testing/index.js";
+import {
+  ANY_DEPLOYMENT,
+  createStage,
+  startedClient,
+  warmSpares,
+  startedStage,
+  type Stage,
+} from "../stage.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
+
+const SLOW_LOGIN = stuckDialFault("b1", "still waiting for the login", undefined);
+const WRONG_PASSWORD = new BackendError("BACKEND_AUTH", { backend: "b1", detail: "wrong password" });
+
+test("an error names mixed causes first, and the healthy backend last", async () => {
+  const { stage, locker, links } = await startedStage();
+  links[1]?.kill();
+  links[2]?.hang();
+
+  const { message } = await stage.error(locker.acquire("k", { waitMs: 3_000 }));
+  expect(message).toMatch(
+    /^no quorum for lock "k" \(.*\): b2: connection refused; b3: timed out.*; b1 granted;/,
+  );
+});
+
+test("an outage causes one warning about jobs, however many are scheduled", async () => {
+  const { stage, locker, links } = await startedStage();
+  const warnings: string[] = [];
+  locker.on("warning", ({ message }) => warnings.push(message));
+  for (const link of links) link.kill();
+
+  const jobs = ["a", "b", "c"].map((name) =>
+    createJobs(locker).schedule(name, { cron: "0 0 29 2 *" }, () => undefined),
+  );
+  await Promise.all(jobs);
+  await stage.time.advance(60_000);
+  expect(warnings).toEqual([
+    ...links.map(({ name }) => expect.stringContaining(`${name} is not voting`)),
+    expect.stringMatching(/^scheduled jobs are on hold: no quorum: b1.*: connection refused/),
+  ]);
+});
+
+test("a second outage with the same cause gets its own warning", async () => {
+  const { stage, locker, links, events } = await startedStage();
+  await createJobs(locker).schedule("a", { cron: "0 0 29 2 *" }, () => undefined);
+
+  for (const outages of [1, 2]) {
+    for (const link of links) link.kill();
+    await stage.time.advance(7_200_000);
+    expect(events("warning").filter(({ code }) => code === "JOB_NO_QUORUM")).toHaveLength(outages);
+    for (const link of links) link.revive();
+    await stage.time.advance(600_000);
+  }
+});
+
+test("a leader candidate is told of a cause that turns up after the first warning", async () => {
+  const { stage } = await startedStage({ n: 1 });
+  const { locker, links, events } = stage.client();
+  links[0]?.hang();
+  const leading = locker.runAsLeader("leader", {}, () => undefined);
+  await stage.time.advance(5_000);
+
+  links[0]?.refuse(WRONG_PASSWORD);
+  links[0]?.resume();
+  await stage.time.advance(60_000);
+  expect(events("warning")).toMatchObject([
+    { code: "BACKEND_NOT_VOTING" },
+    { code: "LONG_WAIT" },
+    { code: "BACKEND_NOT_VOTING" },
+    { code: "LONG_WAIT", message: expect.stringContaining("b1: wrong password") },
+  ]);
+  await stage.wait(Promise.allSettled([leading, locker.close()]));
+});
+
+test.for<[string, (link: FaultyBackend) => void]>([
+  ["the call", (link) => link.hang()],
+  ["the adapter", (link) => link.refuse(SLOW_LOGIN)],
+])("a login that %s stops waiting for doesn't hide that the last one was rejected", async ([, stall]) => {
+  const { stage, links } = await startedStage({ n: 1 });
+  const link = links[0] as FaultyBackend;
+  const connectivity: Connectivity = { connect: () => undefined, state: () => ({ kind: "closed" }) };
+  const backend: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
+  const locker = createLocker({ backends: [backend], maxValidityMs: 60_000, system: stage.time.process() });
+  link.refuse(WRONG_PASSWORD);
+  await stage.error(locker.acquire("k", { waitMs: 100 }));
+
+  link.refuse(undefined);
+  stall(link);
+  const ended = stage.time.sleep(10_000).then(() => WRONG_PASSWORD);
+  connectivity.state = () => ({
+    kind: "dialing",
+    forMs: 0,
+    waitingFor: "the login",
+    isPresumedDown: true,
+    ended,
+  });
+  expect((await stage.error(locker.acquire("k", { waitMs: 100 }))).message).toContain("b1: wrong password");
+});
+
+test("a backend that can't list its keys is not down, and an empty partial listing gives no count", async () => {
+  const { stage, links } = await startedStage({ n: 1 });
+  const link = links[0] as FaultyBackend;
+  const list = () =>
+    Promise.reject(new BackendError("BACKEND_UNSUPPORTED", { backend: "b1", detail: "can't list" }));
+  const backend: Backend = { ...link, open: (deployment) => ({ ...link.open(deployment), list }) };
+  const locker = createLocker({ backends: [backend], maxValidityMs: 60_000, system: stage.time.process() });
+  const faults: unknown[] = [];
+  locker.on("backendError", (event) => faults.push(event));
+
+  expect.soft(locksStatus(await stage.wait(findLocks(locker, {}))).text).toBe("locks unknown");
+  expect([outageOf(locker), faults]).toEqual([undefined, []]);
+});
+
+test("a new process doesn't blame a distant server whose first reply is still on its way", async () => {
+  const { stage } = await startedStage();
+  const { locker, links } = stage.client();
+  links[0]?.setDelay({ toMs: [200, 200], backMs: [200, 200] });
+  for (const link of links.slice(1)) link.kill();
+
+  const { message } = await stage.error(locker.acquire("k", { waitMs: 150 }));
+  expect(message).toContain("b2 and b3: connection refused; b1 was not waited for");
+});
+
+test("the warning about a first lock names a known cause once, and before a server that is only slow", async () => {
+  const { stage } = await startedStage();
+  const { locker, links, events } = stage.client();
+  links[0]?.refuse(SLOW_LOGIN);
+  for (const link of links.slice(1)) link.refuse(notConnectedFault(link.name, new Error("refused")));
+
+  await stage.error(locker.acquire("k"));
+  expect(events("warning").find(({ code }) => code === "LONG_WAIT")?.message).toContain(
+    "first lock: b2 and b3: not connected: refused; b1: ",
+  );
+});
+
+test("a statement to copy stays at the end of the line", async () => {
+  const { stage, locker, links } = await startedStage({ n: 1 });
+  links[0]?.refuse(
+    new BackendError("BACKEND_NO_PERMISSION", { backend: "b1", detail: "denied", statement: "GRANT ALL" }),
+  );
+  await stage.error(locker.acquire("k"));
+
+  const error = explainedByOutage(locker, new CommandLineError(EXIT.unavailable, "locks may be missing"));
+  expect(String(error)).toMatch(/b1: denied.*locks may be missing.*GRANT ALL$/);
+});
+
+test.for<[string, (stage: Stage, link: FaultyBackend) => unknown, readonly string[]]>([
+  ["is healthy", () => undefined, ["voting", "voting", "not-awaited"]],
+  ["is down", (_, link) => link.kill(), ["unreachable", "faulty", "fault"]],
+  ["rejects the password", (_, link) => link.refuse(WRONG_PASSWORD), ["refused", "faulty", "fault"]],
+  [
+    "has restarted",
+    (stage) => stage.memoryBackends[0]?.restart("lost"),
+    ["quarantined", "quarantined", "quarantined"],
+  ],
+])("check, status() and errors agree about a backend that %s", async ([, harm, expected]) => {
+  const { stage, locker, links } = await startedStage();
+  harm(stage, links[0] as FaultyBackend);
+  await stage.time.advance(5_000);
+  await stage.wait(locker.withLock("k", () => undefined));
+
+  const [checked] = diagnose(
+    await stage.wait(locker.admin.checkHealth()),
+    ANY_DEPLOYMENT,
+    new Map(),
+  ).backends;
+  expect([checked?.state, locker.status().backends[0]?.state, conditionsOf(locker)[0]?.vote]).toEqual(
+    expected,
+  );
+});
+
+test("status() doesn't call a listed server of another deployment a voter", async () => {
+  const stage = createStage({ n: 2 });
+  await startedClient(stage, { of: [0] });
+  await warmSpares(stage, {});
+  const { locker } = await startedClient(stage);
+  await stage.time.advance(5_000);
+  await startedClient(stage, { of: [1] });
+
+  await stage.wait(locker.admin.checkHealth());
+  expect(locker.status().backends.map(({ state }) => state)).toEqual(["voting", "faulty"]);
+});
+
+test("a member that another deployment has taken doesn't count towards the quorum", async () => {
+  const stage = createStage();
+  const { locker } = await startedClient(stage);
+  stage.memoryBackends[0]?.restart("lost");
+  await startedClient(stage, { of: [0] });
+
+  const report = diagnose(await stage.wait(locker.admin.checkHealth()), ANY_DEPLOYMENT, new Map());
+  expect(report.votes).toBe(2);
+  expect(outageOf(locker)?.text).toContain("2 of 3 voting");
+});

@@ -1,0 +1,13 @@
+import { expect, test } from "vitest";
+import { helperEnvironment } from "../../../../../src/core/locker/renewal-worker/helper-environment.js";
+
+const YARN = "--require /app/.pnp.cjs --experimental-loader file:///app/.pnp.loader.mjs";
+
+test.each([
+  ["--inspect --require dd-trace/init", undefined],
+  [YARN, YARN],
+  [`--inspect ${YARN} --require dd-trace/init`, YARN],
+  ['--require "/my app/.pnp.cjs" --max-old-space-size=64', '--require "/my app/.pnp.cjs"'],
+])("of NODE_OPTIONS=%s, a helper keeps %s", (given, kept) => {
+  expect(helperEnvironment({ NODE_OPTIONS: given, TZ: "UTC" })).toEqual({ NODE_OPTIONS: kept, TZ: "UTC" });
+});

@@ -1,0 +1,21 @@
+import { describe, expect, test } from "vitest";
+import {
+  timeLimitMs,
+  MAX_RENEWAL_ALLOWANCE_MS,
+  renewalAllowanceMs,
+} from "../../../../src/core/protocol/deadlines.js";
+
+describe("the deadline of a request", () => {
+  test("is a fifth of the TTL, and never above the longest", () => {
+    expect([50, 100, 5_000, 9_999].map(renewalAllowanceMs)).toEqual([10, 20, 1_000, 1_999.8]);
+    expect([10_000, 10_001, 86_400_000].map(renewalAllowanceMs)).toEqual([2_000, 2_000, 2_000]);
+    expect(MAX_RENEWAL_ALLOWANCE_MS).toBe(2_000);
+  });
+});
+
+test("the time limit is two seconds, or five on one durable server, but at most half of the TTL", () => {
+  const [durable, volatile] = [{ capabilities: { durable: true } }, { capabilities: { durable: false } }];
+  const lists = [[volatile], [durable], [durable, durable, durable]];
+  expect(lists.map((listed) => timeLimitMs(listed, 30_000))).toEqual([2_000, 5_000, 2_000]);
+  expect(lists.map((listed) => timeLimitMs(listed, 1_000))).toEqual([500, 500, 500]);
+});

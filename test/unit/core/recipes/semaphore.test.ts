@@ -1,0 +1,473 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { getEventListeners } from "node:events";
+import { describe, expect, test } from "vitest";
+import {
+  AbortedError,
+  DeploymentMismatchError,
+  LockHeldError,
+  type PermitLease,
+  type Semaphore,
+} from "../../../../src/index.js";
+import { resolveAcquire } from "../../../../src/core/options/calls.js";
+import { resolveOptions } from "../../../../src/core/options/locker.js";
+import { Drain } from "../../../../src/core/locker/time/drain.js";
+import { FairnessPause } from "../../../../src/core/locker/time/fairness-pause.js";
+import { Wait } from "../../../../src/core/locker/time/wait.js";
+import { NEVER } from "../../../../src/core/locker/time/interruption.js";
+import { acquireAny } from "../../../../src/core/recipes/acquire-any.js";
+import { Permits, type HeldPermit } from "../../../../src/core/recipes/permits.js";
+import type { RecipeContext } from "../../../../src/core/recipes/recipe.js";
+import { createStage, startedClient, type Client, type Stage } from "../locker/stage.js";
+import { tryPermitWithDetails, type Refusal } from "../../../tools/try-with-details.js";
+
+interface Endpoint extends Client {
+  readonly semaphore: Semaphore;
+}
+
+/** Two clients with a semaphore each. A message takes a millisecond. */
+async function two(stage: Stage, permits: number): Promise<readonly [Endpoint, Endpoint]> {
+  return [await member(stage, permits), await member(stage, permits)];
+}
+
+async function member(stage: Stage, permits: number): Promise<Endpoint> {
+  const client = await startedClient(stage);
+  for (const link of client.links) link.setDelay({ toMs: [1, 1], backMs: [1, 1] });
+  return { ...client, semaphore: client.locker.semaphore("jobs", { permits }) };
+}
+
+function all(stage: Stage, { semaphore }: Endpoint, permits: number): Promise<readonly PermitLease[]> {
+  const acquired = Array.from({ length: permits }, () => semaphore.acquire({ ttlMs: 60_000 }));
+  return stage.wait(Promise.all(acquired));
+}
+
+function requests({ links }: Client): number {
+  return links.reduce((sum, { calls }) => sum + Object.values(calls).reduce((a, b) => a + b, 0), 0);
+}
+
+describe("a semaphore", () => {
+  test("gives each holder a permit of its own, and refuses one more", async () => {
+    const stage = createStage();
+    const [a, b] = await two(stage, 3);
+    const leases = [...(await all(stage, a, 2)), ...(await all(stage, b, 1))];
+    expect(leases.map(({ permit }) => permit).sort()).toEqual([1, 2, 3]);
+    expect(leases.map(({ key }) => key).sort()).toEqual(["jobs#permit-1", "jobs#permit-2", "jobs#permit-3"]);
+    const refusal = (await stage.wait(tryPermitWithDetails(a.semaphore))) as Refusal;
+    expect(refusal).toMatchObject({ acquired: false, reason: "held", key: "jobs" });
+    expect(refusal.error.message).toMatch(/^lock "jobs" has no free permit \(one attempt/);
+  });
+
+  test.each([1, 2, 8, 9, 20])("hands a free permit to a waiter at once, with %i permits", async (permits) => {
+    const stage = createStage();
+    const [a, b] = await two(stage, permits);
+    const leases = await all(stage, a, permits);
+    const waiting = b.semaphore.acquire({ waitMs: 50_000 });
+    await stage.time.advance(500);
+    const last = leases[Math.floor(permits / 2)];
+    void last?.release();
+    expect(await stage.lasting(waiting)).toBeLessThan(20);
+    expect((await waiting).permit).toBe(last?.permit);
+  });
+
+  test("finds a free permit for the price of one lock, and takes the one that it had before", async () => {
+    const stage = createStage();
+    const [a] = await two(stage, 8);
+    const before = requests(a);
+    const first = await stage.wait(a.semaphore.acquire());
+    await stage.wait(first.release());
+    expect(requests(a) - before).toBe(6);
+    const second = await stage.wait(a.semaphore.acquire());
+    expect(second.permit).toBe(first.permit);
+  });
+
+  test("leaves no lock behind when several permits become free at once", async () => {
+    const stage = createStage();
+    const [a, b] = await two(stage, 4);
+    const leases = await all(stage, a, 4);
+    // All answers arrive in one turn, so several permits are won before the others are given up.
+    for (const link of [...a.links, ...b.links]) link.setDelay({ toMs: [0, 0], backMs: [0, 0] });
+    const waiting = b.semaphore.acquire({ waitMs: 50_000, ttlMs: 60_000 });
+    await stage.time.advance(100);
+    for (const lease of leases) void lease.release();
+    const { permit } = await stage.wait(waiting);
+    await stage.time.advance(100);
+    for (const other of [1, 2, 3, 4]) {
+      const owners = await stage.owners(`jobs#permit-${other}`);
+      expect(owners.filter((owner) => owner !== undefined)).toHaveLength(other === permit ? 3 : 0);
+    }
+  });
+
+  test("runs a job with a permit, and releases it when the job fails", async () => {
+    const stage = createStage();
+    const [a, b] = await two(stage, 1);
+    const failing = a.semaphore.withPermit(({ permit }) => {
+      throw new RangeError(`permit ${permit}`);
+    });
+    expect(await stage.error(failing)).toMatchObject({ message: "permit 1" });
+    expect(await stage.wait(b.semaphore.withPermit({ waitMs: 100 }, ({ permit }) => permit))).toBe(1);
+  });
+
+  describe.each([0, 50, 1_500])("with servers 80 ms away and waitMs %i", (waitMs) => {
+    async function distantLocker(stage: Stage): Promise<Client["locker"]> {
+      const { links, locker } = await startedClient(stage);
+      for (const link of links) link.setDelay({ toMs: [35, 45], backMs: [35, 45] });
+      return locker;
+    }
+
+    /** Each caller makes its own semaphore object, as a request handler does. */
+    async function admitted(stage: Stage, callers: readonly Client["locker"][]): Promise<number> {
+      const calls = callers.map((locker) =>
+        locker.semaphore("calls", { permits: 50 }).acquire({ waitMs, ttlMs: 60_000 }),
+      );
+      const results = await stage.wait(Promise.allSettled(calls));
+      return results.filter(({ status }) => status === "fulfilled").length;
+    }
+
+    test.each([50, 60])("gives 50 permits to a burst of %i callers", async (callers) => {
+      const stage = createStage();
+      expect(await admitted(stage, Array(callers).fill(await distantLocker(stage)))).toBe(50);
+    });
+
+    test("finds the last permits in one round trip if this locker holds the others", async () => {
+      const stage = createStage();
+      const locker = await distantLocker(stage);
+      await admitted(stage, Array(47).fill(locker));
+      const startedMs = stage.time.trueMs();
+      expect(await admitted(stage, Array(3).fill(locker))).toBe(3);
+      expect(stage.time.trueMs() - startedMs).toBeLessThan(100);
+    });
+
+    test("admits the bursts of two lockers", async () => {
+      const stage = createStage();
+      const lockers = [await distantLocker(stage), await distantLocker(stage)];
+      expect(
+        await admitted(
+          stage,
+          lockers.flatMap((locker) => Array(25).fill(locker)),
+        ),
+      ).toBe(50);
+    });
+
+    test("admits 50 readers at once", async () => {
+      const stage = createStage();
+      const lock = (await distantLocker(stage)).readWriteLock("catalog");
+      const reads = Array.from({ length: 50 }, () => lock.withRead({ waitMs }, () => stage.time.sleep(100)));
+      await expect(stage.wait(Promise.all(reads))).resolves.toHaveLength(50);
+    });
+
+    test("grants a free lock, several free locks and a free write lock", async () => {
+      const stage = createStage();
+      const locker = await distantLocker(stage);
+      expect(await stage.wait(locker.withLock("a", { waitMs }, () => "ran"))).toBe("ran");
+      expect(await stage.wait(locker.withLock(["b", "c", "d"], { waitMs }, () => "ran"))).toBe("ran");
+      expect(await stage.wait(locker.readWriteLock("e").withWrite({ waitMs }, () => "ran"))).toBe("ran");
+    });
+  });
+
+  test.each([2, 9])("ends a wait in time, with %i permits", async (permits) => {
+    const stage = createStage();
+    const [a, b] = await two(stage, permits);
+    await all(stage, a, permits);
+    const waiting = b.semaphore.acquire({ waitMs: 700 });
+    expect(await stage.lasting(waiting)).toBeLessThanOrEqual(710);
+    const error = (await stage.error(waiting)) as LockHeldError;
+    expect(error).toMatchObject({ code: "LOCK_HELD", key: "jobs" });
+    expect(error.waitedMs).toBeGreaterThan(690);
+  });
+
+  test.each([2, 9])("says that too few backends answer, in time, with %i permits", async (permits) => {
+    const stage = createStage();
+    const [a] = await two(stage, permits);
+    for (const link of a.links.slice(1)) link.hang();
+    const waiting = a.semaphore.acquire({ waitMs: 700 });
+    expect(await stage.lasting(waiting)).toBeLessThanOrEqual(5_001);
+    expect(await stage.error(waiting)).toMatchObject({ code: "NO_QUORUM" });
+  });
+
+  test.each([2, 9])("ends a wait with the caller's signal and on close, with %i permits", async (permits) => {
+    const stage = createStage();
+    const [a, b] = await two(stage, permits);
+    await all(stage, a, permits);
+    const { signal, abort } = controller();
+    const waiting = [b.semaphore.acquire({ signal }), b.semaphore.acquire()];
+    await stage.time.advance(200);
+    abort("enough");
+    expect(await stage.lasting(waiting[0] as Promise<unknown>)).toBe(0);
+    expect(await stage.error(waiting[0] as Promise<unknown>)).toMatchObject({
+      code: "ABORTED",
+      key: "jobs",
+      cause: "enough",
+    });
+    expect(getEventListeners(signal, "abort")).toEqual([]);
+    void b.locker.close();
+    expect(await stage.error(waiting[1] as Promise<unknown>)).toMatchObject({ code: "CLOSED" });
+  });
+
+  test("ends a wait at the first error that is no refusal, although other permits may become free", async () => {
+    const stage = createStage();
+    const system = stage.time.process();
+    const resolved = resolveOptions({ backends: stage.memoryBackends });
+    const mismatch = new DeploymentMismatchError("b1", { cause: new Error("another deployment") });
+    const win: RecipeContext["win"] = async (key, { signal }, wait) => {
+      const data = { key, votes: [], attempts: 1, waitedMs: 0, retryAfterMs: undefined };
+      if (wait.limitMs === 0) throw new LockHeldError(data);
+      if (key === "jobs#permit-1") throw mismatch;
+      await new Promise((end) => signal?.addEventListener("abort", end));
+      throw new AbortedError(key, undefined);
+    };
+    const core = {
+      system,
+      resolved,
+      closing: NEVER,
+      membership: { areEnough: () => false },
+      drain: new Drain(NEVER, NEVER),
+      fairnessPause: new FairnessPause(system, () => false),
+    };
+    const context = {
+      core,
+      win,
+      heldKeys: () => new Set(),
+    } as unknown as RecipeContext;
+    const permits = new Permits(context, { name: "jobs", unit: "permit", count: 2 });
+    const options = resolveAcquire({}, resolved, "caller");
+    const waiting = acquireAny(permits, options, new Wait(core.system, options.waitMs));
+    expect(await stage.error(waiting)).toBe(mismatch);
+  });
+
+  test("leaves nothing on a signal that outlives it", async () => {
+    const stage = createStage();
+    const [a] = await two(stage, 2);
+    const { signal } = controller();
+    for (let i = 0; i < 3; i++) await stage.wait(a.semaphore.withPermit({ signal }, () => undefined));
+    expect(getEventListeners(signal, "abort")).toEqual([]);
+  });
+
+  test("admits as many holders as the client with the most permits allows", async () => {
+    const stage = createStage();
+    const [few, many] = [await member(stage, 2), await member(stage, 3)];
+    await all(stage, few, 2);
+    expect(await stage.wait(many.semaphore.tryAcquire())).toMatchObject({ permit: 3 });
+    expect(await stage.wait(many.semaphore.tryAcquire())).toBeUndefined();
+  });
+
+  test("doesn't exclude a plain lock or a read/write lock of the same name", async () => {
+    const stage = createStage();
+    const [first, second, third] = [stage.client(), stage.client(), stage.client()];
+    await stage.wait(first.locker.semaphore("jobs", { permits: 1 }).acquire());
+    await stage.wait(second.locker.acquire("jobs"));
+    expect(await stage.wait(third.locker.readWriteLock("jobs").withWrite(() => "written"))).toBe("written");
+  });
+
+  test("rejects invalid options by name", async () => {
+    const { locker } = createStage().client();
+    expect(() => locker.semaphore("jobs", { permits: 0 })).toThrow(
+      "option permits must be a whole number from 1 to 100; got 0",
+    );
+    expect(() => locker.semaphore("jobs", { permit: 3 } as never)).toThrow(
+      'unknown option "permit"; expected one of',
+    );
+    expect(() => locker.semaphore("", { permits: 1 })).toThrow("a key must be a non-empty string");
+    expect(() => locker.semaphore("k".repeat(501), { permits: 1 })).toThrow(
+      "at most 500 bytes in UTF-8 here",
+    );
+    const semaphore = locker.semaphore("k".repeat(500), { permits: 100 });
+    await expect(semaphore.withPermit("job" as never)).rejects.toThrow("option callback must be a function");
+    await expect(semaphore.tryAcquire({ waitMs: 1 } as never)).rejects.toThrow("tryAcquire does not wait");
+  });
+});
+
+function controller(): { readonly signal: AbortSignal; readonly abort: (reason: unknown) => void } {
+  const made = new AbortController();
+  return { signal: made.signal, abort: (reason) => made.abort(reason) };
+}
+
+test("a caller doesn't search for a free permit while another one in its process is waiting", async () => {
+  const stage = createStage();
+  const [holder, { semaphore, links }] = await two(stage, 2);
+  const held = await all(stage, holder, 2);
+  const first = semaphore.acquire();
+  await stage.time.advance(700);
+
+  const before = links[0]?.calls.acquire;
+  const second = semaphore.acquire();
+  await stage.time.advance(5);
+  expect(links[0]?.calls.acquire).toBe(before);
+
+  for (const lease of held) void lease.release();
+  expect((await stage.wait(Promise.all([first, second]))).map(({ permit }) => permit).sort()).toEqual([1, 2]);
+});
+
+test("a waiter gets the only permit that changes hands, although others keep asking for it", async () => {
+  const stage = createStage();
+  const [stuck, busy] = await two(stage, 20);
+  const waiter = await member(stage, 20);
+  await all(stage, stuck, 19);
+  const work = (): Promise<void> => busy.semaphore.withPermit(() => stage.time.sleep(50)).then(work);
+  for (let i = 0; i < 3; i++) void work();
+
+  for (let i = 0; i < 5; i++)
+    expect(await stage.lasting(waiter.semaphore.withPermit(() => undefined))).toBeLessThan(600);
+});
+
+test("refuses nobody while permits are free, although the gate's holder has died", async () => {
+  const stage = createStage({ n: 1 });
+  const [holder, dead] = await two(stage, 50);
+  const { semaphore } = await member(stage, 50);
+  const held = await all(stage, holder, 50);
+  void dead.semaphore.acquire({ ttlMs: 30_000 });
+  await stage.time.advance(200);
+  dead.process.crash();
+  for (const lease of held.slice(0, 3)) void lease.release();
+
+  const calls = Array.from({ length: 20 }, async (_, i) => {
+    await stage.time.sleep(170 * i);
+    await semaphore.withPermit({ waitMs: 1_000 }, () => stage.time.sleep(20));
+  });
+  await stage.wait(Promise.all(calls));
+});
+
+test.each([10, 30])(
+  "gives eight permits to eight hosts whose wait of %i ms ends during their search",
+  async (waitMs) => {
+    const stage = createStage({ n: 1 });
+    const hosts: Client[] = [];
+    while (hosts.length < 8) hosts.push(await startedClient(stage));
+    for (const { links } of hosts) links[0]?.setDelay({ toMs: [8, 12], backMs: [8, 12] });
+    for (const name of ["a", "b", "c", "d", "e"])
+      await stage.wait(
+        Promise.all(hosts.map(({ locker }) => locker.semaphore(name, { permits: 8 }).acquire({ waitMs }))),
+      );
+  },
+);
+
+test.each([0, 100])(
+  "refuses within ten seconds of a wait of %i ms, although its server is far away",
+  async (waitMs) => {
+    const stage = createStage({ n: 1 });
+    const [holder, { locker, links }] = [
+      await startedClient(stage),
+      await startedClient(stage, { ttlMs: 10_000 }),
+    ];
+    for (let i = 0; i < 20; i++)
+      await stage.wait(holder.locker.semaphore("s", { permits: 20 }).acquire({ keepAlive: true }));
+    links[0]?.setDelay({ toMs: [350, 350], backMs: [350, 350] });
+
+    const before = stage.time.trueMs();
+    const call = locker.semaphore("s", { permits: 20 }).acquire({ waitMs });
+    await expect(stage.wait(call)).rejects.toMatchObject({ code: "LOCK_HELD" });
+    expect(stage.time.trueMs() - before).toBeLessThan(waitMs + 10_000);
+  },
+);
+
+describe("the waiters of one locker", () => {
+  test("are served in order, for a few requests each", async () => {
+    const stage = createStage({ n: 1 });
+    const [holder, waiter] = await two(stage, 20);
+    const held = await all(stage, holder, 20);
+    const served: number[] = [];
+    const calls: Promise<void>[] = [];
+    for (let i = 0; i < 100; i++) {
+      calls.push(
+        waiter.semaphore.withPermit({ waitMs: 20_000 }, () => (served.push(i), stage.time.sleep(100))),
+      );
+      await stage.time.advance(i === 0 ? 100 : 1);
+    }
+
+    const before = requests(waiter);
+    for (const lease of held) void lease.release();
+    await stage.wait(Promise.all(calls));
+    expect(served).toEqual([...calls.keys()]);
+    expect(requests(waiter) - before).toBeLessThan(5 * calls.length);
+  });
+
+  test.for([1, 2, 3])(
+    "find a permit that comes free, although callers keep giving up (seed %i)",
+    async (seed) => {
+      const stage = createStage({ n: 1, seed });
+      const [holder, { semaphore }] = await two(stage, 100);
+      const held = await all(stage, holder, 100);
+      const calls: Promise<unknown>[] = [];
+      for (let i = 0; i < 70; i++) {
+        if (i === 10) void held[0]?.release();
+        const { signal, abort } = controller();
+        void stage.time.sleep(200).then(abort);
+        const call = semaphore.withPermit({ waitMs: 10_000, signal }, () => stage.time.sleep(10));
+        calls.push(call.catch(() => "aborted"));
+        await stage.time.advance(40);
+      }
+      expect(await stage.wait(Promise.all(calls.slice(20)))).not.toContain("aborted");
+    },
+  );
+
+  test.for([1, 2, 3])(
+    "find a second free permit, although one keeps their line moving (seed %i)",
+    async (seed) => {
+      const stage = createStage({ n: 1, seed });
+      const [holder, { semaphore }] = await two(stage, 60);
+      const held = await all(stage, holder, 60);
+      const used = new Set<number>();
+      const endMs = stage.time.trueMs() + 3_000;
+      const loops = [1, 2, 3].map(async () => {
+        while (stage.time.trueMs() < endMs)
+          await semaphore.withPermit(
+            { waitMs: 20_000 },
+            ({ permit }) => (stage.time.trueMs() < endMs && used.add(permit), stage.time.sleep(30)),
+          );
+      });
+      for (const lease of held.slice(0, 2))
+        await stage.wait(stage.time.sleep(300).then(() => lease.release()));
+      await stage.wait(Promise.all(loops));
+      expect(used.size).toBe(2);
+    },
+  );
+
+  test("aren't passed again and again by callers with labels of their own", async () => {
+    const stage = createStage({ n: 1 });
+    const [{ semaphore }] = await two(stage, 1);
+    const served: string[] = [];
+    const calls: Promise<void>[] = [];
+    for (let i = 0; i < 20; i++) {
+      const label = i < 5 ? "shared" : `own ${i}`;
+      calls.push(semaphore.withPermit({ label }, () => (served.push(label), stage.time.sleep(50))));
+      await stage.time.advance(1);
+    }
+    await stage.wait(Promise.all(calls));
+    expect(served.lastIndexOf("shared")).toBeLessThan(10);
+  });
+
+  test("don't keep a brief wait from a free permit", async () => {
+    const stage = createStage({ n: 1 });
+    const [holder, { semaphore, links }] = await two(stage, 4);
+    const held = await all(stage, holder, 4);
+    links[0]?.setDelay({ toMs: [5, 5], backMs: [5, 5] });
+    await stage.error(semaphore.acquire({ waitMs: 100 }));
+    const patient = semaphore.acquire();
+    await stage.time.advance(500);
+
+    await stage.wait(Promise.all(held.map((lease) => lease.release())));
+    const brief = [1, 2, 3].map(() => semaphore.acquire({ waitMs: 1 }));
+    expect(await stage.wait(Promise.all([patient, ...brief]))).toHaveLength(4);
+  });
+
+  test("each get their own TTL, label and async context, and one's abort doesn't affect the others", async () => {
+    const stage = createStage();
+    const [holder, { semaphore }] = await two(stage, 3);
+    const held = await all(stage, holder, 3);
+    const { signal, abort } = controller();
+    const storage = new AsyncLocalStorage<number>();
+    const aborted = semaphore.acquire({ signal }).catch((error: unknown) => error);
+    const calls = [{}, {}, { ttlMs: 500, label: "brief" }].map((options, i) =>
+      storage.run(i, () => semaphore.acquire(options)),
+    );
+    await stage.time.advance(100);
+    abort("enough");
+    expect(await stage.wait(aborted)).toMatchObject({ code: "ABORTED" });
+    for (const lease of held) void lease.release();
+
+    const leases = (await stage.wait(Promise.all(calls))) as unknown as HeldPermit[];
+    expect(leases.map(({ label }) => label === "brief")).toEqual([false, false, true]);
+    expect(leases.map(({ remainingMs }) => remainingMs <= 500)).toEqual([false, false, true]);
+    const contexts = leases.map(({ asyncContext }) => asyncContext.runInAsyncScope(() => storage.getStore()));
+    expect(contexts).toEqual([0, 1, 2]);
+    storage.disable();
+  });
+});

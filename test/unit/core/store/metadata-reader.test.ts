@@ -1,0 +1,76 @@
+import { expect, test } from "vitest";
+import type { Read } from "../../../../src/core/store/store.js";
+import { MetadataReader } from "../../../../src/core/store/metadata-reader.js";
+import { formatMetadata, parseMetadata } from "../../../../src/core/protocol/metadata.js";
+import { ANY_DEPLOYMENT } from "../locker/stage.js";
+
+const NOW_MS = 1_000;
+
+function reader() {
+  const location = { description: "the row" };
+  return new MetadataReader({ name: "b", deployment: ANY_DEPLOYMENT, durable: true, location });
+}
+
+function readOf(text?: string, { origin = "here", serverId = "server" } = {}): Read<undefined> {
+  const now = { atLeastMs: NOW_MS, atMostMs: NOW_MS };
+  const metadata = text === undefined ? undefined : { value: text, version: undefined };
+  return { now, wall: now, metadata, origin, serverId };
+}
+
+test("a missing metadata record, or one from another incarnation, is replaced by a new incarnation", () => {
+  const metadataReader = reader();
+  const [first, second] = [metadataReader.read(readOf()), metadataReader.read(readOf())];
+  expect([first.isStored, second.isStored]).toEqual([false, false]);
+  expect(first.metadata.incarnation).not.toBe(second.metadata.incarnation);
+  const installed = formatMetadata({ ...first.metadata, membership: "one/2.0/a/a.b.c/2" });
+  const elsewhere = metadataReader.read(readOf(installed, { origin: "elsewhere" }));
+  expect(elsewhere.isStored).toBe(false);
+  expect(elsewhere.metadata.membership).toBe("one/2.0/a/a.b.c/2");
+  expect(elsewhere.metadata.incarnation).not.toContain(second.metadata.incarnation.split(".").at(-1));
+});
+
+test("a metadata record of another format is refused by name, and left alone", () => {
+  expect(() => reader().read(readOf("ql2 d.here.c0ffee 3 2 60000 1 0 -"))).toThrow(
+    "was written by a newer version of quorum-lock (upgrade this client)",
+  );
+});
+
+test("a metadata record of this incarnation is kept, and its identity is the same object until it changes", () => {
+  const metadataReader = reader();
+  const { metadata } = metadataReader.read(readOf());
+  const read = metadataReader.read(readOf(formatMetadata(metadata)));
+  expect(read).toEqual({ metadata: parseMetadata(formatMetadata(metadata)), isStored: true });
+  const identity = metadataReader.identityOf(read.metadata, readOf());
+  expect(identity).toEqual({ serverId: "server", incarnation: metadata.incarnation });
+  expect(metadataReader.identityOf(metadata, readOf())).toBe(identity);
+  expect(metadataReader.identityOf(metadata, readOf("", { serverId: "another" }))).toEqual({
+    ...identity,
+    serverId: "another",
+  });
+});
+
+test("only the server's own clock corrects a data loss that is dated far into the future", () => {
+  const { metadata } = reader().read(readOf());
+  const dated = (since: number): Read<undefined> => readOf(formatMetadata({ ...metadata, since }));
+  const [plausible, farAhead] = [NOW_MS + ANY_DEPLOYMENT.quarantineMs, 2 * Date.now()];
+
+  expect(reader().read(dated(farAhead))).toMatchObject({ metadata: { since: NOW_MS }, isStored: false });
+  expect(reader().read(dated(plausible)).metadata.since).toBe(plausible);
+  expect(reader().read({ ...dated(farAhead), wall: undefined }).metadata.since).toBe(farAhead);
+});
+
+test.each(["incarnation", "membership", "pending"])(
+  "the identity follows a change of the field %s alone",
+  (field) => {
+    const metadataReader = reader();
+    const { metadata } = metadataReader.read(readOf());
+    metadataReader.identityOf(metadata, readOf());
+    expect(metadataReader.identityOf({ ...metadata, [field]: "new" }, readOf())).toHaveProperty(field, "new");
+  },
+);
+
+test("a quarantine whose record doesn't state its length has that of the deployment", () => {
+  const { metadata } = reader().read(readOf());
+  const quarantine = reader().quarantine({ ...metadata, quarantineMs: undefined }, readOf());
+  expect(quarantine?.quarantineMs).toBe(ANY_DEPLOYMENT.quarantineMs);
+});

@@ -1,0 +1,171 @@
+/** What a session asks of its store. The conformance suite only sees the replies. */
+import { expect, test, vi } from "vitest";
+import { memory } from "../../../../src/backends/memory.js";
+import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
+import { MAX_RESERVED_MS } from "../../../../src/core/protocol/key-queue.js";
+import { openSession } from "../../../../src/core/store/session.js";
+import type { Store } from "../../../../src/core/store/store.js";
+import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
+import { ALICE, BOB, putInService } from "../../../tools/kit.js";
+import { drain } from "../locker/stage.js";
+import { Replica } from "../../../../src/jobs/records/replica.js";
+
+const LOCK = { key: "k", owner: ALICE, ttlMs: 10_000, proposal: 1n };
+const TICKET = { id: "1", since: 1n, waitsMs: 10_000 };
+const INSPECT = { mayLockForMs: undefined };
+
+/** A session on a store whose clock stands still. */
+async function setUp(difference: Partial<Store<unknown>> = {}, longerMs = 0) {
+  const backend = memory({ clock: { nowMs: () => 1_000, wallMicros: () => 1_000_000n } });
+  const store = { ...backend.open(DEPLOYMENT), ...difference };
+  await putInService(openSession(backend, DEPLOYMENT));
+  return { store, session: openSession({ ...backend, open: () => store }, DEPLOYMENT, { longerMs }) };
+}
+
+test("uses only the fast path once it knows that the backend votes", async () => {
+  const { store, session } = await setUp();
+  await session.status();
+  const read = vi.spyOn(store, "read");
+
+  for (const owner of [ALICE, BOB]) await session.acquire({ ...LOCK, owner });
+  await session.extend({ ...LOCK, token: 1n, mayHeal: false });
+  expect(await session.release(LOCK.key, ALICE)).toBe("released");
+  expect(read).not.toHaveBeenCalled();
+});
+
+test("doesn't pass on the fast path's not-owner during a quarantine, where it would count towards revoking a lease", async () => {
+  const { store, session } = await setUp();
+  vi.spyOn(store.fast ?? expect.fail("no fast path"), "extend").mockResolvedValue("not-owner");
+  await session.quarantine();
+  await session.status();
+  expect(await session.extend({ ...LOCK, token: 1n, mayHeal: false })).toMatchObject({ kind: "quarantined" });
+});
+
+test.each([
+  { what: "a lock", held: {}, limitMs: DEPLOYMENT.quarantineMs },
+  { what: "a long lock", held: { longTtlMs: 3_600_000 }, limitMs: DEPLOYMENT.quarantineMs + 3_600_000 },
+  { what: "a reservation", held: { reserved: true as const }, limitMs: MAX_RESERVED_MS },
+])(
+  "takes the slow path if $what has more time left than it can have been given",
+  async ({ held, limitMs }) => {
+    const { store, session } = await setUp();
+    await session.status();
+    const fast = vi.spyOn(store.fast ?? expect.fail("no fast path"), "acquire");
+
+    const replies: string[] = [];
+    for (const remainingMs of [limitMs, limitMs + 1, 100 * limitMs]) {
+      fast.mockResolvedValue({ kind: "held", remainingMs, ...held });
+      // The slow path finds the key free.
+      replies.push((await session.acquire({ ...LOCK, key: `k${remainingMs}` })).kind);
+    }
+    expect(replies).toEqual(["held", "granted", "granted"]);
+  },
+);
+
+test("never grants a lock whose write keeps conflicting", async () => {
+  const { session } = await setUp({ fast: undefined, swap: async () => "conflict" });
+  await expect(session.acquire(LOCK)).rejects.toMatchObject({ code: "BACKEND_BUSY" });
+});
+
+test("doesn't grant a duplicate acquire without a write, because what it has read may not be on disk", async () => {
+  const { store, session } = await setUp({ fast: undefined });
+  await session.acquire(LOCK);
+  vi.spyOn(store, "swap").mockRejectedValue(new Error("the disk has stalled"));
+  await expect(session.acquire(LOCK)).rejects.toThrow("the disk has stalled");
+});
+
+test("adds its margin for several clocks to each TTL, and hides it from inspect", async () => {
+  const { store, session } = await setUp({}, 500);
+  const expectLeft = async (ttlMs: number): Promise<void> => {
+    const { key, now } = await store.read(LOCK.key, INSPECT);
+    expect(key?.value.lock?.expiresAt).toBe(now.atMostMs + ttlMs + 500);
+    expect(await session.inspect(LOCK.key)).toMatchObject({
+      lock: { remainingMs: ttlMs },
+      counterLeftMs: ttlMs + 500 + DEPLOYMENT.tokenRetentionMs,
+    });
+  };
+  await session.acquire(LOCK);
+  await expectLeft(LOCK.ttlMs);
+  await session.extend({ ...LOCK, ttlMs: 20_000, token: 1n, mayHeal: false });
+  await expectLeft(20_000);
+});
+
+test("purges once in 500 writes, and ignores a purge that fails", async () => {
+  const purge = vi.fn(() => Promise.reject(new Error("busy")));
+  const { session } = await setUp({ fast: undefined, purge });
+  for (let i = 0; i < 1_000; i++) await session.acquire({ ...LOCK, key: `key-${i}` });
+  expect(purge).toHaveBeenCalledTimes(2);
+});
+
+test("lets a release wait for the write of its acquire, which would otherwise leave an orphan", async () => {
+  const { store, session } = await setUp({ fast: undefined });
+  const { swap } = store;
+  let arrive = (): void => undefined;
+  const arrived = new Promise<void>((resolve) => (arrive = resolve));
+  vi.spyOn(store, "swap").mockImplementationOnce((...write) => arrived.then(() => swap(...write)));
+
+  void session.acquire(LOCK);
+  await drain();
+  const releasing = session.release(LOCK.key, ALICE);
+  await drain();
+  arrive();
+  expect(await releasing).toBe("released");
+});
+
+test.each([
+  ["keeps conflicting", async () => "conflict" as const],
+  ["fails", () => Promise.reject(new Error("no space left"))],
+])("tells a waiter that the lock is held if the write of its ticket %s", async (_, write) => {
+  const { store, session } = await setUp({ fast: undefined });
+  session.watch?.(() => undefined);
+  await session.acquire(LOCK);
+  const swap = vi.spyOn(store, "swap").mockImplementation(write);
+
+  expect(await session.acquire({ ...LOCK, owner: BOB, ticket: TICKET })).toMatchObject({ kind: "held" });
+  expect(swap).toHaveBeenCalled();
+});
+
+test("lets the store discard a read only if no write follows it", async () => {
+  const discard = vi.fn();
+  const { session } = await setUp({ fast: undefined, discard });
+  await session.status();
+
+  await session.acquire(LOCK);
+  expect(discard).not.toHaveBeenCalled();
+  await session.acquire({ ...LOCK, owner: BOB });
+  expect(discard).toHaveBeenCalledOnce();
+});
+
+test("checks the metadata record after a reconnect, unless it has never used the store", async () => {
+  let reconnect = async (): Promise<unknown> => undefined;
+  const { store, session } = await setUp({ onReconnect: (listener) => void (reconnect = listener) });
+  const read = vi.spyOn(store, "read");
+  await reconnect();
+  expect(read).not.toHaveBeenCalled();
+
+  await session.status();
+  read.mockClear();
+  await reconnect();
+  expect(read).toHaveBeenCalledOnce();
+});
+
+test("neither reads nor overwrites the job record of a newer version", async () => {
+  const { store, session } = await setUp();
+  const text = '{"format":2}';
+  await store.swapJob("job", text, await store.readJob("job", INSPECT));
+
+  await expect(new Replica(session).read("job")).rejects.toThrow("newer version");
+  await expect(
+    new Replica(session).merge("job", { record: NO_JOB, claimAgeMs: 0, mustWrite: true }),
+  ).rejects.toThrow("newer version");
+  expect((await store.readJob("job", INSPECT)).job?.value).toBe(text);
+});
+
+test("neither frees a key nor raises its counter under the metadata record of a newer version", async () => {
+  const { store, session } = await setUp();
+  const { metadata, origin } = await store.read(undefined, INSPECT);
+  await store.swapMetadata("ql2 v.c0ffee", metadata?.version, origin);
+
+  await expect(session.forceRelease("k")).rejects.toThrow("newer version");
+  await expect(session.raiseCounter("k", 7n)).rejects.toThrow("newer version");
+});
