@@ -1,0 +1,208 @@
+/**
+ * Who may import whom in src/, as a plugin for oxlint. `docs/internals/architecture.md` describes the folders.
+ *
+ * A pattern is a regular expression for a whole path, from src/ and without an extension. One that ends with a slash
+ * matches everything in that folder.
+ */
+import { readdirSync } from "node:fs";
+import { dirname, relative, resolve, sep } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const SRC = fileURLToPath(new URL("../src", import.meta.url));
+
+/** The packages that must only load when they are needed. Any file may import the others. */
+const DRIVERS =
+  "(ioredis|redis|pg|mysql2|mongodb|etcd3|memjs|libsql|better-sqlite3|node-zookeeper-client|yaml)(/.*)?";
+const ASYNC_CONTEXT = "core/runtime/async-context";
+const REAL_TIME = "core/runtime/real-time";
+const BACKEND = "core/store/backend";
+const BASICS = ["core/(protocol|errors|options)/", ASYNC_CONTEXT];
+const LOCK = [...BASICS, "core/locker/"];
+
+/** From the bottom up. A layer may import itself, and those in earlier rows. */
+const LOCKER_LAYERS = [
+  ["lease"],
+  ["short-hash"],
+  ["time/"],
+  ["report/"],
+  ["endpoint/"],
+  ["membership/"],
+  ["(create-)?core"],
+  ["query/", "vote/"],
+  ["wait/", "(hold|renewal-worker)/"],
+].map((row) => row.map((layer) => `core/locker/${layer}`));
+
+/**
+ * The files that match `of` may import each other, and what matches `may`. What matches `types` needs `import type`, and
+ * what matches `lazily` needs that or `import()`. The first row that matches a file applies.
+ */
+const RULES = [
+  { of: "core/protocol/" },
+  { of: "core/runtime/process-refs", may: [ASYNC_CONTEXT, REAL_TIME], types: ["core/protocol/time"] },
+  ...[ASYNC_CONTEXT, REAL_TIME, "core/runtime/peek-signal"].map((of) => ({ of })),
+  { of: "core/errors/", types: ["core/protocol/"] },
+  { of: "core/store/", may: ["core/(errors|protocol)/", REAL_TIME] },
+  { of: "core/options/", may: BASICS, types: [BACKEND] },
+  ...LOCKER_LAYERS.flatMap((row, level) =>
+    row.map((of) => ({
+      of,
+      may: [
+        ...LOCKER_LAYERS.slice(0, level).flat(),
+        ...BASICS,
+        "core/runtime/",
+        "core/store/(address|batcher|limiter|session|turn)",
+      ],
+      types: [BACKEND],
+    })),
+  ),
+  {
+    of: "core/recipes/",
+    may: [
+      "core/(errors|options|locker)/",
+      "core/protocol/(time|backoff|deadlines|validity|owner)",
+      ASYNC_CONTEXT,
+    ],
+    types: [BACKEND],
+  },
+  // This is the only import that leaves core/.
+  {
+    of: "core/admin/",
+    may: [...LOCK, "core/recipes/"],
+    types: [BACKEND],
+    lazily: ["jobs/records/copy-record"],
+  },
+  { of: "core/api/", may: [...LOCK, "core/(admin|recipes)/"], types: [BACKEND] },
+
+  // Each adapter has a row of its own, so that it can't import another.
+  ...readdirSync(`${SRC}/backends`).map((name) => ({
+    of: `backends/${name.replace(".ts", "")}(/.*)?`,
+    may: [
+      "backends/(shared|connection)/",
+      "core/(errors|store)/",
+      "core/protocol/(time|token|lock-record|metadata|key-queue|membership|owner)",
+      "core/runtime/(real-time|process-refs)",
+    ],
+    types: ["core/protocol/", DRIVERS],
+  })),
+  {
+    of: "guard/",
+    may: [
+      "core/errors/",
+      "core/protocol/token",
+      "core/options/keys",
+      "core/runtime/(async-context|peek-signal|real-time)",
+    ],
+  },
+  {
+    of: "config/",
+    may: [
+      "core/(errors|options)/",
+      "core/(protocol/quorum|store/address|api/create-locker|locker/report/warning)",
+      "backends/memory",
+      ASYNC_CONTEXT,
+      REAL_TIME,
+    ],
+    types: [BACKEND, "core/api/locker"],
+    lazily: ["backends/", DRIVERS],
+  },
+
+  { of: "jobs/rules/", may: ["core/protocol/"] },
+  { of: "jobs/records/", may: [...LOCK, "core/store/", "jobs/rules/"] },
+  { of: "jobs/run/", may: [...LOCK, "jobs/(rules|records)/"], types: [BACKEND] },
+  { of: "jobs/schedule/", may: [...LOCK, "jobs/(rules|records|run)/"] },
+  { of: "jobs/admin/", may: [...LOCK, "jobs/(rules|records|run|schedule)/"] },
+  { of: "jobs/[^/]+", may: [...LOCK, "jobs/"], types: ["core/api/locker"] },
+
+  {
+    of: "integrations/(telemetry/.*|opentelemetry|prometheus)",
+    may: ["core/errors/", "core/locker/report/events", "jobs/attached-jobs"],
+    types: ["core/(locker|api)/", "jobs/records/job-report"],
+  },
+  {
+    of: "integrations/nestjs/",
+    may: ["core/errors/", "core/options/limits", "config/index", "jobs/(create-jobs|schedule/job-poll)"],
+    types: ["core/(api|options)/locker", "jobs/(jobs|schedule/schedule-options)"],
+  },
+
+  {
+    of: "operator/diagnosis/",
+    may: ["core/(api|admin|locker|protocol|errors)/", "jobs/", "config/duration"],
+    types: [BACKEND, "core/options/"],
+  },
+  { of: "operator/dashboard/", may: ["core/(api|admin|locker|errors)/", "jobs/", "operator/diagnosis/"] },
+  {
+    of: "operator/cli/",
+    may: ["(core|guard|config|jobs|integrations|operator|testing)/", "index", "backends/memory"],
+    lazily: ["backends/", DRIVERS],
+  },
+
+  {
+    of: "testing/",
+    may: [
+      "core/errors/",
+      "core/protocol/(metadata|owner|time|token)",
+      "core/store/(batches|session|session-metadata|stores-jobs)",
+      "jobs/(records/replica|rules/job-record|rules/job-limits)",
+    ],
+    types: [BACKEND, "core/store/store"],
+  },
+
+  ...["index", "types"].map((of) => ({
+    of,
+    may: ["core/errors/errors", "core/api/create-locker"],
+    types: ["(core|backends|guard|config|jobs)/"],
+  })),
+  {
+    of: "adapter",
+    may: ["core/protocol/(lock-record|key-queue)", "core/store/", "backends/shared/"],
+    types: ["core/protocol/"],
+  },
+  { of: "renewal-worker", may: ["core/(locker|protocol|options|errors)/", "config/reopen"] },
+];
+
+export default { meta: { name: "architecture" }, rules: { imports: { create } } };
+
+function create(context) {
+  const file = pathOf(context.filename);
+  const rule = RULES.find(({ of }) => matches(file, [of]));
+  if (rule === undefined)
+    return {
+      Program: (node) => context.report({ node, message: `${file} has no row in scripts/import-rules.mjs.` }),
+    };
+
+  function check(node) {
+    const specifier = node.source?.value ?? "";
+    const isOurs = specifier.startsWith(".");
+    if (!isOurs && !matches(specifier, [DRIVERS])) return;
+
+    const imported = isOurs ? pathOf(resolve(dirname(context.filename), specifier)) : specifier;
+    if (!matches(imported, allowedFor(node, rule)))
+      context.report({
+        node,
+        message: `${file} may not import ${imported} like this; see scripts/import-rules.mjs.`,
+      });
+  }
+  return {
+    ImportDeclaration: check,
+    ImportExpression: check,
+    TSImportType: check,
+    ExportNamedDeclaration: check,
+    ExportAllDeclaration: check,
+  };
+}
+
+function allowedFor(node, { of, may = [], types = [], lazily = [] }) {
+  const isType = node.type === "TSImportType" || (node.importKind ?? node.exportKind) === "type";
+  if (isType) return [of, ...may, ...lazily, ...types];
+  return node.type === "ImportExpression" ? [of, ...may, ...lazily] : [of, ...may];
+}
+
+function matches(path, patterns) {
+  return patterns.some((pattern) => new RegExp(`^${pattern}${pattern.endsWith("/") ? "" : "$"}`).test(path));
+}
+
+function pathOf(file) {
+  return relative(SRC, file)
+    .replaceAll(sep, "/")
+    .replace(/\.[jt]s$/, "");
+}
