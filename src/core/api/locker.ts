@@ -36,6 +36,8 @@ export interface Locker extends Recipes, AsyncDisposable {
    * errors as for a single key, and the error names the key that failed.
    */
   acquire(keys: readonly string[], options?: AcquireOptions): Promise<MultiLease>;
+  /** For a caller that has either one key or an array. */
+  acquire(keys: string | readonly string[], options?: AcquireOptions): Promise<Lease | MultiLease>;
   /**
    * Resolves to a lease, or to undefined if somebody else holds the lock or is acquiring it at the same moment. If the
    * backends can't tell, as in an outage, it rejects as `acquire` does. To learn who holds the lock, call
@@ -65,6 +67,11 @@ export interface Locker extends Recipes, AsyncDisposable {
     keys: readonly string[],
     options?: Omit<AcquireOptions, "waitMs">,
   ): Promise<MultiLease | undefined>;
+  /** For a caller that has either one key or an array. */
+  tryAcquire(
+    keys: string | readonly string[],
+    options?: Omit<AcquireOptions, "waitMs">,
+  ): Promise<Lease | MultiLease | undefined>;
   /**
    * Runs `callback` under the lock, renews the lease while it runs, and releases the lock afterwards. The promise never
    * settles before the callback does. Rejects with the callback's own error, or as `acquire` does. If the lease was lost
@@ -84,6 +91,16 @@ export interface Locker extends Recipes, AsyncDisposable {
     keys: readonly string[],
     options: WithLockOptions,
     callback: (lease: MultiLease) => T | Promise<T>,
+  ): Promise<T>;
+  /** For a caller that has either one key or an array. */
+  withLock<T>(
+    keys: string | readonly string[],
+    callback: (lease: Lease | MultiLease) => T | Promise<T>,
+  ): Promise<T>;
+  withLock<T>(
+    keys: string | readonly string[],
+    options: WithLockOptions,
+    callback: (lease: Lease | MultiLease) => T | Promise<T>,
   ): Promise<T>;
   /**
    * Like `withLock`, but resolves to undefined without running `callback` if somebody else holds the lock. Otherwise it
@@ -116,6 +133,16 @@ export interface Locker extends Recipes, AsyncDisposable {
     keys: readonly string[],
     options: Omit<WithLockOptions, "waitMs">,
     callback: (lease: MultiLease) => T | Promise<T>,
+  ): Promise<{ readonly result: T } | undefined>;
+  /** For a caller that has either one key or an array. */
+  tryWithLock<T>(
+    keys: string | readonly string[],
+    callback: (lease: Lease | MultiLease) => T | Promise<T>,
+  ): Promise<{ readonly result: T } | undefined>;
+  tryWithLock<T>(
+    keys: string | readonly string[],
+    options: Omit<WithLockOptions, "waitMs">,
+    callback: (lease: Lease | MultiLease) => T | Promise<T>,
   ): Promise<{ readonly result: T } | undefined>;
   /**
    * Releases the lock for which {@link Lease.detach} returned `text`, from any process. Resolves as
