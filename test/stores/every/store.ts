@@ -129,7 +129,7 @@ export function chosenStores(): Promise<readonly StoreOfKind[]> {
   return storesOf(KINDS_WITH_STORES.filter((kind) => (process.env["QUORUM_LOCK_KIND"] ?? kind) === kind));
 }
 
-async function storesOf(kinds: readonly string[]): Promise<readonly StoreOfKind[]> {
+export async function storesOf(kinds: readonly string[]): Promise<readonly StoreOfKind[]> {
   const modules = await Promise.all(
     kinds.map((kind) => import(`../kinds/${kind}.ts`) as Promise<{ readonly stores: readonly Store[] }>),
   );
