@@ -16,7 +16,7 @@ import { startPostgres } from "../../tools/servers/start-sql.js";
 import { planOf, runHolders } from "./holders.js";
 import { testRandomPrograms } from "./programs.cases.js";
 import { DATA_TABLES, settled, testSqlGuard } from "./sql.js";
-import { postgresDriver, testGuardedTransaction } from "./transaction.cases.js";
+import { postgresDriver } from "./transaction.cases.js";
 
 const LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] as const;
 const LOW_LEVEL = "READ COMMITTED";
@@ -76,8 +76,6 @@ await describeWithServer("postgres", "guardPostgres", () => {
     aborted: IN_FAILED_TRANSACTION,
     otherSchema: { table: "Locks.my_marks", quoted: '"Locks".my_marks', create: 'CREATE SCHEMA "Locks"' },
   });
-
-  describe("a guarded transaction", () => testGuardedTransaction(postgresDriver(pg), () => server.url));
 
   testRandomPrograms(postgresDriver(pg), () => server.url, 100);
 

@@ -1,0 +1,57 @@
+/** Bugs that `npm test` alone must find, and once missed. `nightly/core-rules.test.ts` looks for each. */
+import type { Edit } from "./edit.js";
+
+const ENDINGS = "test/unit/core/api/endings";
+const GUARD = "test/stores/guard/core/postgres";
+
+/** `needs` is a test file, and part of the title of the test that must fail. */
+export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonly [string, string] }>> = {
+  "Redis extends another owner's lock": {
+    file: "src/backends/redis/lua",
+    find: "if holder ~= owner then",
+    put: "if false then",
+    needs: ["test/stores/core/conformance", "redis.* another owner"],
+  },
+  "an abort is ignored just as a later attempt wins": {
+    file: "src/core/locker/wait/acquire",
+    find: "await this.#giveBack(outcome.grant);",
+    put: "if (this.#attempts === 1) await this.#giveBack(outcome.grant);",
+    needs: [ENDINGS, "aborted"],
+  },
+  "a call that is aborted just as a later attempt wins leaves its lock": {
+    file: "src/core/locker/wait/acquire",
+    find: "await awaitBriefly(core, ttlMs,",
+    put: "if (this.#attempts === 1) await awaitBriefly(core, ttlMs,",
+    needs: [ENDINGS, "aborted"],
+  },
+  "a deferred member is asked again after the release": {
+    file: "src/core/locker/vote/attempt",
+    find: 'locks.deferral === undefined || locks.stage !== "live"',
+    put: "locks.deferral === undefined",
+    needs: [ENDINGS, "after its release"],
+  },
+  "a guard's timeout outlives its transaction": {
+    file: "src/guard/postgres",
+    find: "SET LOCAL tcp_user_timeout",
+    put: "SET tcp_user_timeout",
+    needs: [GUARD, "leaves the session"],
+  },
+  "a guard's own setting outlives its transaction": {
+    file: "src/guard/postgres",
+    find: "SET LOCAL ${GUARDED}",
+    put: "SET ${GUARDED}",
+    needs: [GUARD, "leaves the session"],
+  },
+  "a commit that PostgreSQL's shutdown has interrupted counts as rolled back": {
+    file: "src/guard/postgres",
+    find: "|25P03)",
+    put: "|25P03|57P01)",
+    needs: [GUARD, "pg_terminate_backend"],
+  },
+  "a commit that MySQL's shutdown has interrupted counts as rolled back": {
+    file: "src/guard/mysql",
+    find: "isOf(error, DEADLOCK),",
+    put: "isOf(error, DEADLOCK, 1053),",
+    needs: ["test/unit/guard/mysql", "only a deadlock"],
+  },
+};
