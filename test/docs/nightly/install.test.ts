@@ -27,3 +27,12 @@ test.each([
   expect(await shell(`node --input-type=module -e '${LOCK}'`)).toBe("locked\n");
   expect(await shell("node_modules/.bin/quorum-lock --version")).toContain(manifest.version);
 });
+
+test("the tarball has no prepare script for npm to warn about, and the clone keeps its own", async () => {
+  const { clone, shell } = await newcomer();
+  const before = await shell(`cat ${clone}/package.json`);
+  const packed = await shell(`tar -xOf "$(npm pack --silent ${clone})" package/package.json`);
+
+  expect(JSON.parse(packed).scripts).not.toHaveProperty("prepare");
+  expect(await shell(`cat ${clone}/package.json`)).toBe(before);
+});
