@@ -18,14 +18,18 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
   let database: pg.Pool;
   let project: Installed;
   const ports = (): number[] => servers.map(({ port }) => port);
-  const env = () => ({ DATABASE_URL: servers[3]?.url });
-  const balance = async (): Promise<string> => (await database.query("TABLE accounts")).rows[0].balance;
+  const urls = (): string[] => servers.slice(0, QUORUM.length).map(({ url }) => url);
+  const env = () => ({ DATABASE_URL: servers[3]?.url, QUORUM_LOCK_BACKENDS: urls().join() });
+  const balance = async (): Promise<string> =>
+    (await database.query("SELECT balance::text FROM accounts")).rows[0].balance;
 
   beforeAll(async () => {
     servers = await Promise.all(SERVERS.map((name) => startServer(name)));
     database = new pg.Pool({ connectionString: env().DATABASE_URL });
-    const urls = servers.slice(0, QUORUM.length).map(({ url }) => url);
-    [project] = await Promise.all([install(["ioredis", "etcd3", "memjs", "pg", "pino"]), initServers(urls)]);
+    [project] = await Promise.all([
+      install(["ioredis", "etcd3", "memjs", "pg", "pino"]),
+      initServers(urls()),
+    ]);
   });
   beforeEach(async () => {
     await database.query("DROP TABLE IF EXISTS accounts, quorum_lock_marks");
@@ -64,7 +68,8 @@ await describeWithAllServers(SERVERS, "the first pages", () => {
     expect(await balance()).toBe("120");
   }
 
-  test("the README's example adds to a bigint balance, and exits", async () => {
+  test("the README's example creates its tables, deposits, and exits", async () => {
+    await database.query("DROP TABLE accounts, quorum_lock_marks");
     await project.write("readme.mjs", blocksOf("README.md", "js", ports()).join(""));
     await project.run(process.execPath, ["readme.mjs"], env());
     expect(await balance()).toBe("120");

@@ -22,6 +22,7 @@ interface Holder {
   /** "committed", or the code of its error. */
   readonly outcome: Promise<string>;
   freeze(): void;
+  terminate(): void;
   /** Also delivers the request that the proxy has held back. */
   resume(): void;
 }
@@ -31,6 +32,7 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
   let postgres: RunningServer;
   let database: pg.Pool;
   let project: Installed;
+  const urls = (): string[] => servers.slice(0, QUORUM.length).map(({ url }) => url);
   const balance = async (): Promise<string> =>
     (await database.query("SELECT balance::text FROM accounts")).rows[0].balance;
 
@@ -38,7 +40,7 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     servers = await Promise.all(SERVERS.map((name) => startServer(name)));
     postgres = servers[QUORUM.length] as RunningServer;
     database = new pg.Pool({ connectionString: postgres.url });
-    await initServers(servers.slice(0, QUORUM.length).map(({ url }) => url));
+    await initServers(urls());
 
     const ports = servers.map(({ port }) => port);
     project = await install(["ioredis", "etcd3", "memjs", "pg"]);
@@ -56,7 +58,11 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
 
   async function startHolder(settings: NodeJS.ProcessEnv = {}): Promise<Holder> {
     const proxy = await startTcpProxy({ targetPort: postgres.port });
-    const env = { ...settings, DATABASE_URL: postgres.url.replace(`:${postgres.port}`, `:${proxy.port}`) };
+    const env = {
+      ...settings,
+      QUORUM_LOCK_BACKENDS: urls().join(),
+      DATABASE_URL: postgres.url.replace(`:${postgres.port}`, `:${proxy.port}`),
+    };
     const child = spawn(process.execPath, ["readme.mjs"], { cwd: project.dir, env });
     onTestFinished(async () => {
       child.kill("SIGKILL");
@@ -70,6 +76,7 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     return {
       proxy,
       outcome,
+      terminate: () => child.kill("SIGTERM"),
       freeze: () => child.kill("SIGSTOP"),
       resume() {
         proxy.heal();
@@ -96,6 +103,14 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     const holders = await Promise.all([startHolder(), startHolder(), startHolder()]);
     for (const { outcome } of holders) expect(await outcome).toBe("committed");
     expect(await balance()).toBe("160");
+  });
+
+  test("finishes its deposit after SIGTERM", async () => {
+    const holder = await startHolder();
+    await letThrough(holder.proxy, "FROM accounts");
+    holder.terminate();
+    expect(await holder.outcome).toBe("committed");
+    expect(await balance()).toBe("120");
   });
 
   test("rejects a holder that resumes after the next one has written", async () => {

@@ -12,32 +12,30 @@ import { newcomer } from "../package/newcomer.js";
 
 const PROGRAMS = ["redis-server", "etcd", "memcached"];
 
-await describeWithAllServers([...QUORUM, "postgres"], "the README and the start page", () => {
-  test("lead from a fresh clone to a rejected stale write", async () => {
-    const { clone, project, shell } = await newcomer();
-    const ports = [await freePort(), await freePort(), await freePort()];
-    const commandsOf = (page: string): readonly string[] =>
-      blocksOf(page, "sh", ports).map((code) => code.replaceAll("/path/to/quorum-lock", clone));
-    const [inClone = "", installForReadme = ""] = commandsOf("README.md");
-    const [install, withDocker, servers, init, ...unread] = commandsOf("docs/start.md");
+await describeWithAllServers([...QUORUM, "postgres"], "from a fresh clone,", () => {
+  test("the README leads to a guarded write", async () => {
+    const { clone, project, commandsOf, shell } = await setUp();
+    const [steps = "", inClone = "", ...unread] = commandsOf("README.md");
+    const [, withDocker = "", withoutDocker = ""] = commandsOf("docs/start.md");
     expect(unread).toEqual([]);
-    expect(install).toContain(installForReadme.trim());
+    expect(steps).toContain(withDocker);
 
+    writeFileSync(join(project, "deposit.mjs"), blocksOf("README.md", "js", []).join(""));
+    expect(await shell(steps.replace(withDocker, withoutDocker))).toMatch(/^Added 20 to 100$/m);
     // The second line runs the core tests, as CI does.
     expect(await shell(`cd ${clone}\n${inClone.split("\n")[0]}`)).toContain("but is rejected");
+  });
 
-    const postgres = await startServer("postgres");
-    onTestFinished(() => postgres.stop());
+  test("the start page leads to a rejected stale write", async () => {
+    const { project, ports, postgres, commandsOf, shell } = await setUp();
+    const [install, withDocker, servers, init, ...unread] = commandsOf("docs/start.md");
+    expect(unread).toEqual([]);
+
     const database = new pg.Pool({ connectionString: postgres.url });
     await database.query(blocksOf("docs/start.md", "sql", []).join("")).finally(() => database.end());
     for (const { name, code } of startFiles(ports)) writeFileSync(join(project, name), code);
-    await installServersIn(dirname(project));
 
     const output = await shell(`
-      PATH=${dirname(project)}:$PATH
-      export DATABASE_URL=${postgres.url} ETCD_LISTEN_PEER_URLS=http://127.0.0.1:0
-      export ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=http://127.0.0.1:${ports[1]}
-      trap 'kill -9 $(jobs -pr)' EXIT
       ${install}
       test -f ${/\S+\.yaml/.exec(withDocker ?? "")?.[0]}
       ${servers}
@@ -50,6 +48,32 @@ await describeWithAllServers([...QUORUM, "postgres"], "the README and the start 
     expect(output).toMatch(/^STALE_TOKEN$.*ECONNREFUSED/ms);
   });
 });
+
+/** A user without Docker, who has installed the backends and has an empty database. */
+async function setUp() {
+  const { clone, project, shell } = await newcomer();
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const postgres = await startServer("postgres");
+  onTestFinished(() => postgres.stop());
+  await installServersIn(dirname(project));
+
+  const profile = `
+    PATH=${dirname(project)}:$PATH
+    export DATABASE_URL=${postgres.url} ETCD_LISTEN_PEER_URLS=http://127.0.0.1:0
+    export ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=http://127.0.0.1:${ports[1]}
+    trap 'jobs -pr | xargs -r kill -9' EXIT
+  `;
+  const commandsOf = (page: string): readonly string[] =>
+    blocksOf(page, "sh", ports).map((code) => code.replaceAll("/path/to/quorum-lock", clone));
+  return {
+    clone,
+    project,
+    ports,
+    postgres,
+    commandsOf,
+    shell: (commands: string) => shell(profile + commands),
+  };
+}
 
 async function installServersIn(folder: string): Promise<void> {
   for (const [i, name] of QUORUM.entries()) {
