@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
-import { violationsOf } from "./properties.js";
+import { PROPERTIES, violationsOf } from "./properties.js";
 import { itHoldsInRandomScenarios } from "./random.cases.js";
+import type { Scenario } from "./scenario.js";
 import { play } from "./world/play.js";
 
 itHoldsInRandomScenarios("locks", 300);
@@ -21,26 +22,45 @@ test("a last attempt that the end of the wait cuts short doesn't blame a quarant
   expect(history.log.join("\n")).toContain("finds the lock held");
 });
 
-// The waiter can't tell the holder's restored lock from a stale client's. See `split-brain-check.ts`.
-test.for([
-  { host: 1, who: "has lost that server too" },
-  { host: 2, who: "still reaches that server" },
-])("a lock that is left on a wiped server costs at most its TTL if the waiter $who", async ({ host }) => {
-  const [ttlMs, workMs] = [10_000, 15_000];
+const [TTL_MS, WORK_MS] = [10_000, 15_000];
+
+/** The waiter can't tell the holder's restored lock from a stale client's. See `split-brain-check.ts`. */
+function lockOnWipedServer(waiter: { readonly host: number; readonly waitMs?: number }): Scenario {
   const faults = [
     { fault: "data loss", servers: [0], forMs: 3, at: "call" },
     { fault: "lost requests", servers: [0], forMs: 60_000, at: "end" },
   ] as const;
-  const history = await play({
+  return {
     steps: [
-      { call: "withLock", keys: ["a"], ttlMs, workMs, faults },
-      { call: "acquire", keys: ["a"], workMs: 10, host, afterMs: 100 },
+      { call: "withLock", keys: ["a"], ttlMs: TTL_MS, workMs: WORK_MS, faults },
+      { call: "acquire", keys: ["a"], workMs: 10, afterMs: 100, ...waiter },
     ],
     servers: [{ kind: "scripted" }, { kind: "scripted" }, { kind: "scripted" }],
-  });
+  };
+}
+
+test.for([
+  { host: 1, who: "has lost that server too" },
+  { host: 2, who: "still reaches that server" },
+])("a lock that is left on a wiped server costs at most its TTL if the waiter $who", async ({ host }) => {
+  const history = await play(lockOnWipedServer({ host }));
   expect(violationsOf(history)).toEqual([]);
   const [holder, waiter] = history.holds;
   const delayMs = Number(waiter?.fromMs) - Number(holder?.releasedAtMs);
-  expect(delayMs).toBeGreaterThan(ttlMs / 2);
-  expect(delayMs).toBeLessThan(ttlMs);
+  expect(delayMs).toBeGreaterThan(TTL_MS / 2);
+  expect(delayMs).toBeLessThan(TTL_MS);
+});
+
+test("a shorter wait for that lock may end without a quorum, but only soon after such a loss", async () => {
+  const history = await play(lockOnWipedServer({ host: 1, waitMs: WORK_MS + 100 }));
+  const waiter = history.calls[1] ?? expect.fail("no second call");
+  expect(waiter.outcome).toBe("NO_QUORUM");
+  expect(violationsOf(history)).toEqual([]);
+
+  const progress = PROPERTIES["a majority is enough to make progress"];
+  for (const fault of history.faults) expect(progress({ ...history, faults: [fault] })).toHaveLength(1);
+  expect(progress({ ...history, holds: [] })).toHaveLength(1);
+  expect(
+    progress({ ...history, calls: [{ ...waiter, endedAtMs: Number(waiter.endedAtMs) + 45_000 }] }),
+  ).toHaveLength(1);
 });
