@@ -41,6 +41,8 @@ export interface Store {
   readonly start?: () => Promise<Running>;
   /** Which lists run in `test:rest`: all, or only "conformance". Default: none. The others run at night. */
   readonly runs?: "day" | "conformance by day";
+  /** `npm test` runs the core of its conformance suite. */
+  readonly isCore?: boolean;
   /** Default: all lists. */
   readonly lists?: readonly List[];
   /** Creates a backend with a client that is configured as users would. */

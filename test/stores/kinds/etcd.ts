@@ -86,7 +86,7 @@ const newest: Store = {
 };
 
 export const stores: readonly Store[] = [
-  newest,
+  { ...newest, isCore: true },
   { ...newest, server: "etcd-3.4", lists: ["conformance", "faults"], only: "the server" },
 ];
 

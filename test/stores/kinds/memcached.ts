@@ -66,7 +66,7 @@ const newest: Store = {
 };
 
 export const stores: readonly Store[] = [
-  newest,
+  { ...newest, isCore: true },
   { ...newest, server: "memcached-1.6.18", lists: ["conformance", "faults"], only: "the server" },
 ];
 

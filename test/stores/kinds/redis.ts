@@ -89,6 +89,7 @@ export const stores: readonly Store[] = [
   {
     ...durable,
     variant: "volatile",
+    isCore: true,
     lists: ["conformance", "faults", "waiting"],
     distrustsRestarts: true,
     comparesOrigin: "for locks",

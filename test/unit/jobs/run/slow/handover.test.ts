@@ -1,11 +1,11 @@
 /** What a deployment does to a run: a drain hands it over, and new options don't revive it. */
 import { describe, expect, test } from "vitest";
-import { OutcomeUnknownError, ShutdownError } from "../../../../src/index.js";
-import { jobContextOf } from "../../../../src/jobs/create-jobs.js";
-import { createJobs, type ScheduledRun } from "../../../../src/jobs/index.js";
-import { createMetricsExporter } from "../../../../src/integrations/prometheus.js";
-import { jobRow } from "../../../../src/operator/diagnosis/job-summary.js";
-import { HOUR } from "../world.js";
+import { OutcomeUnknownError, ShutdownError } from "../../../../../src/index.js";
+import { jobContextOf } from "../../../../../src/jobs/create-jobs.js";
+import { createJobs, type ScheduledRun } from "../../../../../src/jobs/index.js";
+import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
+import { jobRow } from "../../../../../src/operator/diagnosis/job-summary.js";
+import { HOUR } from "../../world.js";
 import {
   createWorld,
   CRON,
@@ -18,7 +18,7 @@ import {
   type Job,
   type Way,
   type World,
-} from "./ways.js";
+} from "../ways.js";
 
 const DRAIN = { drainMs: 20_000 };
 const STEP_MS = 700;

@@ -1,10 +1,10 @@
 /** What a scheduler sends between runs. */
 import { describe, expect, test } from "vitest";
-import { createLocker } from "../../../../src/core/api/create-locker.js";
-import { memory } from "../../../../src/backends/memory.js";
-import { createMetricsExporter } from "../../../../src/integrations/prometheus.js";
-import { createJobs } from "../../../../src/jobs/index.js";
-import { HOUR, world } from "../world.js";
+import { createLocker } from "../../../../../src/core/api/create-locker.js";
+import { memory } from "../../../../../src/backends/memory.js";
+import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
+import { HOUR, world } from "../../world.js";
 
 const NIGHTLY = { cron: "0 3 * * *" };
 const OFF = { pollIntervalMs: 0 };

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import { EXIT } from "../../../../../src/operator/cli/exit-codes.js";
-import { createVirtualTime } from "../../../../../src/testing/virtual-time.js";
-import { itKeepsItsPromises } from "./properties.cases.js";
-import type { Fault, Scenario } from "./scenario.js";
-import { play, type Oddities } from "./world.js";
+import { EXIT } from "../../../../../../src/operator/cli/exit-codes.js";
+import { createVirtualTime } from "../../../../../../src/testing/virtual-time.js";
+import { itKeepsItsPromises } from "../properties.cases.js";
+import type { Fault, Scenario } from "../scenario.js";
+import { play, type Oddities } from "../world.js";
 
 itKeepsItsPromises(100);
 
