@@ -29,7 +29,8 @@ const LOCKER_LAYERS = [
   ["membership/"],
   ["(create-)?core"],
   ["query/", "vote/"],
-  ["wait/", "(hold|renewal-worker)/"],
+  ["renewal-worker/"],
+  ["wait/", "hold/"],
 ].map((row) => row.map((layer) => `core/locker/${layer}`));
 
 /**
