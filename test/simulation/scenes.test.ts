@@ -1,4 +1,4 @@
-/** Each scene of the simulator makes its point. `test/docs/site/` tests the page that plays them. */
+/** Each scene of the simulator makes its point. `test/docs/nightly/site/` tests the page that plays them. */
 import { expect, test } from "vitest";
 import { createPlayer } from "../../docs/.vitepress/simulator/player.js";
 import { createDirector, SCENES, type Scene } from "../../docs/.vitepress/simulator/scenes.js";

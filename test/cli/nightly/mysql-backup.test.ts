@@ -1,4 +1,4 @@
-/** The README's backup, on a server that also stores the locks. */
+/** A `mysqldump` backup, on a server that also stores the locks. */
 import { expect } from "vitest";
 import { describeWithServers } from "../../tools/servers/needs.js";
 import { askMysql, test } from "../with-servers.js";

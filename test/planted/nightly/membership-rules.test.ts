@@ -16,7 +16,7 @@ const FILES = [
   "membership-view.test.ts",
   "list-majority.test.ts",
   "split-votes.test.ts",
-  "hold/renewal-worker.test.ts",
+  "renewal-worker/renewal-worker.test.ts",
 ];
 
 test.each(MEMBERSHIP_BUGS)("without the rule that $without, a history fails", async ({ edits, history }) => {
