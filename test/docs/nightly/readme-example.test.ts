@@ -22,7 +22,7 @@ interface Holder {
   /** "committed", or the code of its error. */
   readonly outcome: Promise<string>;
   freeze(): void;
-  terminate(): void;
+  kill(signal: NodeJS.Signals): void;
   /** Also delivers the request that the proxy has held back. */
   resume(): void;
 }
@@ -76,7 +76,7 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     return {
       proxy,
       outcome,
-      terminate: () => child.kill("SIGTERM"),
+      kill: (signal) => child.kill(signal),
       freeze: () => child.kill("SIGSTOP"),
       resume() {
         proxy.heal();
@@ -99,16 +99,17 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     expect(await balance()).toBe(after);
   });
 
-  test("loses no deposit when three processes run it at once", async () => {
+  test("loses no deposit when three processes run it at once on an empty database", async () => {
+    await database.query("DROP TABLE accounts, quorum_lock_marks");
     const holders = await Promise.all([startHolder(), startHolder(), startHolder()]);
     for (const { outcome } of holders) expect(await outcome).toBe("committed");
     expect(await balance()).toBe("160");
   });
 
-  test("finishes its deposit after SIGTERM", async () => {
+  test.for(["SIGTERM", "SIGINT"] as const)("finishes its deposit after %s", async (signal) => {
     const holder = await startHolder();
     await letThrough(holder.proxy, "FROM accounts");
-    holder.terminate();
+    holder.kill(signal);
     expect(await holder.outcome).toBe("committed");
     expect(await balance()).toBe("120");
   });
