@@ -2,9 +2,10 @@ import mysql2 from "mysql2/promise";
 import { mysqlMarks, mysqlMarksSchema } from "../../../src/guard/mysql.js";
 import { mapValues, type Data, type OpenRaw, type Table } from "../every/sample.js";
 
-/** Without the display width that MariaDB adds to a type. */
+/** Without the display width that MariaDB adds to a type. Only MariaDB quotes an empty default. */
 const COLUMNS = `SELECT CONCAT(table_schema, '.', table_name) AS name, CONCAT_WS(' ', column_name, REPLACE(column_type, 'int(20)', 'int'),
-    IF(is_nullable = 'NO', 'NOT NULL', NULL), IF(column_key = 'PRI', 'PRIMARY KEY', NULL)) AS definition
+    IF(is_nullable = 'NO', 'NOT NULL', NULL), CONCAT('DEFAULT ', IF(column_default = '', QUOTE(''), column_default)),
+    IF(column_key = 'PRI', 'PRIMARY KEY', NULL)) AS definition
   FROM information_schema.columns
   WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY ordinal_position`;
 

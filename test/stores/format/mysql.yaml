@@ -4,12 +4,12 @@ data:
   test.quorum_lock:
     columns:
       - k varbinary(512) NOT NULL PRIMARY KEY
-      - owner varbinary(10752) NOT NULL
-      - fence bigint NOT NULL
+      - owner varbinary(10752) NOT NULL DEFAULT ''
+      - fence bigint NOT NULL DEFAULT 0
       - counter bigint NOT NULL
       - expires_at datetime(6) NOT NULL
       - retain_until datetime(6) NOT NULL
-      - changes bigint NOT NULL
+      - changes bigint NOT NULL DEFAULT 0
     rows:
       - k: ""
         owner: ql1 d.<origin>.0.c0ffee 30000 0 de9107ed/2.0/<member>/<member>/1 - 0 <ms+0h> length=33000
@@ -43,7 +43,7 @@ data:
     columns:
       - k varbinary(512) NOT NULL PRIMARY KEY
       - token bigint NOT NULL
-      - guards bigint NOT NULL
+      - guards bigint NOT NULL DEFAULT 1
     rows:
       - k: held
         token: "42"
