@@ -24,7 +24,12 @@ test.each(["dist/lib", "dist/lib/commonjs"])(
   "a lock, its configuration and its metrics load no job code from %s",
   (folder) => {
     expect(jobCodeIn(`${folder}/jobs/index.js`)).toEqual(JOB_CODE);
-    for (const entry of ["index.js", "config/index.js", "prometheus.js", "opentelemetry.js"])
+    for (const entry of [
+      "index.js",
+      "config/index.js",
+      "integrations/prometheus.js",
+      "integrations/opentelemetry.js",
+    ])
       expect(jobCodeIn(`${folder}/${entry}`), entry).toEqual([]);
   },
 );
