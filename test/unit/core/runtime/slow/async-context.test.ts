@@ -1,13 +1,13 @@
 /** Whose async context logs, events and abort listeners run in. Virtual timers carry no context, so these tests use real ones. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
-import { memory } from "../../../../src/backends/memory.js";
-import { createLocker, type Lease, type Locker, type Logger } from "../../../../src/index.js";
-import { observeLocker } from "../../../../src/core/locker/report/events.js";
-import { faulty } from "../../../../src/testing/index.js";
-import { createJobs } from "../../../../src/jobs/index.js";
-import { eventually } from "../../../tools/kit.js";
-import { trackRequests } from "../../../tools/track-requests.js";
+import { memory } from "../../../../../src/backends/memory.js";
+import { createLocker, type Lease, type Locker, type Logger } from "../../../../../src/index.js";
+import { observeLocker } from "../../../../../src/core/locker/report/events.js";
+import { faulty } from "../../../../../src/testing/index.js";
+import { createJobs } from "../../../../../src/jobs/index.js";
+import { eventually } from "../../../../tools/kit.js";
+import { trackRequests } from "../../../../tools/track-requests.js";
 
 type Job = (lease: Pick<Lease, "signal">) => Promise<unknown>;
 
