@@ -29,8 +29,7 @@ const LOCKER_LAYERS = [
   ["membership/"],
   ["(create-)?core"],
   ["query/", "vote/"],
-  ["renewal-worker/"],
-  ["wait/", "hold/"],
+  ["wait/", "(hold|renewal-worker)/"],
 ].map((row) => row.map((layer) => `core/locker/${layer}`));
 
 /**
