@@ -1,6 +1,7 @@
 /** Conformance: exclusion on one backend, and duplicates of an acquire. */
 import { check, checkSame } from "./check.js";
 import { RACES, type ConformanceCase, type ConformanceContext } from "./case.js";
+import { tellsTimeLeft } from "./expiry-cases.js";
 import { ALICE, answer, BOB, ownerOf, casesOnStage, stageWith, type Stage } from "./stage.js";
 
 const CONTENDERS = 64;
@@ -47,20 +48,20 @@ export const acquireCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the order of the fences", fences, sorted);
   },
   async "a rejected acquire changes nothing"(stage, context) {
-    await stage.grant(ALICE);
-    const before = await stage.inspect();
-    await context.waitMs(10);
-    checkSame("the reply", (await stage.acquire(BOB, { ttlMs: stage.shortMs })).kind, "held");
-    const after = await stage.inspect();
-    checkSame("the counter", after.counter, before.counter);
-    checkSame("the owner", after.lock?.owner, ALICE);
-    checkSame("the fence of the lock", after.lock?.fence, before.lock?.fence);
-    const [was, is] = [before.lock?.remainingMs ?? 0, after.lock?.remainingMs ?? 0];
-    check(is <= was, `a rejected acquire must not lengthen the lock: ${was} ms were left, now ${is} ms`);
-    check(
-      is > was - stage.longMs / 2,
-      `a rejected acquire must not shorten the lock from ${was} ms to ${is} ms`,
-    );
+    // Two readings of a coarse clock can't be compared with each other, so this counts from the grant.
+    await tellsTimeLeft(context, {
+      ttlMs: stage.longMs,
+      lessByMs: context.capabilities.lateByMs,
+      begin: () => stage.grant(ALICE),
+      left: async () => {
+        const before = await stage.inspect();
+        for (const ttlMs of [stage.shortMs, 2 * stage.longMs]) {
+          checkSame("the reply", (await stage.acquire(BOB, { ttlMs })).kind, "held");
+        }
+        await stage.shows({ owner: ALICE, fence: before.lock?.fence, counter: before.counter });
+        return (await stage.inspect()).lock?.remainingMs ?? Number.NaN;
+      },
+    });
   },
   async "closing a session keeps its locks and does not disturb other sessions"(stage, context) {
     await stage.grant(ALICE);

@@ -57,7 +57,12 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
     checkSame("the lock", lock?.fence, fence);
     // A store without a wall clock can't have its clock set back.
     const maxRestMs = counterLeftMs === undefined ? longMs : quarantineMs;
-    check((lock?.remainingMs ?? 0) <= maxRestMs + 2, `it lasts for another ${String(lock?.remainingMs)} ms`);
+    // Like any other expiry, the new one may be as late as the backend declares.
+    const lateByMs = Math.max(2, context.capabilities.lateByMs);
+    check(
+      (lock?.remainingMs ?? 0) <= maxRestMs + lateByMs,
+      `it lasts for another ${String(lock?.remainingMs)} ms`,
+    );
   },
   async "an extended lock expires after the TTL of the extension"(stage, context) {
     const ttlMs = stage.shortMs;
@@ -90,7 +95,7 @@ export const expiryCases: readonly ConformanceCase[] = casesOnStage([], {
 });
 
 /** Fails unless `left` reports the lock's remaining time shortly after `begin`. Undefined is accepted. */
-async function tellsTimeLeft(
+export async function tellsTimeLeft(
   context: ConformanceContext,
   of: {
     readonly ttlMs: number;

@@ -70,6 +70,14 @@ test("an occasional double grant fails without a repeat, however slow the host i
   });
 });
 
+test("a rejected acquire that lengthens the lock fails, however slow the host is", async () => {
+  const broken = brokenBackend(
+    FAULTS["lengthens the lock to a rival's longer TTL"] ?? expect.fail("no such fault"),
+  );
+  const { failure } = await runDelayed(caseWith("a rejected acquire changes nothing"), broken, () => 1_000);
+  expect(failure).toMatch(/^the lock's remaining time/);
+});
+
 test("a check that fails within its time limit is not repeated", async () => {
   const broken = brokenBackend(FAULTS["grants a lock that another has"] ?? expect.fail("no such fault"));
   expect(await runDelayed(caseWith("recreates a missing lock"), broken, () => 10)).toMatchObject({
