@@ -11,7 +11,7 @@ export const CORE_BUGS: Readonly<Record<string, Edit & { readonly needs: readonl
     find: "if holder ~= owner then",
     put: "if false then",
     inStrings: 1,
-    needs: ["test/stores/core/conformance", "redis.* another owner"],
+    needs: ["test/stores/core/conformance/redis", "another owner"],
   },
   "an abort is ignored just as a later attempt wins": {
     file: "src/core/locker/wait/acquire",
