@@ -114,6 +114,14 @@ await describeWithAllServers(SERVERS, "the README's example", () => {
     expect(await balance()).toBe("120");
   });
 
+  test("doesn't report success if its deposit outlasts the drain", async () => {
+    const holder = await startHolder();
+    await holdBackWrite(holder);
+    holder.kill("SIGTERM");
+    expect(await holder.outcome).not.toBe("committed");
+    expect(await balance()).toBe("100");
+  });
+
   test("rejects a holder that resumes after the next one has written", async () => {
     const old = await startHolder(SHORT_LEASE);
     await holdBackWrite(old);
