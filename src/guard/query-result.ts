@@ -5,6 +5,7 @@
 import { types } from "node:util";
 import { InvalidOptionError } from "../core/errors/errors.js";
 import { tokenIn } from "../core/protocol/token.js";
+import { GUARD_COMMENT } from "./nesting.js";
 
 /** Runs a statement. Also throws an error that a wrapper returns as a value: by itself, or as in `{ error }` and `[error, rows]`. */
 export async function resultOf(
@@ -15,7 +16,7 @@ export async function resultOf(
   if (typeof tx?.query !== "function") {
     throw new InvalidOptionError(`${guard}(tx)`, "a connection, or an object with a query function", tx);
   }
-  const result = await tx.query(statement);
+  const result = await tx.query(`${statement} ${GUARD_COMMENT}`);
   if (result === undefined || result === null) throw unconfirmedError(guard);
 
   const error = [result, ...Object.values(result)].find(types.isNativeError);

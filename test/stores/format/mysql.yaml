@@ -43,8 +43,6 @@ data:
     columns:
       - k varbinary(512) NOT NULL PRIMARY KEY
       - token bigint NOT NULL
-      - guards bigint NOT NULL DEFAULT 1
     rows:
       - k: held
         token: "42"
-        guards: "1"
