@@ -1,5 +1,6 @@
 import pg from "pg";
-import { afterAll, beforeAll } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { guardPostgresTransaction } from "../../../../src/guard/postgres.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import type { RunningServer } from "../../../tools/servers/running-server.js";
 import { startPostgres } from "../../../tools/servers/start-sql.js";
@@ -11,4 +12,17 @@ await describeWithServer("postgres", "guardPostgresTransaction", () => {
   afterAll(() => server?.stop());
 
   testGuardedTransaction(postgresDriver(pg), () => server.url);
+
+  test("survives a session that ends in the tick of its checkout", async () => {
+    const pool = new pg.Pool({ connectionString: server.url });
+    // Ticks run before promise callbacks, as does the parser when it reads the rest of a packet.
+    pool.once("connect", (client) =>
+      process.nextTick(() => client.connection.emit("errorMessage", new Error("terminating connection"))),
+    );
+    const run = () => guardPostgresTransaction(pool, { key: "restart", token: 1 }, () => "committed");
+
+    await expect(run()).rejects.toMatchObject({ code: "ROLLED_BACK" });
+    expect(await run()).toBe("committed");
+    await pool.end();
+  });
 });
