@@ -59,10 +59,15 @@ await describeWithServer("redis-7", "guards in a Redis Cluster", (name) => {
     }
   });
 
-  test("data in another slot is refused, and the error names a valid key", async () => {
-    const refused = guardRedis(client, { key: "k", token: 1 }, { key: "elsewhere", value: "v" });
-    await expect(refused).rejects.toMatchObject({ code: "INVALID_OPTION" });
-    await expect(refused).rejects.toThrow(/\{k\}:/);
-    expect(await client.get("elsewhere")).toBe(null);
-  });
+  test.for(["k", "{bank}:7", "a{b}c"])(
+    "data outside the slot of %s is refused, and the error names a valid key",
+    async (lockKey) => {
+      const write = (key: string) => guardRedis(client, { key: lockKey, token: 1 }, { key, value: "v" });
+      const error: unknown = await write("elsewhere").catch((thrown: unknown) => thrown);
+      expect(error).toMatchObject({ code: "INVALID_OPTION" });
+      expect(await client.get("elsewhere")).toBe(null);
+
+      await write(`${/(\S+)…/.exec(String(error))?.[1]}data`);
+    },
+  );
 });
