@@ -28,7 +28,7 @@ interface Missing {
 const YIELD_ROUND_TRIPS = 10;
 const YIELD_MS = { min: 10, max: 1_000 };
 /** How long a call waits empty-handed. If calls insisted sooner, they would mostly wait for keys that other waiters hold. */
-const GIVE_WAY = { rounds: 5, shareOfWait: 1 / 3 };
+const GIVE_WAY_ROUNDS = 5;
 /** A call insists on a key for this multiple of its wait so far. The key may be held for hours. */
 const PATIENCE = 2;
 /** After waiting this long for one key, a call releases those that it has never seen anybody else use. */
@@ -122,7 +122,10 @@ class Acquisition {
   /** Where turns are slow to come, the wait would be over before the call had given all of its rounds away. */
   #mayGiveWay(rounds: number): boolean {
     const { limitMs } = this.#wait;
-    return rounds < GIVE_WAY.rounds && this.#wait.waitedMs() < GIVE_WAY.shareOfWait * limitMs;
+    // The more keys a call would keep idle, the later it insists: after a third of its wait for two keys,
+    // and after two thirds for five.
+    const share = (this.#keys.length - 1) / (this.#keys.length + 1);
+    return rounds < GIVE_WAY_ROUNDS && this.#wait.waitedMs() < share * limitMs;
   }
 
   /** Throws if asking again can't help. */
