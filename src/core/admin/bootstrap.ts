@@ -1,9 +1,10 @@
 /**
  * `locker.admin.bootstrap()` and `quorum-lock init`: skips the startup wait of new servers.
  *
- * People run this from deployment hooks, so it must be harmless at any time. Suppose A and B restart under a lease, and C
+ * Suppose A and B restart under a lease, and C
  * still stores the membership. If this ended the quarantines of A and B, they would grant the key again. So it writes
- * nothing once any server shows that the deployment has been used.
+ * nothing once any server shows that the deployment has been used. Servers that have all restarted empty look new,
+ * though, and a holder that has outlived them would get a rival. So it must not run whenever an application starts.
  *
  * With `force`, it recovers a deployment that has lost its membership. That never ends a quarantine either.
  */

@@ -10,7 +10,8 @@ import type { ResolvedOptions } from "./locker.js";
 export interface AcquireOptions {
   /**
    * How long the lock lasts unless it is extended, in milliseconds, up to one day. Default: the locker's `ttlMs`. If it
-   * exceeds `maxValidityMs`, the lease is confirmed in the background until the TTL has passed.
+   * exceeds `maxValidityMs`, the lease is confirmed in the background until the TTL has passed. Consul, etcd and
+   * memcached let a lock expire up to 2, 3 and 4 seconds late.
    *
    * Passing it to `acquire` or `tryAcquire` turns off renewal, so the lock ends after this time even if your work hasn't.
    */
