@@ -48,7 +48,7 @@ export interface Lease extends AsyncDisposable {
    */
   readonly signal: AbortSignal;
   /**
-   * The remaining validity in milliseconds, or 0 once the lease has been lost or released. Every access reads the
+   * The remaining validity in whole milliseconds, or 0 once the lease has been lost or released. Every access reads the
    * clock. It never exceeds `maxValidityMs`: with a longer TTL, it rises again each time the lock is confirmed.
    */
   readonly remainingMs: number;

@@ -128,7 +128,7 @@ export class HeldLease implements Lease, Extendable {
 
   get remainingMs(): number {
     const now = this.#readClock();
-    return this.#state === "held" ? Math.max(0, elapsedMs(now, this.validUntil)) : 0;
+    return this.#state === "held" ? Math.floor(elapsedMs(now, this.validUntil)) : 0;
   }
 
   assertHeld(forMs = 0): void {
@@ -148,8 +148,9 @@ export class HeldLease implements Lease, Extendable {
     return now;
   }
 
+  /** The last fraction of a millisecond doesn't count, so that `remainingMs` is only 0 after the end. */
   #expireAt(now: Instant): void {
-    if (this.#state === "held" && now >= this.validUntil) {
+    if (this.#state === "held" && elapsedMs(now, this.validUntil) < 1) {
       this.lose("expired", this.#context.renewer.lateMs(now));
     }
   }
@@ -446,7 +447,7 @@ export class HeldLease implements Lease, Extendable {
   // Printing
 
   toJSON(): LeaseJson {
-    const remainingMs = Math.round(this.remainingMs);
+    const { remainingMs } = this;
     return {
       key: this.key,
       token: this.token,

@@ -42,7 +42,7 @@ export function tooShortError(
   const limit =
     forMs > mostMs ? `; maxValidityMs limits every lease to ${mostMs} ms at a time, whatever its TTL` : "";
   const what =
-    `lease on ${JSON.stringify(lease.key)} with token ${lease.token} has ${Math.floor(remainingMs)} ms of ` +
+    `lease on ${JSON.stringify(lease.key)} with token ${lease.token} has ${remainingMs} ms of ` +
     `validity left, but ${forMs} ms are required${limit}`;
   return new LeaseLostError(lease, "too-short", { what });
 }

@@ -331,3 +331,17 @@ test("a lease is reported as lost if the warning about its first lock makes a li
   expect(losses).toEqual(["closed"]);
   expect(locker.status().leases).toBe(0);
 });
+
+test("the remaining time is a whole number, and only 0 once the lease has ended", async () => {
+  const stage = createStage({ n: 1 });
+  const { locker } = await startedClient(stage);
+  const lease = await stage.wait(locker.acquire("k", { ttlMs: 1_001 }));
+  expect(await stage.wait(lease.extend())).toSatisfy(Number.isInteger);
+
+  await stage.time.advance(lease.remainingMs - 2);
+  while (lease.remainingMs > 0) {
+    expect(lease.remainingMs).toSatisfy(Number.isInteger);
+    await stage.time.advance(0.25);
+  }
+  expect(lease.toJSON().state).toBe("expired");
+});
