@@ -1,4 +1,4 @@
-/** The servers are slow, but not overloaded. `planted/nightly/overload-rules.test.ts` expects planted bugs to fail here. */
+/** The servers are slow, but not overloaded. */
 import { describe, expect, test } from "vitest";
 import type { Slowdown } from "../limited-server.js";
 import type { StoreKind } from "../limited-stores.js";
