@@ -499,7 +499,7 @@ const PLANTED: readonly Planted[] = [
       WATCH_ASLEEP,
       {
         file: LEASE,
-        find: 'if (this.#state === "held" && now >= this.validUntil)',
+        find: 'if (this.#state === "held" && elapsedMs(now, this.validUntil) < 1)',
         put: "if (false)",
       },
     ],

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { noop } from "../../../../../src/backends/noop.js";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../../../src/index.js";
 import type { HeldLease } from "../../../../../src/core/locker/hold/held-lease.js";
-import { startedStage, type Stage } from "../stage.js";
+import { createStage, startedClient, startedStage, type Stage } from "../stage.js";
 import { tryWithDetails } from "../../../../tools/try-with-details.js";
 
 /** When the signal aborted, in true time. Undefined until it does. */
@@ -144,7 +144,7 @@ describe("extend", () => {
     await stage.time.advance(1_000);
     const sentAt = stage.time.trueMs();
     const left = await stage.wait(lease.extend());
-    expect(left).toBeCloseTo((5_000 * 0.995) / 1.005 - 1 - (stage.time.trueMs() - sentAt), 6);
+    expect(left).toBe(Math.floor((5_000 * 0.995) / 1.005 - 1 - (stage.time.trueMs() - sentAt)));
     expect(await stage.wait(lease.extend({ ttlMs: 1_000 }))).toBeGreaterThan(4_800);
     expect(await stage.wait(lease.extend({ ttlMs: 50_000 }))).toBeGreaterThan(49_000);
   });
