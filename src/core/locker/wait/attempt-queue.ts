@@ -7,8 +7,8 @@
  * lock, and the holders lose theirs, because their extensions are in the same backlog.
  *
  * The oldest call goes first, except while calls are giving up (Maurer, "Fail at Scale", 2015). Each slot would then go to a
- * call that is about to leave, and the backends would work for nobody. So the newest goes first, unless the oldest has clearly
- * outlasted those that gave up, as a job does among request handlers.
+ * call that is about to leave, and the backends would work for nobody. So the newest goes first, but a fixed share of
+ * the turns still goes to the oldest. That serves a job among request handlers, once it has outlasted them.
  */
 import { elapsedMs, latest, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { Deadline } from "../time/deadline.js";
@@ -20,6 +20,8 @@ import { Patience } from "./patience.js";
 const MAX_PAUSE_MS = 7_000;
 /** Together, the calls that are waiting for the backends to return make about one attempt in this time. */
 const RETRY_GAP_MS = 0.5;
+/** While calls are giving up, the oldest gets one turn in this many. */
+const TURNS_PER_ROUND = 5;
 
 interface Waiter {
   readonly place: number;
@@ -37,6 +39,7 @@ export class AttemptQueue {
   /** No waiter has a higher place. */
   #lastPlace = 0;
   #lastAdmitted: Waiter | undefined;
+  #turns = 0;
   readonly #patience = new Patience();
   /** The same for aborts alone. Only a signal cuts an attempt short, so only these callers need a shorter backlog. */
   readonly #patienceOfSignals = new Patience();
@@ -181,14 +184,22 @@ export class AttemptQueue {
   }
 
   #next(): Waiter | undefined {
-    const now = this.#system.now();
     const [oldest] = this.#waiting.values();
-    if (oldest === undefined || this.#patience.isOutlasted(oldest.since, now)) return oldest;
+    if (this.#patience.ms(this.#system.now()) === undefined) return oldest;
+    return this.#restOfTurn() ?? (++this.#turns % TURNS_PER_ROUND === 0 ? oldest : this.#newest());
+  }
 
-    // A call for several keys has neighboring places. If newer calls came between them, each would get one key, and none all.
-    const neighbor = this.#lastAdmitted && this.#waiting.get(this.#lastAdmitted.place - 1);
-    if (neighbor !== undefined && neighbor.call === this.#lastAdmitted?.call) return neighbor;
+  /**
+   * A call for several keys has neighboring places, and one turn covers them all. If other calls came between
+   * them, each call would get one key, and none all.
+   */
+  #restOfTurn(): Waiter | undefined {
+    if (this.#lastAdmitted === undefined) return undefined;
+    const { place, call } = this.#lastAdmitted;
+    return [this.#waiting.get(place - 1), this.#waiting.get(place + 1)].find((each) => each?.call === call);
+  }
 
+  #newest(): Waiter | undefined {
     while (!this.#waiting.has(this.#lastPlace)) this.#lastPlace--;
     return this.#waiting.get(this.#lastPlace);
   }
