@@ -16,6 +16,13 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a call waits as long as it was asked to",
     foundBy: ["locks"],
   },
+  "a release counts a member that is down": {
+    file: "src/core/locker/vote/release",
+    find: "this.#pending + this.#faults === 0",
+    put: "true",
+    violates: "a released key is free for the next caller",
+    foundBy: ["locks"],
+  },
   "isLocked trusts a server that has lost its data": {
     file: "src/core/locker/query/read-keys",
     find: 'each.reply.status.kind !== "in-service"',

@@ -18,6 +18,8 @@ export interface History {
   readonly unprotected: string[];
   /** Locks that were still on a server, although nobody wanted them and their host could have released them. */
   readonly leftovers: string[];
+  /** Releases that reported success while the next caller could not have had the key. */
+  readonly earlyReleases: string[];
   /** Leases that ended without their holder being told. */
   readonly silentLosses: string[];
   /** Errors without a code, internal errors, and timers that outlive their locker. */
@@ -116,6 +118,7 @@ export function emptyHistory(scenario: Scenario): History {
     faults: [],
     unprotected: [],
     leftovers: [],
+    earlyReleases: [],
     silentLosses: [],
     surprises: [],
     log: [],

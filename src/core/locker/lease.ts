@@ -3,7 +3,10 @@
 /** The public interface of a held lock. */
 import type { LossReason } from "../errors/errors.js";
 
-/** "unknown" means that too few backends responded. At worst, the lock then expires at the end of its TTL. */
+/**
+ * "released" means that the next caller can have the key. "unknown" means that too few backends responded. At
+ * worst, the lock then expires at the end of its TTL.
+ */
 export type ReleaseOutcome = "released" | "not-owner" | "unknown";
 
 /** Options for `Lease.extend`. */

@@ -20,6 +20,7 @@ export class Audit {
   constructor(world: World, deployment: Deployment) {
     this.#world = world;
     this.#deployment = deployment;
+    world.onReleased = (holder) => void this.#checkRelease(holder);
   }
 
   /** Repeats {@link check} for as long as the lease is valid. */
@@ -48,6 +49,27 @@ export class Audit {
       `${holdText(hold)} is valid until ${timeText(hold.untilMs)}, but ${names} would grant its key from ${timeText(freeAtMs)}`,
     );
     return false;
+  }
+
+  /** A majority must lack the lock, not counting the servers that have been down since before the release. */
+  async #checkRelease(holder: string): Promise<void> {
+    const { history, servers, nowMs } = this.#world;
+    const hold = history.holds.find((each) => each.ownerHash === holder);
+    if (hold?.releasedAtMs === undefined) return;
+
+    const { key, releasedAtMs } = hold;
+    const down = history.faults
+      .filter(({ fault }) => fault === "crash" || fault === "data loss" || fault === "freeze")
+      .filter(({ fromMs, untilMs }) => fromMs <= releasedAtMs && nowMs < untilMs)
+      .flatMap((fault) => fault.servers);
+    const up = servers.filter(({ index }) => !down.includes(index));
+    const records = await Promise.all(up.map(({ index }) => this.#session(index).inspect(key)));
+    const free = records.filter(({ lock }) => lock === undefined || ownerHash(lock.owner) !== holder);
+    if (free.length >= majority(servers.length)) return;
+
+    history.earlyReleases.push(
+      `${holdText(hold)} was "released" at ${timeText(nowMs)}, when only ${free.length} of the running servers lacked its lock`,
+    );
   }
 
   /** Soon after `atMs`, no running host may have locks on the servers that it doesn't want. */

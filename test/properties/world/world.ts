@@ -38,6 +38,8 @@ export class World {
   readonly hosts: Host[] = [];
   /** Sees each request as it is sent, and may lose it. */
   onRequest: (request: Request) => Loss | undefined = () => undefined;
+  /** Sees each release that reports success. */
+  onReleased: (ownerHash: string) => void = () => undefined;
   readonly #dice: Dice;
   readonly #current = new Map<string, Host>();
 
@@ -116,6 +118,7 @@ export class World {
     createJobs(locker).on("jobSkipped", ({ job, reason }) => {
       if (reason !== "already-ran") skipReports.push({ job, atMs: this.nowMs });
     });
+    locker.on("released", ({ outcome, ownerHash }) => outcome === "released" && this.onReleased(ownerHash));
     locker.on("warning", ({ code, message, job }) => {
       if (code === "INTERNAL_ERROR") surprises.push(message);
       if (job === undefined) return;

@@ -1,6 +1,10 @@
 /**
  * Releases a lock on every backend that may have it, and retries until each has acknowledged. A backend only
  * deletes the lock if the owner matches, so a late release can't free the next holder's lock.
+ *
+ * "Released" means that the next caller can have the key, even if this process exits at once. Suppose A and B
+ * have the lock, and C is down. After A's reply, a majority lacks the lock, but the next caller needs B too.
+ * So a member that never had the lock only stands in for one whose reply is overdue, and only if it is voting.
  */
 import type { BackendSession, ReleaseReply, Ticket } from "../../store/backend.js";
 import type { System, Timer } from "../../protocol/time.js";
@@ -55,8 +59,11 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
   /** Undefined once the outcome is known. */
   #resolve: ((outcome: ReleaseOutcome) => void) | undefined;
   #timer: Timer | undefined;
-  /** Counts the members that no longer have the lock, including those that were never asked for it. */
-  #released = 0;
+  /** The members that have deleted the lock. */
+  readonly #released: Endpoint[] = [];
+  /** The members that never had it. */
+  readonly #untouched: Endpoint[] = [];
+  #isOverdue = false;
   #denied = 0;
   #faults = 0;
   #pending: number;
@@ -81,12 +88,18 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
     for (const endpoint of endpoints) {
       if (!has(untouched, endpoint.index)) endpoint.send(this);
       else {
-        if (this.#mayBeMember(endpoint)) this.#released++;
+        if (this.#mayBeMember(endpoint)) this.#untouched.push(endpoint);
         this.#pending--;
       }
     }
 
-    this.#timer = system.startTimer("work", deadlineMs, () => this.#settle("unknown"));
+    const now = system.now();
+    const overdueMs = Math.min(deadlineMs, Math.max(0, ...endpoints.map((each) => each.overdueInMs(now))));
+    this.#timer = system.startTimer("work", overdueMs, () => {
+      this.#timer = system.startTimer("work", deadlineMs - overdueMs, () => this.#settle("unknown"));
+      this.#isOverdue = true;
+      this.#decide();
+    });
   }
 
   send(session: BackendSession): Promise<ReleaseReply> {
@@ -96,7 +109,7 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
   onReply(reply: ReleaseReply, endpoint: Endpoint): void {
     this.#pending--;
     if (reply === "released") {
-      if (this.#mayBeMember(endpoint)) this.#released++;
+      if (this.#mayBeMember(endpoint)) this.#released.push(endpoint);
     } else {
       // A new process also asks the endpoints that it knows nothing about, and those need not have had the lock.
       if (this.#mayBeMember(endpoint) && this.#core.membership.view.isMember(endpoint.index)) this.#denied++;
@@ -120,10 +133,21 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
     const { quorum, size, listMajority } = this.#quorumConfig;
     // The next holder also needs a majority of the list, so "released" must not leave the lock on too many spares.
     const free = this.#core.endpoints.length - this.#pending - this.#faults;
-    if (this.#released >= quorum && free >= listMajority) this.#settle("released");
+    if (this.#countFreeMembers() >= quorum && free >= listMajority) this.#settle("released");
     // So many members lacked the lock that the lease can't have had a quorum any more.
     else if (this.#denied > size - quorum) this.#settle("not-owner");
     else if (this.#pending === 0) this.#settle("unknown");
+  }
+
+  /** While any backend may still have the lock, only the members that could grant the key count. */
+  #countFreeMembers(): number {
+    if (this.#pending + this.#faults === 0) return this.#released.length + this.#untouched.length;
+
+    const { length: confirmed } = this.#released.filter((each) => each.quarantine === undefined);
+    if (this.#pending > 0 && !this.#isOverdue) return confirmed;
+
+    const now = this.#core.system.now();
+    return confirmed + this.#untouched.filter((each) => each.isVoting() && each.overdueInMs(now) > 0).length;
   }
 
   #settle(outcome: ReleaseOutcome): void {
