@@ -33,6 +33,22 @@ export async function describeTwoDatabases(product: MysqlServerName): Promise<vo
       await lease.release();
     });
 
+    test("aren't confused by a client that has switched with USE", async ({ mysqlServer, pool, locker }) => {
+      const server = await mysqlServer(product);
+      const connection = await pool(server).getConnection();
+      await connection.query("CREATE DATABASE orders");
+      await connection.query("USE orders");
+      const switchingTo = (database: string) =>
+        pool(server).on("connection", (each) => void each.query(`USE ${database}`));
+      const lock = (...backend: Parameters<typeof mysql>) =>
+        locker({ backends: [mysql(...backend)], waitMs: 0 }).withLock("job", () => "ran");
+
+      for (const client of [connection, switchingTo("orders")])
+        await expect(lock(client)).rejects.toThrow("has selected the database orders");
+      expect(await lock(switchingTo("test"))).toBe("ran");
+      expect(await lock(switchingTo("orders"), { table: "test.quorum_lock" })).toBe("ran");
+    });
+
     test("have one table while it moves to a database of its own, as the refusal says", async ({
       mysqlServer,
       pool,
