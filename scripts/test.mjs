@@ -74,7 +74,7 @@ async function runNightly() {
 }
 
 async function runPart(part, projects) {
-  if (part === "newest-node") return run(["scripts/test-newest-node.mjs", "5"]);
+  if (part === "newest-node") return run(["scripts/test-newest-node.mjs", "--nightly"]);
 
   const where = {};
   if (part === "newest-drivers") {

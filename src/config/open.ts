@@ -42,14 +42,12 @@ async function open(settings: BackendSettings, index: number): Promise<OpenedBac
   try {
     const tls = settings.tls && currentTls(settings.tls, settings.tlsFiles);
     const opened = await kind.open({ ...settings, tls }, index);
-    // Another thread would get its own empty in-memory backend, so this one must not offer `asData`.
-    if (settings.kind === "memory") return opened;
+    // From these settings, another thread would get an empty memory backend, or perhaps another copy of SQLite.
+    if (settings.kind === "memory" || settings.kind === "sqlite") return opened;
 
     // Printing a backend must not show the password in its client.
     Object.defineProperty(opened.backend, "client", { enumerable: false });
-    // SQLite has a choice of drivers, one of which may be built in.
-    const needed = kind.packages.length === 1 ? kind.packages[0] : undefined;
-    const data: BackendData = { kind: "settings", package: needed, client: settings, options: {} };
+    const data: BackendData = { kind: "settings", package: kind.packages[0], client: settings, options: {} };
     Object.defineProperty(opened.backend, "asData", { value: () => data, enumerable: false });
     return opened;
   } catch (error) {

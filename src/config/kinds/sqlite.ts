@@ -1,13 +1,8 @@
 /** SQLite files, through node:sqlite, libsql or better-sqlite3. */
-import { accessSync, constants, existsSync } from "node:fs";
-import { dirname } from "node:path";
-import type { SqliteLike } from "../../backends/sqlite.js";
-import { InvalidConfigError, MissingPackageError, formatValue } from "../../core/errors/errors.js";
-import { rejectOldPackage, type PeerName } from "../../core/errors/package-version.js";
+import type { DatabaseClass } from "../../backends/sqlite/client.js";
+import { MissingPackageError } from "../../core/errors/errors.js";
+import { rejectOldPackage } from "../../core/errors/package-version.js";
 import { given, type Kind } from "../kind.js";
-
-/** The constructor that all three drivers provide. */
-type DatabaseClass = new (path: string) => SqliteLike;
 
 /** The example in errors. With a relative path, the lock would depend on the working directory. */
 export const SINGLE_HOST_URL = "sqlite:/var/lib/app/locks.db";
@@ -22,45 +17,30 @@ export const sqliteKind: Kind = {
   port: 0,
   pathIs: "file",
   packages: ["libsql", "better-sqlite3"],
-  async open({ path = "", fields, place }) {
-    const { sqlite } = await import("../../backends/sqlite.js");
-    const Database = await databaseClass();
-    // This handle only provides the path. The adapter opens the file again.
-    let database: SqliteLike;
-    try {
-      database = new Database(path);
-    } catch (error) {
-      const rule = "the path of a writable file in an existing directory";
-      throw new InvalidConfigError(place, rule, `${formatValue(path)} (${whyNot(path) ?? String(error)})`);
-    }
-    try {
-      const backend = sqlite(database, given(fields, "name", "table", "synchronous"));
-      return { backend, close: async () => void database.close() };
-    } catch (error) {
-      database.close();
-      throw error;
-    }
+  async open({ path = "", fields, place, isForCommand }) {
+    const { createSqliteBackend } = await import("../../backends/sqlite/create-backend.js");
+    const { openByPath } = await import("../../backends/sqlite/open-by-path.js");
+    const driver = await findDriver();
+    const file = openByPath(
+      { path, place, driver, isOnlyForLocks: isForCommand !== true },
+      await databaseClass(driver),
+    );
+    const backend = createSqliteBackend(file, given(fields, "name", "table", "synchronous"));
+    return { backend, close: async () => undefined };
   },
 };
 
-/** The operating system's error, which SQLite doesn't report. Undefined if the file is accessible. */
-function whyNot(path: string): string | undefined {
-  try {
-    accessSync(existsSync(path) ? path : dirname(path), constants.R_OK | constants.W_OK);
-    return undefined;
-  } catch (error) {
-    return (error as Error).message.split(",")[0];
-  }
-}
+/** Returns the name of the first driver that loads. Rejects with a `MissingPackageError`. */
+export async function findDriver(): Promise<string> {
+  if (nodeSqlite() !== undefined) return "node:sqlite";
 
-/** Returns the first driver that loads. Rejects with a `MissingPackageError`. */
-export async function databaseClass(): Promise<DatabaseClass> {
   const what = `SQLite files need Node 22.13 or newer (this is ${process.version}), or`;
   const causes: unknown[] = [];
-  for (const load of [nodeSqlite, () => packaged("libsql", what), () => packaged("better-sqlite3", what)]) {
+  for (const name of ["libsql", "better-sqlite3"] as const) {
     try {
-      const found = await load();
-      if (found !== undefined) return found;
+      rejectOldPackage(name, what);
+      await databaseClass(name);
+      return name;
     } catch (error) {
       // Not installed, too old, or built for another platform.
       causes.push(error);
@@ -74,14 +54,14 @@ export async function databaseClass(): Promise<DatabaseClass> {
 }
 
 /** Bundlers must ignore these packages, because native addons don't work in a bundle. */
-async function packaged(name: PeerName, what: string): Promise<DatabaseClass> {
-  rejectOldPackage(name, what);
-  const loaded: unknown = await import(/* webpackIgnore: true */ /* @vite-ignore */ name);
+export async function databaseClass(driver: string): Promise<DatabaseClass> {
+  if (driver === "node:sqlite") return nodeSqlite() as DatabaseClass;
+  const loaded: unknown = await import(/* webpackIgnore: true */ /* @vite-ignore */ driver);
   return (loaded as { readonly default: DatabaseClass }).default;
 }
 
 /** Undefined if this version of Node has no node:sqlite. */
-async function nodeSqlite(): Promise<DatabaseClass | undefined> {
+function nodeSqlite(): DatabaseClass | undefined {
   const { emitWarning } = process;
   // Suppresses the "experimental" warning. The API that we use has not changed since Node 22.13.
   process.emitWarning = ((warning: string | Error, ...rest: [never]) => {

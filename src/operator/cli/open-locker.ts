@@ -32,7 +32,9 @@ export async function withLocker<T>(
     );
   }
 
-  const { backends, close } = await openBackends(config.backends);
+  const { backends, close } = await openBackends(
+    config.backends.map((each) => ({ ...each, isForCommand: true })),
+  );
   try {
     // The command runs in its own process and cannot block this event loop, so no renewal worker is needed.
     const options = { ...config.options, maxBlockMs: 0, backends, logger };

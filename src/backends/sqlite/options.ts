@@ -1,0 +1,14 @@
+/** Options for `sqlite`. */
+export interface SqliteBackendOptions {
+  /** The name in messages and logs. Default: "sqlite:", then the file's name. */
+  readonly name?: string | undefined;
+  /** The lock table. Default "quorum_lock". */
+  readonly table?: string | undefined;
+  /**
+   * SQLite's `synchronous` setting. With "normal", the default, grants survive a process crash, but a power failure
+   * may lose the latest counters. The order of tokens then depends on the wall clock. With "full", counters survive
+   * a power failure too, at the cost of one disk sync per write. Locks are safe with either, because their holders
+   * die with the host. Job records are always synced to disk.
+   */
+  readonly synchronous?: "normal" | "full" | undefined;
+}

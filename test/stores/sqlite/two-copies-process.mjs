@@ -1,0 +1,36 @@
+// An application that uses libsql on a Node with its own SQLite. It locks in its database, and prints what
+// became of the lock, and how many of its two orders another process can see.
+import { execFileSync } from "node:child_process";
+import Database from "libsql";
+import { sqlite } from "../../../dist/backends/sqlite.js";
+import { openLocker } from "../../../dist/config/index.js";
+import { reopen } from "../../../dist/config/reopen.js";
+import { createLocker } from "../../../dist/index.js";
+
+const [, , path, way] = process.argv;
+const byUrl = () => openLocker({ backends: [`sqlite:${path}`], file: false, env: {} });
+const early = way === "a URL that is opened first" ? await byUrl() : undefined;
+
+const database = new Database(path);
+database.exec("PRAGMA journal_mode = WAL; CREATE TABLE orders (id); INSERT INTO orders VALUES (1)");
+
+async function lock() {
+  const asWorker = async () =>
+    createLocker({ backends: (await reopen([sqlite(database).asData()])).backends });
+  const locker = early ?? (await (way === "the renewal worker" ? asWorker() : byUrl()));
+  locker.on("warning", () => undefined);
+  return locker.withLock("k", { waitMs: 0 }, () => "ran").finally(() => locker.close());
+}
+
+function countElsewhere() {
+  const script = `const database = new (require("node:sqlite").DatabaseSync)(process.argv[1]);
+    console.log(String(database.prepare("SELECT * FROM orders").all().length));
+    database.close();`;
+  return Number(execFileSync(process.execPath, ["--no-warnings", "-e", script, path]));
+}
+
+const outcome = await lock().catch((error) => error.message);
+// If our file locks are gone, this deletes the log.
+countElsewhere();
+database.exec("INSERT INTO orders VALUES (2)");
+process.stdout.write(JSON.stringify({ outcome, orders: countElsewhere() }));
