@@ -7,6 +7,7 @@ import { realTime } from "../runtime/real-time.js";
 
 let waiting = new Set<() => void>();
 let hasBegun = false;
+let watchesExit = false;
 /** Both last until the current callback has returned. */
 let isHurried = false;
 let hasSentNow = false;
@@ -15,12 +16,14 @@ let hasSentNow = false;
 export const processTurn: Turn = { atEnd, afterCallback, hurry, sendNow };
 
 function atEnd(send: () => void): void {
-  begin();
-  waiting.add(send);
+  add(send);
+  if (hasBegun) return;
+  hasBegun = true;
+  realTime.setImmediate(end);
 }
 
 function afterCallback(send: () => void): void {
-  atEnd(send);
+  add(send);
   realTime.nextTick(() => {
     if (waiting.delete(send)) send();
   });
@@ -48,17 +51,15 @@ function endCallback(): void {
   sendWaiting();
 }
 
-function begin(): void {
-  if (hasBegun) return;
-  hasBegun = true;
+function add(send: () => void): void {
   // `process.exit()` ends the turn too, and a release that stayed behind would block its key until it expires.
-  process.on("exit", sendWaiting);
-  realTime.setImmediate(end);
+  if (!watchesExit) process.on("exit", sendWaiting);
+  watchesExit = true;
+  waiting.add(send);
 }
 
 function end(): void {
   hasBegun = false;
-  process.off("exit", sendWaiting);
   sendWaiting();
 }
 
