@@ -45,14 +45,13 @@ import { statusOf } from "../locker/query/condition.js";
 import { Holders } from "../locker/query/holders.js";
 import { KeyQuestion, type LockHolder } from "../locker/query/key-question.js";
 import { QuestionQueue } from "../locker/query/question-queue.js";
-import { OutageWarnings } from "../locker/query/outage-warnings.js";
+import { warnOfOutages } from "../locker/query/outage-warnings.js";
 import type { RenewalWorker } from "../locker/renewal-worker/renewal-worker.js";
 import { leasesIn, type HeldLease } from "../locker/hold/held-lease.js";
 import { parseDetached, releaseDetached } from "../locker/hold/detached-lock.js";
 import type { ReleaseOutcome } from "../locker/lease.js";
 import { HoldWarnings } from "../locker/hold/hold-warnings.js";
 import { runUnder } from "../locker/hold/run-under.js";
-import { WaitWarnings } from "../locker/wait/wait-warnings.js";
 import { AttemptQueue } from "../locker/wait/attempt-queue.js";
 import { LocalQueue } from "../locker/wait/local-queue.js";
 import type { CloseReport, Locker } from "./locker.js";
@@ -146,12 +145,11 @@ export class QuorumLocker implements Locker {
       }),
       waitQueue: new WaitQueue(endpoints, core.membership, system),
       holders: new Holders(this.#core),
-      warnings: new WaitWarnings(this.#core),
-      outageWarnings: new OutageWarnings(core),
       onGrant: () => this.#readiness.onGrant(),
       onRefusal: () => this.#readiness.retestRefusedWrites(),
       localLease: (key) => heldAround(this.#recipeContext, key) ?? this.#leases.localLease(key),
     };
+    warnOfOutages(core);
     this.#readiness = new ReadinessCheck(this.#acquireContext);
   }
 
@@ -412,13 +410,11 @@ export class QuorumLocker implements Locker {
     this.#heartbeat.stop();
 
     this.#acquireContext.waitQueue.stop();
-    this.#acquireContext.warnings.end();
     // An interrupted call releases its partial grants in the next turn of the event loop, and needs the endpoints.
     if (isCallUnfinished) await sleep(this.#core.system, 0, NEVER);
     this.#acquireContext.attemptQueue.stop();
     await Promise.all(this.#core.endpoints.map((endpoint) => endpoint.close()));
     await this.#closeClients?.();
-    this.#core.reporter.stop();
     return report;
   }
 

@@ -104,8 +104,6 @@ export interface ResolvedAcquire {
   readonly isQuiet?: boolean;
   /** An error needn't name the holder, as for a semaphore. That saves a request. */
   readonly isAnonymous?: boolean;
-  /** Restates the error of an internal lock in the caller's terms, for a warning while the call still waits. */
-  readonly restate?: (error: Error) => Error;
   /** The caller releases the lease, so no call is left that could reject after a loss. */
   readonly isManual: boolean;
   /** The lease is manual, and is renewed although the caller didn't ask for that. */

@@ -76,18 +76,17 @@ export class Permits {
     }
   }
 
-  /** Runs one call, and rewrites its errors and warnings to show the name that the caller used. */
+  /** Runs one call, and rewrites its errors to show the name that the caller used. */
   async runCall<T extends HeldLease | readonly HeldLease[]>(
     options: ResolvedAcquire,
     wait: Wait,
     acquire: (named: ResolvedAcquire) => Promise<T>,
   ): Promise<T> {
-    const restate = (error: Error): Error => this.#restated(error, wait);
-    const named = { ...options, restate, isAnonymous: this.unit === "permit" };
+    const named = { ...options, isAnonymous: this.unit === "permit" };
     try {
       return await withFullTtl(this.context.core, options, wait, () => acquire(named));
     } catch (error) {
-      throw error instanceof Error ? restate(error) : error;
+      throw error instanceof Error ? this.#restated(error, wait) : error;
     }
   }
 

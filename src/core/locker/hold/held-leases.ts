@@ -23,8 +23,6 @@ export class HeldLeases implements LeaseContext {
   readonly renewalWorker: RenewalWorker | undefined;
   /** The number of held leases that are part of a recipe, and so have no events, logs or metrics of their own. */
   #quiet = 0;
-  /** Counts the leases that ended since the renewer last ran, and were renewed by the worker or lost during a stall. */
-  readonly #blocked = { renewed: 0, lost: 0 };
   readonly #onLease: () => void;
 
   constructor(core: LockerCore, renewalWorker: RenewalWorker | undefined, onLease: () => void) {
@@ -34,27 +32,24 @@ export class HeldLeases implements LeaseContext {
     this.#onLease = onLease;
   }
 
-  /** Runs on every tick of the renewer. Shows the renewal worker that this thread is alive, and warns after a stall. */
+  /** Shows the renewal worker that this thread is alive, and warns if it had to step in. */
   #onRenewerTick(now: Instant, lateMs: number): void {
     this.renewalWorker?.alive(now);
-    const blocked = this.#blocked;
-    if (lateMs >= BLOCKED_MS) {
-      for (const lease of this.renewer.leases()) {
-        if (lease.isRenewedByWorker) blocked.renewed++;
-        if (now >= lease.lossAt && !lease.endsAsPlanned("expired")) blocked.lost++;
-      }
-      const { renewed, lost } = blocked;
-      if (renewed + lost > 0)
-        this.core.reporter.warn({ code: "EVENT_LOOP_BLOCKED", message: blockText(lateMs, renewed, lost) });
-    }
-    blocked.renewed = 0;
-    blocked.lost = 0;
+    if (lateMs >= BLOCKED_MS && this.renewer.leases().some((lease) => lease.isRenewedByWorker))
+      this.#warnOfStall();
+  }
+
+  #warnOfStall(): void {
+    const message =
+      "this process was stalled while it held locks: a callback blocked the event loop, or the process was suspended. " +
+      "Run blocking work in a child process or a worker thread";
+    if (this.core.reporter.isNews("stall")) this.core.reporter.warn({ code: "EVENT_LOOP_BLOCKED", message });
   }
 
   onEnding(lease: HeldLease, wasBlocked: boolean): void {
     this.core.system.refs?.unref();
-    if (wasBlocked) this.#blocked.lost++;
-    if (lease.isRenewedByWorker) this.#blocked.renewed++;
+    // A listener must not run while the lease is half ended.
+    if (wasBlocked || lease.isRenewedByWorker) void Promise.resolve().then(() => this.#warnOfStall());
     if (lease.reporter.isQuiet) this.#quiet--;
   }
 
@@ -148,18 +143,4 @@ export class HeldLeases implements LeaseContext {
     for (const lease of this.renewer.leases()) lease.lose("closed");
     this.renewer.stop();
   }
-}
-
-function blockText(ms: number, renewed: number, lost: number): string {
-  const count = (n: number): string => (n === 1 ? "1 lock" : `${n} locks`);
-  const outcomes = [
-    ...(renewed > 0 ? [`The renewal worker extended ${count(renewed)} in the meantime`] : []),
-    ...(lost > 0
-      ? [`${count(lost)} expired because ${lost === 1 ? "it was" : "they were"} not extended`]
-      : []),
-  ];
-  return (
-    `this process was stalled for ${(ms / 1_000).toFixed(1)} s: a callback blocked the event loop, or the process was ` +
-    `suspended. ${outcomes.join(", and ")}. Run blocking work in a child process or a worker thread`
-  );
 }

@@ -18,14 +18,7 @@ import type { StartupWait } from "../../errors/details.js";
 import type { BackendError, QuorumLockError } from "../../errors/errors.js";
 import { addressIdsOf } from "../endpoint/address-ids.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
-import {
-  allEndpoints,
-  difference,
-  has,
-  intersection,
-  NO_ENDPOINTS,
-  type EndpointSet,
-} from "../endpoint/endpoint-set.js";
+import { allEndpoints, has, intersection, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
 import { orTimeout } from "../time/interruption.js";
 import { Bootstrapper, type MembershipRequests } from "./bootstrapper.js";
 import type { LockerParts } from "./parts.js";
@@ -45,6 +38,7 @@ import {
 } from "./problems.js";
 import { MembershipView, type QuorumConfig } from "./view.js";
 import { brokenInvariantText } from "../report/reporter.js";
+import type { Warning } from "../report/warning.js";
 
 type IdentifiedReply = { readonly kind: string; readonly identity: BackendIdentity } | Quarantined;
 
@@ -71,10 +65,6 @@ export class MembershipTracker implements MembershipRequests {
   readonly #rejoined = new Map<Endpoint, string>();
   /** True if the duplicates were still there when {@link MembershipTracker.recheckDuplicates} asked again. */
   #areDuplicatesConfirmed = false;
-  #reportedForeign: EndpointSet = NO_ENDPOINTS;
-  #hasReportedListMismatch = false;
-  #hasReportedMove = false;
-  #hasReportedQuorum = false;
 
   constructor(parts: LockerParts, holdsLease: () => boolean) {
     const { resolved } = parts;
@@ -291,22 +281,20 @@ export class MembershipTracker implements MembershipRequests {
     this.#areDuplicatesConfirmed &&= endpoints.some(({ duplicateOf }) => duplicateOf !== undefined);
   }
 
-  /** Warns once, while locks still work and there is time to act. Warns again only if the two have matched since. */
+  /** Warns while locks still work, and there is time to act. */
   reportListMismatch(): void {
-    const differs = this.view.listMismatch !== undefined;
-    if (differs && !this.#hasReportedListMismatch)
-      this.#parts.reporter.warn(listWarning(`${this.listMismatch()}`));
-    this.#hasReportedListMismatch = differs;
+    const { endpoints, resolved } = this.#parts;
+    const mismatch = this.listMismatch();
+    const ignored = ignoredQuorumText(resolved.configuredQuorum, this.quorumConfig.membership);
+    if (mismatch !== undefined) this.#warn(listWarning(mismatch), "list");
+    if (this.view.moved !== NO_ENDPOINTS) this.#warn(movedWarning(endpoints, this.view), "moved");
+    if (ignored !== undefined)
+      this.#warn({ code: "MEMBERSHIP_MISMATCH", message: `${ignored}: ${ALIGN_QUORUM}` }, "quorum");
+  }
 
-    const hasMoved = this.view.moved !== NO_ENDPOINTS;
-    if (hasMoved && !this.#hasReportedMove)
-      this.#parts.reporter.warn(movedWarning(this.#parts.endpoints, this.view));
-    this.#hasReportedMove = hasMoved;
-
-    const ignored = ignoredQuorumText(this.#parts.resolved.configuredQuorum, this.quorumConfig.membership);
-    if (ignored !== undefined && !this.#hasReportedQuorum)
-      this.#parts.reporter.warn({ code: "MEMBERSHIP_MISMATCH", message: `${ignored}: ${ALIGN_QUORUM}` });
-    this.#hasReportedQuorum = ignored !== undefined;
+  /** Once for each membership. */
+  #warn(warning: Warning, subject: string): void {
+    this.#parts.reporter.warnOnce(warning, `${subject} ${this.quorumConfig.membership?.changeId}`);
   }
 
   #reportChange(before: Membership | undefined): void {
@@ -319,17 +307,10 @@ export class MembershipTracker implements MembershipRequests {
 
   #reportIfVoting(endpoint: Endpoint): void {
     if (!endpoint.isVoting() || !has(this.view.voters, endpoint.index)) return;
+    // A backend that flaps stays "failed" in the log.
+    if (endpoint.recentFault() !== undefined) return;
     this.#reportedOut.delete(endpoint.backend.name);
     this.#parts.reporter.emit("backendVoting", () => ({ backend: endpoint.backend.name }));
-  }
-
-  #reportForeign(): void {
-    const { endpoints, reporter } = this.#parts;
-    const unreported = difference(this.view.foreign, this.#reportedForeign);
-    this.#reportedForeign = this.view.foreign;
-    for (const endpoint of endpoints) {
-      if (has(unreported, endpoint.index)) reporter.warn(foreignWarning(endpoint, this.view));
-    }
   }
 
   #reportQuarantine(endpoint: Endpoint, { remainingMs, identity }: Quarantined): void {
@@ -376,7 +357,8 @@ export class MembershipTracker implements MembershipRequests {
       // A server that restarts from a snapshot needs no install, so its quarantine is the only sign.
       this.#reportRejoin(endpoint);
     }
-    if (this.view.foreign !== this.#reportedForeign) this.#reportForeign();
+    for (const each of this.#parts.endpoints)
+      if (has(this.view.foreign, each.index)) this.#warn(foreignWarning(each, this.view), each.backend.name);
     return refusal;
   }
 

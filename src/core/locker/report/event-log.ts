@@ -1,11 +1,16 @@
 /** One structured log line for each event of a locker. */
-import { describeStack, QuorumLockError, formatValue, type VoteReport } from "../../errors/errors.js";
+import {
+  describeStack,
+  QuorumLockError,
+  formatValue,
+  type VoteReport,
+  needsOperator,
+} from "../../errors/errors.js";
 import type { Logger } from "../../options/locker.js";
-import { elapsedMs, type Instant, type System } from "../../protocol/time.js";
 import { causesText, messageWithoutBackend } from "../../errors/messages.js";
 import { withRemedy } from "../../errors/remedies.js";
 import type { Reports } from "./events.js";
-import { Flapping, STEADY_MS } from "./flapping.js";
+import type { BackendErrorCode } from "../../errors/details.js";
 
 type Level = Exclude<keyof Logger, "isLevelEnabled">;
 
@@ -25,8 +30,8 @@ const LINES: LogLines<Reports> = {
   lost: ["error", ({ key, reason, outage }) => `lease lost on ${formatValue(key)}: ${outage ?? reason}`],
   released: ["debug", () => "lock released"],
   backendError: ["warn", ({ error }) => `failed: ${withRemedy(messageWithoutBackend(error), [error])}`],
-  // These two have the same level as the fault, so that a log shows both or neither.
-  backendRecovered: ["warn", () => `recovered: it has been responding for ${STEADY_MS / 1000} seconds`],
+  backendRecovered: ["debug", () => "responds again"],
+  // This has the same level as the fault, so that a log shows both or neither.
   backendVoting: ["warn", () => "is voting again"],
   backendQuarantined: ["warn", quarantineText],
   backendBootstrapped: ["info", () => "was empty, and has been initialized"],
@@ -44,15 +49,13 @@ export const EVENT_NAMES: readonly string[] = Object.keys(LINES).filter(
 
 export class EventLog {
   readonly #logger: Logger;
-  readonly #flapping: Flapping;
-  readonly #system: System;
-  /** The leases whose risk has been logged. A renewal is retried many times before its lease expires. */
-  #atRisk: { readonly since: Instant; readonly owners: Set<string> } | undefined;
+  readonly #isNews: (trouble: string) => boolean;
+  /** The backends that the log shows as failed, each with its last logged fault. */
+  readonly #failed = new Map<string, BackendErrorCode>();
 
-  constructor(logger: Logger, system: System) {
+  constructor(logger: Logger, isNews: (trouble: string) => boolean) {
     this.#logger = logger;
-    this.#system = system;
-    this.#flapping = new Flapping(system);
+    this.#isNews = isNews;
   }
 
   logs(name: keyof Reports): boolean {
@@ -60,38 +63,23 @@ export class EventLog {
   }
 
   write<Name extends keyof Reports>(name: Name, event: Reports[Name]): void {
-    if (name === "backendRecovered") {
-      const { backend } = event as Reports["backendRecovered"];
-      this.#flapping.recovered(backend, (faults) => this.#line(name, event, { faults }));
-    } else if (this.#isNews(name, event)) this.#line(name, event);
-  }
-
-  #isNews(name: keyof Reports, event: Reports[keyof Reports]): boolean {
-    // The events behind these warnings have their own lines.
-    if ("code" in event) return event.code !== "JOB_FAILED" && event.code !== "BACKEND_NOT_VOTING";
-    if (name === "atRisk" && "ownerHash" in event) return this.#isNewRisk(event.ownerHash);
-    if (!("backend" in event)) return true;
-    if ("error" in event) return this.#flapping.isNews(event.backend, event.error);
-    if (name === "backendQuarantined") this.#flapping.quarantined(event.backend);
-    return name !== "backendVoting" || this.#flapping.isVoteNews(event.backend);
-  }
-
-  #isNewRisk(ownerHash: string): boolean {
-    const now = this.#system.now();
-    if (this.#atRisk === undefined || elapsedMs(this.#atRisk.since, now) > STEADY_MS)
-      this.#atRisk = { since: now, owners: new Set() };
-    const isNew = !this.#atRisk.owners.has(ownerHash);
-    this.#atRisk.owners.add(ownerHash);
-    return isNew;
-  }
-
-  #line<Name extends keyof Reports>(name: Name, event: Reports[Name], more?: object): void {
+    if (this.#isRepeat(name, event)) return;
     const [level, text] = LINES[name];
-    logEvent(this.#logger, level, { event: name, ...event, ...more }, () => subjectOf(event) + text(event));
+    logEvent(this.#logger, level, { event: name, ...event }, () => subjectOf(event) + text(event));
   }
 
-  stop(): void {
-    this.#flapping.stop();
+  #isRepeat(name: keyof Reports, event: Reports[keyof Reports]): boolean {
+    // The events behind these warnings have their own lines.
+    if ("code" in event) return event.code === "JOB_FAILED" || event.code === "BACKEND_NOT_VOTING";
+    if (name === "atRisk" && "ownerHash" in event) return !this.#isNews(event.ownerHash);
+    if (!("backend" in event) || name === "backendRecovered") return false;
+
+    if ("error" in event) {
+      const [logged, { code }] = [this.#failed.get(event.backend), event.error];
+      if (logged === code || (logged !== undefined && !needsOperator(code))) return true;
+      this.#failed.set(event.backend, code);
+    } else this.#failed.delete(event.backend);
+    return false;
   }
 }
 

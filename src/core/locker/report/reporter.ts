@@ -1,7 +1,7 @@
 /** Reports what happens to a locker's locks to listeners, the log and exporters. Each costs one comparison while it is unused. */
 import type { Logger } from "../../options/locker.js";
 import { InvariantError, brokenBy, type Promised } from "../../protocol/assert.js";
-import { elapsedMs, type System } from "../../protocol/time.js";
+import { elapsedMs, type System, type Instant } from "../../protocol/time.js";
 import { EventLog, quietly } from "./event-log.js";
 import type { LockerEventName, LockerEvents, LockObserver, Reports } from "./events.js";
 import type { Warning, WarningCode } from "./warning.js";
@@ -9,12 +9,16 @@ import type { Warning, WarningCode } from "./warning.js";
 /** Beyond this many subjects, further warnings about the same standing condition would add nothing. */
 const MAX_SUBJECTS = 1_000;
 
+/** Trouble that returns within this time is the same trouble, so a flapping backend causes one warning. */
+const SAME_TROUBLE_MS = 300_000;
+
 export class Reporter {
   readonly #system: System;
   readonly #log: EventLog | undefined;
   readonly #warnProcess: ((warning: Warning) => void) | undefined;
   /** The standing conditions that have been reported. */
   readonly #warned = new Map<WarningCode, Set<string>>();
+  readonly #troubleAt = new Map<string, Instant>();
   readonly #listeners = new Map<keyof Reports, ReadonlySet<(event: never) => void>>();
   #observers: readonly LockObserver[] = [];
 
@@ -22,7 +26,7 @@ export class Reporter {
   constructor(logger: Logger | undefined, system: System, warnProcess?: (warning: Warning) => void) {
     this.#warnProcess = warnProcess;
     this.#system = system;
-    this.#log = logger && new EventLog(logger, system);
+    this.#log = logger && new EventLog(logger, (trouble) => this.isNews(trouble));
   }
 
   on<Name extends LockerEventName>(name: Name, listener: (event: LockerEvents[Name]) => void): () => void {
@@ -124,9 +128,17 @@ export class Reporter {
     }
   }
 
-  /** Cancels the reporter's timers. Events are still reported. */
-  stop(): void {
-    this.#log?.stop();
+  /** Records some passing trouble. Returns true unless it has occurred lately. */
+  isNews(trouble: string): boolean {
+    const [before, now] = [this.#troubleAt.get(trouble), this.#system.now()];
+    const isOver = (at: Instant): boolean => elapsedMs(at, now) >= SAME_TROUBLE_MS;
+    this.#troubleAt.delete(trouble);
+    this.#troubleAt.set(trouble, now);
+    for (const [oldest, at] of this.#troubleAt) {
+      if (!isOver(at)) break;
+      this.#troubleAt.delete(oldest);
+    }
+    return before === undefined || isOver(before);
   }
 }
 

@@ -20,7 +20,7 @@ import type { LockerCore } from "../core.js";
 import { has, NO_ENDPOINTS } from "../endpoint/endpoint-set.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { Holders } from "../query/holders.js";
-import type { OutageWarnings } from "../query/outage-warnings.js";
+import { warnIfQuorumLost } from "../query/outage-warnings.js";
 import { refusalOf } from "../report/acquire-failure.js";
 import { anyOf, either, sleep, throwIfInterrupted, type Interruption } from "../time/interruption.js";
 import { Wait } from "../time/wait.js";
@@ -40,7 +40,10 @@ import type { LocalQueue } from "./local-queue.js";
 import { RetryWindow } from "./retry-window.js";
 import { mayBeBlockedBy, OwnOrphans } from "./own-orphans.js";
 import type { QueuedWait, WaitQueue } from "./wait-queue.js";
-import type { WaitWarnings } from "./wait-warnings.js";
+import { causeKinds } from "../query/condition.js";
+
+/** A silent wait that is longer than this looks like a hang. */
+const LONG_WAIT_MS = 1_000;
 
 /** What all calls of one locker share. */
 export interface AcquireContext {
@@ -50,8 +53,6 @@ export interface AcquireContext {
   readonly waitQueue: WaitQueue;
   readonly localLease: (key: string) => LocalLease | undefined;
   readonly holders: Holders;
-  readonly warnings: WaitWarnings;
-  readonly outageWarnings: OutageWarnings;
   readonly onGrant: () => void;
   /** Called whenever an attempt finds its key held. */
   readonly onRefusal: () => void;
@@ -107,10 +108,9 @@ class Acquisition {
   }
 
   async run(): Promise<Acquired> {
-    const { localQueue, warnings, waitQueue } = this.#context;
+    const { localQueue, waitQueue } = this.#context;
     const waiter =
       this.#wait.limitMs > 0 ? localQueue.enter(this.#key, this.#wait.ofCall.startedAt) : undefined;
-    if (waiter !== undefined) warnings.callStarted();
 
     let outcome: AttemptOutcome | Failure;
     try {
@@ -127,7 +127,6 @@ class Acquisition {
     } finally {
       this.#queued?.leave(() => true);
       waiter?.leave();
-      if (waiter !== undefined) warnings.callEnded();
     }
     throw await this.#reportFailure(outcome);
   }
@@ -256,15 +255,26 @@ class Acquisition {
   }
 
   #recordLoss(lost: LostAttempt): void {
-    const { core, warnings, outageWarnings, localLease, onRefusal } = this.#context;
+    const { core, localLease, onRefusal } = this.#context;
 
-    const willWait = this.#wait.limitMs > 0 || lost.recovery !== undefined;
-    if (willWait && lost.tally.states.includes("quarantined")) warnings.explainStartup();
     if (isRefusal(lost)) onRefusal();
-    else if (lost.recovery === undefined) outageWarnings.onFailedVote();
+    else if (lost.recovery === undefined) warnIfQuorumLost(core);
+    this.#explainWait(lost);
 
     const isHeldElsewhere = failureReason(lost.tally) === "held" && localLease(this.#key) === undefined;
     if (isHeldElsewhere) core.fairnessPause.onHeldElsewhere(this.#key);
+  }
+
+  /** Warns with the error that the call would end with now. The startup wait is known in advance. */
+  #explainWait(lost: LostAttempt): void {
+    const { membership, reporter, isOnTerminal } = this.#core;
+    // A service may wait for a busy lock all day, so that is only news to a person at a terminal.
+    if (isRefusal(lost) && (!isOnTerminal || this.#options.isAnonymous === true)) return;
+    const isLong = this.#wait.waitedMs() >= LONG_WAIT_MS && this.#waitLeftMs() >= 2 * LONG_WAIT_MS;
+    const isStartup = this.#waitLeftMs() > 0 && membership.startupWait() !== undefined;
+    if (!(isLong || isStartup) || !reporter.isNews(`wait ${causeKinds(this.#core).join()}`)) return;
+    const message = `still waiting: ${this.#error(lost, undefined).message}`;
+    reporter.warn({ code: "LONG_WAIT", message, key: this.#key });
   }
 
   // Waiting
@@ -275,9 +285,7 @@ class Acquisition {
 
   /** Resolves when the next attempt is due: after a delay or a wake-up, or at the end of the wait. */
   async #backOff(lost: LostAttempt): Promise<void> {
-    const { attemptQueue, warnings } = this.#context;
-    const { restate = (error: Error): Error => error } = this.#options;
-    warnings.explainLongWait(this.#key, this.#wait, lost, () => restate(this.#error(lost, undefined)));
+    const { attemptQueue } = this.#context;
 
     // It takes an attempt to bring the ticket to the backends, and the sooner the better.
     if (isRefusal(lost) && this.#takeTicket()) return;
@@ -337,9 +345,8 @@ class Acquisition {
   }
 
   #accept(grant: WonAttempt): Acquired {
-    const { waitQueue, warnings, onGrant } = this.#context;
+    const { waitQueue, onGrant } = this.#context;
     onGrant();
-    warnings.end();
     if (this.#attempts === 1) waitQueue.lastKeyWasHeld = false;
     this.#queued?.leaveAfterWin(grant.votes());
     this.#queued = undefined;

@@ -133,7 +133,7 @@ export class RetryWindow {
 }
 
 /** The endpoints that are being dialed, if the attempt has failed for lack of them. */
-export function neededDials(core: LockerCore, lost: LostAttempt): readonly Endpoint[] {
+function neededDials(core: LockerCore, lost: LostAttempt): readonly Endpoint[] {
   if (isRefusal(lost) || !mayStillAnswer(core, lost)) return [];
   return core.endpoints.filter((each) => each.pendingDial() !== undefined);
 }
