@@ -3,7 +3,7 @@ import { LockerAdmin } from "./locker-admin.js";
 import { elapsedMs } from "../protocol/time.js";
 import { InvalidOptionError, LockHeldError } from "../errors/errors.js";
 import { notAFunctionError } from "../errors/validate.js";
-import { hasLongTtl, withFullTtl } from "../recipes/full-ttl.js";
+import { withFullTtl } from "../recipes/full-ttl.js";
 import { runAsLeader, type LeaderFunction, type LeaderOptions } from "../recipes/leader.js";
 import { createReadWriteLock, type ReadersByName, type ReadWriteLock } from "../recipes/read-write.js";
 import type { RecipeContext } from "../recipes/recipe.js";
@@ -50,14 +50,13 @@ import type { RenewalWorker } from "../locker/renewal-worker/renewal-worker.js";
 import { leasesIn, type HeldLease } from "../locker/hold/held-lease.js";
 import { parseDetached, releaseDetached } from "../locker/hold/detached-lock.js";
 import type { ReleaseOutcome } from "../locker/lease.js";
-import { HoldWarnings } from "../locker/hold/hold-warnings.js";
 import { runUnder } from "../locker/hold/run-under.js";
 import { AttemptQueue } from "../locker/wait/attempt-queue.js";
 import { LocalQueue } from "../locker/wait/local-queue.js";
 import type { CloseReport, Locker } from "./locker.js";
 import { Heartbeat } from "../locker/query/heartbeat.js";
 import type { LockerCore } from "../locker/core.js";
-import { refusalOf, unlessHeld } from "../locker/report/acquire-failure.js";
+import { unlessHeld } from "../locker/report/acquire-failure.js";
 import { ReadinessCheck } from "./readiness-check.js";
 import type { LockerStatus } from "./status.js";
 import { WaitQueue } from "../locker/wait/wait-queue.js";
@@ -111,13 +110,10 @@ export class QuorumLocker implements Locker {
       heldKeys: () => this.#leases.heldKeys(),
       acquire: (key, options) => this.#acquire(key, options),
       acquireEach: (keys, options, wait) => this.#acquireEach(keys, options, wait),
-      acquireQuietly: (key, options, wait) => this.#acquireLease(key, { ...options, isQuiet: true }, wait),
-      win: (key, options, wait) => {
-        this.#leases.prepare(key, options);
-        return acquireLock(this.#acquireContext, key, { ...options, isQuiet: true }, wait);
-      },
-      hold: (acquired, options) => this.#leases.hold(acquired, { ...options, isQuiet: true }),
-      asOneCall: (name, options, call) => this.#asOneCall([name], options, call),
+      acquireQuietly: (key, options, wait) => this.#acquireLease(key, options, wait),
+      win: (key, options, wait) => acquireLock(this.#acquireContext, key, options, wait),
+      hold: (acquired, options) => this.#leases.hold(acquired, options),
+      asOneCall: (name, options, call) => this.#call(name, options, call),
     };
     this.#restorer = new JobRestorer(core);
     this.#questions = new QuestionQueue(core);
@@ -293,72 +289,37 @@ export class QuorumLocker implements Locker {
     if (keys.length === 1) return [await this.#acquire(first, options, wait)];
     const call = (shared: Wait): Promise<readonly HeldLease[]> =>
       withFullTtl(this.#core, options, shared, () => acquireEach(this.#recipeContext, keys, options, shared));
-    return this.#asOneCall(keys, options, call, wait);
-  }
-
-  /**
-   * Runs a call that takes several locks without reporting each one. It then reports only the leases that the call
-   * ended up with, or a single failure.
-   */
-  #asOneCall<T extends HeldLease | readonly HeldLease[]>(
-    keys: readonly string[],
-    options: ResolvedAcquire,
-    call: (wait: Wait) => Promise<T>,
-    wait: Wait = new Wait(this.#core.system, options.waitMs),
-  ): Promise<T> {
-    const run = async (): Promise<T> => {
-      try {
-        const held = await call(wait);
-        const waitedMs = wait.waitedMs();
-        for (const lease of leasesIn(held)) this.#leases.announce(lease, waitedMs);
-        return held;
-      } catch (error) {
-        const refusal = refusalOf(error);
-        if (refusal !== undefined) {
-          const { key, reason, votes, attempts, waitedMs } = refusal;
-          this.#core.reporter.emit("acquireFailed", () => ({ key, reason, votes, attempts, waitedMs }));
-        }
-        throw error;
-      }
-    };
-    return this.#trackCall(keys, options, run);
+    return this.#call(first, options, call, wait);
   }
 
   /** `wait` is given if the call began to wait before it got here. */
   #acquire(key: string, options: ResolvedAcquire, wait?: Wait): Promise<HeldLease> {
-    if (!hasLongTtl(this.#core, options))
-      return this.#trackCall([key], options, () => this.#acquireLease(key, options, wait));
-
     const call = (shared: Wait): Promise<HeldLease> =>
-      withFullTtl(this.#core, options, shared, () =>
-        this.#recipeContext.acquireQuietly(key, options, shared),
-      );
-    return this.#asOneCall([key], options, call, wait);
+      withFullTtl(this.#core, options, shared, () => this.#acquireLease(key, options, shared));
+    return this.#call(key, options, call, wait);
   }
 
-  async #acquireLease(key: string, options: ResolvedAcquire, wait: Wait | undefined): Promise<HeldLease> {
-    this.#leases.prepare(key, options);
+  async #acquireLease(key: string, options: ResolvedAcquire, wait: Wait): Promise<HeldLease> {
     return this.#leases.hold(await acquireLock(this.#acquireContext, key, options, wait), options);
   }
 
-  /** Counts one call, however many locks it takes. */
-  async #trackCall<T extends HeldLease | readonly HeldLease[]>(
-    keys: readonly string[],
+  /** Runs one call, however many locks it takes. It reports the leases that the call ends up with, or a single failure. */
+  async #call<T extends HeldLease | readonly HeldLease[]>(
+    name: string,
     options: ResolvedAcquire,
-    acquire: () => Promise<T>,
+    take: (wait: Wait) => Promise<T>,
+    wait: Wait = new Wait(this.#core.system, options.waitMs),
   ): Promise<T> {
     const waiters = options.waitMs === 0 ? 0 : 1;
     this.#calls++;
     this.#waiters += waiters;
     try {
-      const held = await this.#core.reporter.acquiring(firstOf(keys), acquire);
-      if (options.isManual || options.isScoped === true) {
-        const warnings = new HoldWarnings(this.#core.reporter, options);
-        for (const lease of leasesIn(held)) lease.reporter.warnings = warnings;
-      }
+      this.#leases.prepare(name, options);
+      const held = await take(wait);
+      this.#leases.announce(leasesIn(held), options, wait.waitedMs());
       return held;
     } catch (error) {
-      this.#core.reporter.warnIfBug(error);
+      this.#core.reporter.onFailedCall(name, error, wait.waitedMs());
       throw error;
     } finally {
       this.#calls--;

@@ -118,12 +118,7 @@ export class ReadinessCheck {
   async #lockKey(key: string): Promise<WonAttempt> {
     this.#key = key;
     // Behind a burst of calls, the test would time out while the servers are granting locks, and on every replica at once.
-    const options = {
-      ...resolveTry({}, this.#context.core.resolved),
-      isQuiet: true,
-      startsWork: true,
-      isUrgent: true,
-    };
+    const options = { ...resolveTry({}, this.#context.core.resolved), startsWork: true, isUrgent: true };
     return (await acquireLock(this.#context, key, options)).grant;
   }
 

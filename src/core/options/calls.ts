@@ -100,8 +100,6 @@ export interface ResolvedAcquire {
   readonly until?: { interrupted(): boolean; listen(listener: () => void): () => void };
   /** Despite `keepAlive`, the lease is only renewed until its call returns. */
   readonly willLapse?: boolean;
-  /** The lock is internal to a recipe, and emits no events, logs, metrics or traces. */
-  readonly isQuiet?: boolean;
   /** An error needn't name the holder, as for a semaphore. That saves a request. */
   readonly isAnonymous?: boolean;
   /** The caller releases the lease, so no call is left that could reject after a loss. */

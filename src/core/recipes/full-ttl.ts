@@ -30,10 +30,6 @@ const NOT_EXTENDED =
   "it was granted, but could not be extended to its full TTL, so it is being released. If this locker closes before " +
   "the backends recover, check the key with quorum-lock inspect";
 
-export function hasLongTtl({ resolved }: LockerCore, { ttlMs }: ResolvedAcquire): boolean {
-  return ttlMs > resolved.deployment.maxValidityMs;
-}
-
 /**
  * Resolves to the leases of `acquire` once a quorum stores their full TTL. If that fails, it releases them, and starts over
  * or rejects with `NO_QUORUM`. Resolving anyway would turn "once an hour" into "every 30 seconds" if the process then exited.
@@ -44,7 +40,7 @@ export async function withFullTtl<T extends HeldLease | readonly HeldLease[]>(
   wait: Wait,
   acquire: () => Promise<T>,
 ): Promise<T> {
-  if (!hasLongTtl(core, options)) return acquire();
+  if (options.ttlMs <= core.clockBounds.maxValidityMs) return acquire();
 
   const { ttlMs, signal } = options;
   const closing = core.drain.closingFor(options);

@@ -10,6 +10,7 @@ import type { LeaseJson } from "../lease.js";
 import { releaseEverywhere } from "../vote/release.js";
 import { Renewer } from "./renewer.js";
 import type { RenewalWorker } from "../renewal-worker/renewal-worker.js";
+import { HoldWarnings } from "./hold-warnings.js";
 
 /** The deadline for releasing a lock that was won while the locker was closing. */
 const RELEASE_WITHIN_MS = 1_000;
@@ -101,7 +102,7 @@ export class HeldLeases implements LeaseContext {
   /** Turns a won attempt into a lease. Throws `CLOSED` if the locker began to close in the same tick as the win. */
   hold(acquired: Acquired, options: ResolvedAcquire): HeldLease {
     const { core } = this;
-    const { grant, waitedMs } = acquired;
+    const { grant } = acquired;
     if (core.drain.closingFor(options).interrupted()) {
       void releaseEverywhere(core, grant.locks, RELEASE_WITHIN_MS);
       throw new ClosedError();
@@ -110,24 +111,27 @@ export class HeldLeases implements LeaseContext {
     const lease = new HeldLease(acquired, this, options);
     // The holder may be waiting for nothing but the lease's signal, as a leader does.
     core.system.refs?.ref();
-    const { isQuiet } = lease.reporter;
-    if (isQuiet) this.#quiet++;
+    this.#quiet++;
 
     // Any of these steps may warn, and a listener may then close the locker.
     lease.startRenewal(options.keepAlive ? grant.ttlMs : 0);
     if (this.#workerFor(options) !== undefined) lease.share();
     this.#onLease();
 
-    if (!isQuiet) lease.reporter.announce(waitedMs);
     return lease;
   }
 
-  /** Reports a quiet lease as acquired. From then on, it emits events like any other. */
-  announce(lease: HeldLease, waitedMs: number): void {
-    // If the lease is already over, no event would ever report its end.
-    if (!lease.reporter.isQuiet || lease.remainingMs === 0) return;
-    this.#quiet--;
-    lease.reporter.announce(waitedMs);
+  /** Reports a call's leases as acquired. Until then they are quiet: they have no events, logs or metrics. */
+  announce(leases: readonly HeldLease[], options: ResolvedAcquire, waitedMs: number): void {
+    const warns = options.isManual || options.isScoped === true;
+    const warnings = warns ? new HoldWarnings(this.core.reporter, options) : undefined;
+    for (const lease of leases) {
+      lease.reporter.warnings = warnings;
+      // If the lease is already over, no event would ever report its end.
+      if (!lease.reporter.isQuiet || lease.remainingMs === 0) continue;
+      this.#quiet--;
+      lease.reporter.announce(waitedMs);
+    }
   }
 
   /** The held leases, not counting the quiet ones. */

@@ -26,26 +26,19 @@ export class LeaseReporter {
   readonly #lease: ReportedLease;
   readonly #expiry: LeaseExpiry;
   readonly #owner: string;
-  #isQuiet: boolean;
   /** What the event "acquired" will say. It is dropped then, so that the attempt can be garbage-collected. */
   #unannounced: { readonly acquired: Acquired; readonly ttlMs: number } | undefined;
 
-  constructor(
-    lease: ReportedLease,
-    expiry: LeaseExpiry,
-    acquired: Acquired,
-    { isQuiet, ttlMs }: ResolvedAcquire,
-  ) {
+  constructor(lease: ReportedLease, expiry: LeaseExpiry, acquired: Acquired, { ttlMs }: ResolvedAcquire) {
     this.#lease = lease;
     this.#expiry = expiry;
     this.#owner = acquired.grant.locks.owner;
-    this.#isQuiet = isQuiet === true;
     this.#unannounced = { acquired, ttlMs };
   }
 
   /** A lease that is part of a recipe, such as the gate of a semaphore, has no events, logs or metrics unless it is announced. */
   get isQuiet(): boolean {
-    return this.#isQuiet;
+    return this.#unannounced !== undefined;
   }
 
   /** Reports the lease as acquired, unless that has been done. */
@@ -53,7 +46,6 @@ export class LeaseReporter {
     if (this.#unannounced === undefined) return;
     const { acquired, ttlMs } = this.#unannounced;
     this.#unannounced = undefined;
-    this.#isQuiet = false;
 
     const { reporter, clockBounds } = this.#lease.core;
     reporter.emit("acquired", () =>

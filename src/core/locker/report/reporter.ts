@@ -5,6 +5,7 @@ import { elapsedMs, type System, type Instant } from "../../protocol/time.js";
 import { EventLog, quietly } from "./event-log.js";
 import type { LockerEventName, LockerEvents, LockObserver, Reports } from "./events.js";
 import type { Warning, WarningCode } from "./warning.js";
+import { refusalOf } from "./acquire-failure.js";
 
 /** Beyond this many subjects, further warnings about the same standing condition would add nothing. */
 const MAX_SUBJECTS = 1_000;
@@ -111,21 +112,16 @@ export class Reporter {
     for (const observer of this.#observers) quietly(() => notify(observer));
   }
 
-  acquiring<T>(key: string, acquire: () => Promise<T>): Promise<T> {
-    return this.#observers.length === 0 ? acquire() : this.#observed(key, acquire);
-  }
-
-  async #observed<T>(key: string, acquire: () => Promise<T>): Promise<T> {
-    const startedAt = this.#system.now();
-    try {
-      return await acquire();
-    } catch (error) {
-      const waitedMs = elapsedMs(startedAt, this.#system.now());
-      // A call for several keys fails on one of them, and its error says which.
-      const { key: refused = key } = error as { readonly key?: string };
-      this.notifyObservers((observer) => observer.failed(refused, error, waitedMs));
-      throw error;
+  onFailedCall(name: string, error: unknown, waitedMs: number): void {
+    // A call for several keys fails on one of them, and its error says which.
+    const { key = name } = error as { readonly key?: string };
+    const refusal = refusalOf(error);
+    if (refusal !== undefined) {
+      const { reason, votes, attempts } = refusal;
+      this.emit("acquireFailed", () => ({ key, reason, votes, attempts, waitedMs }));
     }
+    this.notifyObservers((observer) => observer.failed(key, error, waitedMs));
+    this.warnIfBug(error);
   }
 
   /** Records some passing trouble. Returns true unless it has occurred lately. */

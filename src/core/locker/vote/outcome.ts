@@ -25,7 +25,6 @@ export interface WonAttempt {
 export interface Acquired {
   readonly grant: WonAttempt;
   readonly attempts: number;
-  readonly waitedMs: number;
 }
 
 export interface LostAttempt {

@@ -21,7 +21,6 @@ import { has, NO_ENDPOINTS } from "../endpoint/endpoint-set.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { Holders } from "../query/holders.js";
 import { warnIfQuorumLost } from "../query/outage-warnings.js";
-import { refusalOf } from "../report/acquire-failure.js";
 import { anyOf, either, sleep, throwIfInterrupted, type Interruption } from "../time/interruption.js";
 import { Wait } from "../time/wait.js";
 import { RunningAttempt, type AttemptRequest } from "../vote/attempt.js";
@@ -128,7 +127,7 @@ class Acquisition {
       this.#queued?.leave(() => true);
       waiter?.leave();
     }
-    throw await this.#reportFailure(outcome);
+    throw await this.#finalError(outcome);
   }
 
   async #makeAttempts(): Promise<AttemptOutcome | Failure> {
@@ -350,12 +349,12 @@ class Acquisition {
     if (this.#attempts === 1) waitQueue.lastKeyWasHeld = false;
     this.#queued?.leaveAfterWin(grant.votes());
     this.#queued = undefined;
-    return { grant, attempts: this.#attempts, waitedMs: this.#wait.waitedMs(grant.wonAt) };
+    return { grant, attempts: this.#attempts };
   }
 
   /** Resolves to the error to throw. Only a call that has waited spends a round trip on asking who the holder is. */
-  async #reportFailure(failure: Failure): Promise<QuorumLockError> {
-    const { core, holders } = this.#context;
+  async #finalError(failure: Failure): Promise<QuorumLockError> {
+    const { holders } = this.#context;
     const { ofCall } = this.#wait;
     const hasWaitedToEnd = ofCall.limitMs > 0 && ofCall.leftMs() === 0;
     const namesHolder =
@@ -363,14 +362,7 @@ class Acquisition {
     const holder = namesHolder ? await holders.find(this.#key, this.#interruption) : undefined;
     this.#throwIfInterrupted();
 
-    const error = this.#error(failure, holder);
-    if (this.#options.isQuiet === true) return error;
-    core.reporter.emit("acquireFailed", () => {
-      const { reason = "no-quorum", votes = failure.kind === "lost" ? failure.votes : [] } =
-        refusalOf(error) ?? {};
-      return { key: this.#key, attempts: this.#attempts, waitedMs: this.#wait.waitedMs(), reason, votes };
-    });
-    return error;
+    return this.#error(failure, holder);
   }
 
   #error(failure: Failure, holder: Holder | undefined): QuorumLockError {
