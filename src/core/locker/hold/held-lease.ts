@@ -82,8 +82,6 @@ export class HeldLease implements Lease, Extendable {
   #controllers: Set<AbortController> | undefined;
   /** The most recently requested extension. Undefined if none is in flight or queued. */
   #extending: Promise<ExtensionOutcome> | undefined;
-  /** The number of extensions that are in flight or queued. */
-  #extensions = 0;
   #releasing: Promise<ReleaseOutcome> | undefined;
 
   constructor(acquired: Acquired, context: LeaseContext, options: ResolvedAcquire) {
@@ -179,24 +177,19 @@ export class HeldLease implements Lease, Extendable {
   }
 
   /** Extensions run one at a time, so that the replies to two of them can never add up to a quorum. */
-  extendOnce(ttlMs: number, now?: Instant): Promise<ExtensionOutcome> {
-    const before = this.#extending;
-    this.#extensions++;
-    const extension =
-      before === undefined
-        ? this.#extendNow(ttlMs, now ?? this.#system.nowIncludingSuspend())
-        : before.then(() => this.#extendNow(ttlMs, this.#system.nowIncludingSuspend()));
-    // On a lease that is over, the extension has already ended.
-    if (this.#extensions > 0) this.#extending = extension;
+  extendOnce(ttlMs: number): Promise<ExtensionOutcome> {
+    const run = (): Promise<ExtensionOutcome> => this.#extendNow(ttlMs);
+    const extension = (this.#extending?.then(run) ?? run()).finally(() => {
+      if (this.#extending === extension) this.#extending = undefined;
+    });
+    this.#extending = extension;
     return extension;
   }
 
-  #extendNow(wantedMs: number, sentAt: Instant): Promise<ExtensionOutcome> {
-    this.#expireAt(sentAt);
-    if (this.#state !== "held") {
-      this.#extensionEnds();
-      return Promise.resolve({ kind: "over", votes: () => [], allAnswered: () => Promise.resolve() });
-    }
+  async #extendNow(wantedMs: number): Promise<ExtensionOutcome> {
+    const sentAt = this.#readClock();
+    if (this.#state !== "held")
+      return { kind: "over", votes: () => [], allAnswered: () => Promise.resolve() };
 
     const { core, validUntil } = this;
     // If a confirmation asked for the whole TTL, a lock that nobody releases would never end.
@@ -219,17 +212,7 @@ export class HeldLease implements Lease, Extendable {
     // Whatever runs next may block the event loop until the lock has expired.
     this.#system.turn?.hurry();
 
-    return extending.then((outcome) => {
-      try {
-        return this.#onExtension(outcome, sentAt, ttlMs);
-      } finally {
-        this.#extensionEnds();
-      }
-    });
-  }
-
-  #extensionEnds(): void {
-    if (--this.#extensions === 0) this.#extending = undefined;
+    return this.#onExtension(await extending, sentAt, ttlMs);
   }
 
   /** The lease may have ended while the extension was in flight. */

@@ -1,13 +1,15 @@
 /**
- * Renews the leases of one locker, and notices when they expire. All leases share one timer.
+ * Renews the leases of one locker, and notices when they expire.
  *
- * Extensions that are due together are sent in the same tick, so that an adapter can combine them into one request.
- * They go out in bounded batches, so that ten thousand leases overwhelm neither a backend nor the event loop.
+ * Timers stand still while the host is suspended, so none of them runs for long. A tick looks at the clock four times a
+ * second, and starts timers for the leases that are due before the next tick. Most leases end before they get one.
  */
-import { after, elapsedMs, instant, type Instant, type System, type Timer } from "../../protocol/time.js";
+import { after, elapsedMs, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { renewalDelayMs } from "../../protocol/renewal-delay.js";
-import { validityMs, type ClockBounds } from "../../protocol/validity.js";
+import { validityMs } from "../../protocol/validity.js";
 import type { ExtensionOutcome } from "../vote/extend.js";
+import type { ResolvedOptions } from "../../options/locker.js";
+import { createLimiter } from "../../store/limiter.js";
 
 export interface Extendable {
   readonly validUntil: Instant;
@@ -15,28 +17,21 @@ export interface Extendable {
   readonly lossAt: Instant;
   /** `lateMs` is how long the event loop was blocked. */
   lose(reason: "expired", lateMs: number): void;
-  /** Runs after any extension in flight. `now` is a clock reading from before the call. Never rejects. */
-  extendOnce(ttlMs: number, now?: Instant): Promise<ExtensionOutcome>;
+  /** Runs after any extension in flight. Never rejects. */
+  extendOnce(ttlMs: number): Promise<ExtensionOutcome>;
 }
 
 export interface Renewal<Lease extends Extendable = Extendable> {
   readonly lease: Lease;
   readonly ttlMs: number;
-  /** Its key in the timetable, in whole milliseconds. */
   dueAt: number;
   /** The number of consecutive failed extensions. */
   failures: number;
   /** An extension is due or in flight. */
   extending: boolean;
-  over: boolean;
 }
 
-/** The longest sleep. Timers stand still while the host is suspended, so we wake up this often to check the clock. */
-const SLICE_MS = 250;
-/** The size of a batch, which is a few milliseconds of work for this process. */
-export const EXTENSIONS_AT_ONCE = 100;
-/** The gap between two batches, which lets the event loop read replies. */
-const BATCH_GAP_MS = 1;
+const TICK_MS = 250;
 /** More would time out in the backlog of a slow backend. Fewer would limit the number of leases on a distant one. */
 export const MAX_UNANSWERED = 2_000;
 /** Due times are rounded down to buckets of at most this width, so that extensions can be batched. */
@@ -44,49 +39,38 @@ const MAX_BUCKET_MS = 32;
 /** A bucket is at most 1/64 of the delay before the extension. */
 const BUCKETS_PER_DELAY = 64;
 
+type Settings = Pick<ResolvedOptions, "clockBounds" | "failoverMs">;
+type OnTick = (now: Instant, lateMs: number) => void;
+
 export class Renewer<Lease extends Extendable = Extendable> {
   readonly #system: System;
-  readonly #clockBounds: ClockBounds;
-  readonly #failoverMs: number;
-  /** All leases, grouped by the millisecond at which they are due. */
-  readonly #timetable = new Map<number, Set<Renewal<Lease>>>();
-  /** Nothing in the timetable is earlier than this. */
-  #from: number;
-  #size = 0;
-  #timer: Timer | undefined;
-  #firesAt = 0;
-  /** The leases whose extensions are waiting to be sent, oldest first. */
-  #due: Renewal<Lease>[] = [];
-  #unanswered = 0;
-  #gapTimer: Timer | undefined;
-  #gapStartedAt: Instant | undefined;
-  readonly #onRun: (now: Instant, lateMs: number) => void;
+  readonly #settings: Settings;
+  readonly #onTick: OnTick | undefined;
+  readonly #renewals = new Set<Renewal<Lease>>();
+  /** By due time. Leases that share a timer also share their requests. */
+  readonly #soon = new Map<number, { readonly timer: Timer; readonly renewals: Set<Renewal<Lease>> }>();
+  readonly #inTurn = createLimiter(MAX_UNANSWERED);
+  #next: { readonly timer: Timer; readonly at: Instant } | undefined;
 
-  /** While there are leases, `onRun` is called at least every {@link SLICE_MS}, with how late the timer has fired. */
-  constructor(
-    system: System,
-    { clockBounds, failoverMs }: { readonly clockBounds: ClockBounds; readonly failoverMs: number },
-    onRun: (now: Instant, lateMs: number) => void = () => undefined,
-  ) {
+  /** While there are leases, `onTick` is called every {@link TICK_MS}, with how late that tick is. */
+  constructor(system: System, settings: Settings, onTick?: OnTick) {
     this.#system = system;
-    this.#onRun = onRun;
-    this.#clockBounds = clockBounds;
-    this.#failoverMs = failoverMs;
-    this.#from = Math.floor(system.now());
+    this.#settings = settings;
+    this.#onTick = onTick;
   }
 
   /** Watches a lease until it is removed, and keeps extending it to `ttlMs` unless that is 0. */
   add(lease: Lease, ttlMs: number): Renewal<Lease> {
-    const renewal: Renewal<Lease> = { lease, ttlMs, dueAt: 0, failures: 0, extending: false, over: false };
-    if (ttlMs > 0) this.#scheduleExtension(renewal);
-    else this.#schedule(renewal, lease.lossAt);
+    const renewal = { lease, ttlMs, dueAt: 0, failures: 0, extending: false };
+    this.#renewals.add(renewal);
+    this.#tickLater();
+    this.#schedule(renewal);
     return renewal;
   }
 
   /** Stops watching a lease. An extension in flight is not cancelled. */
   remove(renewal: Renewal<Lease>): void {
-    renewal.over = true;
-    this.#unschedule(renewal);
+    this.#renewals.delete(renewal);
   }
 
   leases(): readonly Lease[] {
@@ -95,177 +79,95 @@ export class Renewer<Lease extends Extendable = Extendable> {
 
   /** Iterates lazily, for searches that stop at the first match. */
   *each(): Generator<Lease> {
-    for (const slot of this.#timetable.values()) for (const { lease } of slot) yield lease;
+    for (const { lease } of this.#renewals) yield lease;
   }
 
   get size(): number {
-    return this.#size;
+    return this.#renewals.size;
   }
 
-  /** How overdue the timer is, which shows how long the event loop has been blocked. */
+  /** How overdue the tick is, which shows how long the event loop has been blocked. */
   lateMs(now: Instant): number {
-    return this.#timer === undefined ? 0 : Math.max(0, now - this.#firesAt);
+    return Math.max(0, elapsedMs(this.#next?.at ?? now, now));
   }
 
   stop(): void {
-    this.#timetable.clear();
-    this.#size = 0;
-    if (this.#timer !== undefined) this.#system.cancelTimer(this.#timer);
-    this.#timer = undefined;
-    this.#due = [];
-    if (this.#gapTimer !== undefined) this.#system.cancelTimer(this.#gapTimer);
-    this.#gapTimer = undefined;
+    this.#renewals.clear();
+    this.#clearTimers();
+    if (this.#next !== undefined) this.#system.cancelTimer(this.#next.timer);
   }
 
-  #scheduleExtension(renewal: Renewal<Lease>): void {
-    const { lease, ttlMs, failures } = renewal;
+  #tickLater(): void {
+    this.#next ??= {
+      timer: this.#system.startTimer("watch", TICK_MS, () => this.#tick()),
+      at: after(this.#system.now(), TICK_MS),
+    };
+  }
+
+  #tick(): void {
+    const now = this.#system.nowIncludingSuspend();
+    this.#onTick?.(now, this.lateMs(now));
+    this.#clearTimers();
+    for (const renewal of this.#renewals) {
+      if (renewal.dueAt <= now) this.#onDue(renewal);
+      else this.#setTimer(renewal, now);
+    }
+    this.#next = undefined;
+    if (this.size > 0) this.#tickLater();
+  }
+
+  /** A lease is due for its next extension, or when it would be lost if that is earlier. */
+  #schedule(renewal: Renewal<Lease>): void {
     const now = this.#system.now();
+    const isWatched = renewal.ttlMs === 0 || renewal.extending;
+    renewal.dueAt = Math.ceil(
+      Math.min(renewal.lease.lossAt, isWatched ? Infinity : this.#extensionAt(renewal, now)),
+    );
+    this.#setTimer(renewal, now);
+  }
+
+  #extensionAt({ lease, ttlMs, failures }: Renewal<Lease>, now: Instant): number {
+    const { clockBounds, failoverMs } = this.#settings;
     const remainingMs = elapsedMs(now, lease.validUntil);
-    const wholeMs = validityMs(ttlMs, this.#clockBounds);
-    const state = { remainingMs, validityMs: wholeMs, failures, failoverMs: this.#failoverMs };
+    const state = { remainingMs, validityMs: validityMs(ttlMs, clockBounds), failures, failoverMs };
     const delayMs = renewalDelayMs(state, this.#system.random());
-    this.#schedule(renewal, bucketOf(after(now, delayMs), delayMs));
+    const widthMs = Math.max(1, Math.min(MAX_BUCKET_MS, Math.floor(delayMs / BUCKETS_PER_DELAY)));
+    return Math.floor((now + delayMs) / widthMs) * widthMs;
   }
 
-  /** Schedules the lease for `wakeAt`, or for the time when it would be lost if that is earlier. */
-  #schedule(renewal: Renewal<Lease>, wakeAt: Instant): void {
-    const now = this.#system.now();
-    this.#unschedule(renewal);
-    renewal.dueAt = Math.max(this.#from, Math.ceil(Math.min(wakeAt, renewal.lease.lossAt)));
-    const slot = this.#timetable.get(renewal.dueAt);
-    if (slot === undefined) this.#timetable.set(renewal.dueAt, new Set([renewal]));
-    else slot.add(renewal);
-    this.#size++;
-
-    const delayMs = Math.min(SLICE_MS, renewal.dueAt - now);
-    // A running timer fires within a slice, which is soon enough for most leases. But after a suspend this clock
-    // lags behind, so the timer is restarted for any lease that is due within the slice.
-    if (this.#timer === undefined) this.#arm(now, delayMs);
-    else if (delayMs < SLICE_MS) this.#arm(now, Math.min(delayMs, this.#firesAt - now));
-  }
-
-  #unschedule(renewal: Renewal<Lease>): void {
-    const slot = this.#timetable.get(renewal.dueAt);
-    if (slot?.delete(renewal) !== true) return;
-    this.#size--;
-    if (slot.size === 0) this.#timetable.delete(renewal.dueAt);
-  }
-
-  #arm(now: Instant, delayMs: number): void {
-    if (this.#timer !== undefined) this.#system.cancelTimer(this.#timer);
-    this.#firesAt = now + delayMs;
-    this.#timer = this.#system.startTimer("watch", Math.max(0, delayMs), () => this.#handleDue());
-  }
-
-  /** Ends the leases that have expired, and extends the others that are due. */
-  #handleDue(): void {
-    const now = this.#system.nowIncludingSuspend();
-    const lateMs = this.lateMs(now);
-    this.#timer = undefined;
-    this.#onRun(now, lateMs);
-
-    const lost: Renewal<Lease>[] = [];
-    const waiting = this.#due.length;
-    for (const renewal of this.#takeDue(Math.floor(now))) {
-      if (now >= renewal.lease.lossAt) lost.push(renewal);
-      else {
-        this.#schedule(renewal, renewal.lease.lossAt);
-        // A lease that is only watched gets here if its holder has extended it manually.
-        if (renewal.ttlMs === 0 || renewal.extending) continue;
-        renewal.extending = true;
-        this.#due.push(renewal);
-      }
-    }
-
-    if (this.#size > 0) this.#arm(now, Math.min(SLICE_MS, this.#nextDueAt() - now));
-    // This comes after the bookkeeping, because a listener may do anything, such as release other leases.
-    for (const { lease } of lost) lease.lose("expired", lateMs);
-    if (this.#due.length > waiting && this.#gapTimer === undefined) this.#sendDue();
-  }
-
-  /** Removes and returns everything that is due by `now`, in order. */
-  #takeDue(now: number): readonly Renewal<Lease>[] {
-    const taken: Renewal<Lease>[] = [];
-    for (const at of this.#timesUntil(now)) {
-      const slot = this.#timetable.get(at);
-      if (slot === undefined) continue;
-      this.#timetable.delete(at);
-      this.#size -= slot.size;
-      for (const renewal of slot) taken.push(renewal);
-    }
-    this.#from = Math.max(this.#from, now);
-    return taken;
-  }
-
-  /** Every millisecond since the last call, or the timetable's due keys if that is the shorter list. */
-  #timesUntil(now: number): readonly number[] {
-    const passed = now - this.#from + 1;
-    if (passed < this.#timetable.size) {
-      return Array.from({ length: Math.max(0, passed) }, (_, i) => this.#from + i);
-    }
-    return [...this.#timetable.keys()].filter((at) => at <= now).sort((a, b) => a - b);
-  }
-
-  /** The first millisecond at which something is due, or the end of the slice if that is earlier. */
-  #nextDueAt(): number {
-    let at = this.#from;
-    while (at < this.#from + SLICE_MS && !this.#timetable.has(at)) at++;
-    return at;
-  }
-
-  #sendDue(): void {
-    // One clock reading serves the whole batch. Counting from a little earlier only shortens the validity, which is
-    // safe.
-    const now = this.#system.nowIncludingSuspend();
-    const most = this.#batchSize(now);
-
-    let passed = 0;
-    let sent = 0;
-    for (const renewal of this.#due) {
-      if (sent === most || this.#unanswered >= MAX_UNANSWERED) break;
-      passed++;
-      if (renewal.over) continue;
-      sent++;
-      this.#extend(renewal, now);
-    }
-    this.#due = this.#due.slice(passed);
-    this.#sendMoreSoon();
-  }
-
-  /** If the last gap was longer than intended, sends several batches, so that a busy process doesn't fall behind. */
-  #batchSize(now: Instant): number {
-    const gaps =
-      this.#gapStartedAt === undefined ? 1 : Math.floor(elapsedMs(this.#gapStartedAt, now) / BATCH_GAP_MS);
-    this.#gapStartedAt = undefined;
-    return EXTENSIONS_AT_ONCE * Math.max(1, gaps);
-  }
-
-  #sendMoreSoon(): void {
-    if (this.#due.length === 0 || this.#gapTimer !== undefined) return;
-    // Wait until a whole batch fits into the window, since larger requests are more efficient.
-    if (this.#unanswered + EXTENSIONS_AT_ONCE > MAX_UNANSWERED) return;
-    this.#gapStartedAt = this.#system.now();
-    this.#gapTimer = this.#system.startTimer("watch", BATCH_GAP_MS, () => {
-      this.#gapTimer = undefined;
-      this.#sendDue();
+  #setTimer(renewal: Renewal<Lease>, now: Instant): void {
+    const { dueAt } = renewal;
+    if (dueAt - now >= TICK_MS || this.#soon.get(dueAt)?.renewals.add(renewal) !== undefined) return;
+    const renewals = new Set([renewal]);
+    const timer = this.#system.startTimer("watch", Math.max(0, dueAt - now), () => {
+      this.#soon.delete(dueAt);
+      for (const each of renewals) if (each.dueAt === dueAt && this.#renewals.has(each)) this.#onDue(each);
     });
+    this.#soon.set(dueAt, { timer, renewals });
   }
 
-  #extend(renewal: Renewal<Lease>, now: Instant): void {
-    this.#unanswered++;
-    void renewal.lease.extendOnce(renewal.ttlMs, now).then((outcome) => {
-      this.#unanswered--;
-      this.#sendMoreSoon();
-
-      renewal.extending = false;
-      if (renewal.over) return;
-      renewal.failures = outcome.kind === "extended" ? 0 : renewal.failures + 1;
-      this.#scheduleExtension(renewal);
-    });
+  #clearTimers(): void {
+    for (const { timer } of this.#soon.values()) this.#system.cancelTimer(timer);
+    this.#soon.clear();
   }
-}
 
-function bucketOf(at: Instant, delayMs: number): Instant {
-  const widthMs = Math.max(1, Math.min(MAX_BUCKET_MS, Math.floor(delayMs / BUCKETS_PER_DELAY)));
-  return instant(Math.floor(at / widthMs) * widthMs);
+  #onDue(renewal: Renewal<Lease>): void {
+    const now = this.#system.nowIncludingSuspend();
+    if (now >= renewal.lease.lossAt) {
+      this.remove(renewal);
+      return renewal.lease.lose("expired", this.lateMs(now));
+    }
+    const isWatched = renewal.ttlMs === 0 || renewal.extending;
+    renewal.extending = true;
+    this.#schedule(renewal);
+    if (!isWatched) void this.#inTurn(() => this.#extend(renewal));
+  }
+
+  async #extend(renewal: Renewal<Lease>): Promise<void> {
+    if (!this.#renewals.has(renewal)) return;
+    const { kind } = await renewal.lease.extendOnce(renewal.ttlMs);
+    renewal.extending = false;
+    renewal.failures = kind === "extended" ? 0 : renewal.failures + 1;
+    if (this.#renewals.has(renewal)) this.#schedule(renewal);
+  }
 }
