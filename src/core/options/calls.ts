@@ -108,6 +108,8 @@ export interface ResolvedAcquire {
   readonly mayBeForgotten: boolean;
   /** The lock starts a scheduled run or a leader, which a draining locker leaves to other hosts. */
   readonly startsWork?: boolean;
+  /** The lock goes to one of several calls, each of which obeys a drain by itself. */
+  readonly isShared?: boolean;
   /** The call only waits for the holder to go away, as a leader candidate does. It needs no turn, so it takes no ticket and polls slowly. */
   readonly isStandby?: boolean;
   /** The attempts don't wait for a slot. A locker must only make one such call at a time. */

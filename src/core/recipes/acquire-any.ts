@@ -56,12 +56,13 @@ class Acquisition {
       return this.#tryRest(options, this.#mayBeFree(since));
     }
 
-    const outcome = await this.#search.lineFor(options).wait(options, this.#wait);
-    if (outcome.kind === "granted") return this.#unlessInterrupted(outcome.held, options);
+    const line = this.#search.lineFor(options);
+    const served = await line.wait(options, this.#wait);
+    if (served !== undefined) return this.#unlessInterrupted(served, options);
 
-    this.#failures = outcome.failures;
+    this.#failures = [];
     const mayBeFree = this.#mayBeFree(after(this.#now(), -RECENT_MS));
-    return this.#tryRest(options, (permit) => mayBeFree(permit) && !outcome.queuedFor.has(permit));
+    return this.#tryRest(options, (permit) => mayBeFree(permit) && !line.isQueuedFor(permit));
   }
 
   // Step 1

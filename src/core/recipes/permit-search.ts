@@ -60,7 +60,10 @@ export class PermitSearch {
 
     const line =
       this.#lines.get(terms) ??
-      new PermitLine(this.#permits, { win: this.win.bind(this), onEmpty: () => this.#lines.delete(terms) });
+      new PermitLine(this.#permits, options, {
+        win: this.win.bind(this),
+        onEmpty: () => this.#lines.delete(terms),
+      });
     this.#lines.set(terms, line);
     return line;
   }

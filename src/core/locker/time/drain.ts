@@ -7,6 +7,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createInterruption, type Interruption } from "./interruption.js";
+import type { ResolvedAcquire } from "../../options/calls.js";
 
 export class Drain {
   readonly #draining: Interruption;
@@ -40,7 +41,8 @@ export class Drain {
   }
 
   /** Interrupts when the current call must fail with `CLOSED`. */
-  closingFor({ startsWork }: { readonly startsWork?: boolean }): Interruption {
+  closingFor({ startsWork, isShared }: Pick<ResolvedAcquire, "startsWork" | "isShared">): Interruption {
+    if (isShared === true) return this.#closing;
     if (startsWork === true) return this.#draining;
     return this.#lateCallback?.getStore()?.isRunning === true ? this.#closing : this.#refusing;
   }
