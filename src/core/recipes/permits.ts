@@ -95,8 +95,8 @@ export class Permits {
     if (error instanceof AbortedError) return new AbortedError(name, error.cause);
     if (!(error instanceof LockHeldError)) return error;
 
-    const { votes, attempts, retryAfterMs, holder } = error;
-    const data = { key: name, votes, attempts, waitedMs: wait.waitedMs(), retryAfterMs };
+    const { votes, retryAfterMs, holder } = error;
+    const data = { key: name, votes, attempts: wait.lostAttempts, waitedMs: wait.waitedMs(), retryAfterMs };
     // The gate's holder is another waiter, not a permit holder, so it is not named.
     const known = error.key === this.gate ? undefined : holder;
     return new LockHeldError(

@@ -372,17 +372,26 @@ export class Endpoint {
     return this.sinceFaultMs(this.#system.now()) < RECENT_FAULT_MS ? this.#health.latest?.fault : undefined;
   }
 
-  /** Retries a request until the backend acknowledges it, or until it no longer matters. */
-  deliver(delivery: Delivery): void {
-    this.#retries.add(delivery, this.isFailing);
+  /** Retries a request until the backend acknowledges it, or until it no longer matters. See `RetryQueue.add`. */
+  deliver(
+    delivery: Delivery,
+    { hasFailed = false }: { readonly hasFailed?: boolean } = {},
+  ): Promise<unknown> {
+    const tried = this.#retries.add(delivery, hasFailed);
     this.#exitDelay.restart();
+    return tried;
+  }
+
+  /** See `Delivery.blockedKey`. */
+  mayHaveOrphanOn(key: string): boolean {
+    return this.#retries.blocks(key);
   }
 
   /** Delivers what `next` returns after `delayMs`, unless the locker is closed by then. */
   deliverLater(delayMs: number, next: () => Delivery | undefined): void {
     this.#retries.after(delayMs, () => {
       const delivery = next();
-      if (delivery !== undefined) this.deliver(delivery);
+      if (delivery !== undefined) void this.deliver(delivery, { hasFailed: this.isFailing });
     });
   }
 

@@ -16,6 +16,8 @@ export interface Recipient {
 export interface Delivery {
   /** A later delivery with the same id replaces this one. */
   readonly id: string;
+  /** Until the delivery is acknowledged, a refusal of this key doesn't show that it has a holder. */
+  readonly blockedKey?: string | undefined;
   /** After this time the delivery is pointless, and is dropped. */
   readonly until: Instant;
   readonly request: (session: BackendSession) => Promise<unknown>;
@@ -48,8 +50,14 @@ export class RetryQueue {
     return this.#deliveries.size === 0;
   }
 
-  /** Sends the delivery now, or after a delay if the backend is known to be failing. */
-  add(delivery: Delivery, isFaulty: boolean): void {
+  blocks(key: string): boolean {
+    for (const { blockedKey, until } of this.#deliveries.values())
+      if (blockedKey === key && this.#system.now() < until) return true;
+    return false;
+  }
+
+  /** Sends the delivery now, or after a delay if it has just failed. Resolves to the reply to that first try, if any. */
+  async add(delivery: Delivery, hasFailed: boolean): Promise<unknown> {
     if (this.#closed) return;
 
     if (!this.#deliveries.has(delivery.id) && this.#deliveries.size >= MAX_DELIVERIES) {
@@ -58,8 +66,8 @@ export class RetryQueue {
     }
 
     this.#deliveries.set(delivery.id, delivery);
-    if (isFaulty) this.#retryIn(this.#delayMs);
-    else this.#send(delivery);
+    if (hasFailed) return this.#retryIn(this.#delayMs);
+    return new Promise((resolve) => this.#send(delivery, resolve));
   }
 
   /** Calls `run` after a delay, unless the queue is closed first. */
@@ -113,7 +121,7 @@ export class RetryQueue {
     }
   }
 
-  #send(delivery: Delivery): void {
+  #send(delivery: Delivery, onEnd?: (reply?: unknown) => void): void {
     // Each reply starts another round. If that repeated the deliveries that are still in a slow backend's backlog, every
     // reply would cause sixteen more requests, and the backend would never catch up.
     if (this.#inFlight.has(delivery)) return;
@@ -122,12 +130,14 @@ export class RetryQueue {
     const { id } = delivery;
     this.#endpoint.call(
       delivery.request,
-      () => {
+      (reply) => {
         if (this.#deliveries.get(id) === delivery) this.#deliveries.delete(id);
+        onEnd?.(reply);
         this.#delayMs = MIN_RETRY_DELAY_MS;
         if (!this.isEmpty) this.#retryIn(MIN_RETRY_DELAY_MS);
       },
       (fault) => {
+        onEnd?.();
         this.#inFlight.delete(delivery);
         this.#delayMs = Math.min(this.#delayMs * 2, MAX_RETRY_DELAY_MS);
         if (this.#deliveries.get(id) === delivery) {

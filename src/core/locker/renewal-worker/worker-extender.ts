@@ -12,7 +12,6 @@ import { trustedTtlMs } from "../../protocol/validity.js";
 import { resolveOptions, type LockerOptions } from "../../options/locker.js";
 import type { InheritedConfig } from "../membership/view.js";
 import { Heartbeat } from "../query/heartbeat.js";
-import { allEndpoints } from "../endpoint/endpoint-set.js";
 import type { LockerCore } from "../core.js";
 import { createCore } from "../create-core.js";
 import { createAttemptLocks, type AttemptLocks } from "../vote/attempt-locks.js";
@@ -246,8 +245,6 @@ export class WorkerExtender {
     locks.confirmedUntil.fill(after(sentAt, ttlMs));
     return {
       ...locks,
-      // The main thread gets the replies to its release, so any of them may have been a denial.
-      denials: allEndpoints(core.endpoints.length),
       get stage() {
         return table.stageOf(lease);
       },

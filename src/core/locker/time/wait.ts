@@ -6,6 +6,8 @@ export class Wait {
   readonly limitMs: number;
   /** The wait of the whole call. That is this one, unless it came from {@link Wait.forStep}. */
   readonly ofCall: Wait;
+  /** How many attempts the call has lost, in all of its steps. Only kept on {@link Wait.ofCall}. */
+  lostAttempts = 0;
   readonly #system: System;
   #startedAt: Instant;
 

@@ -5,7 +5,7 @@
  * The terms, such as fence, spare and long lock, are in the glossary of `docs/internals/architecture.md`.
  *
  * Two rules can override the tally. `split-brain-check.ts` can delay or forbid a win, and `straggler-wait.ts` can
- * delay a loss or concede early. After a loss, `attempt-cleanup.ts` releases the votes, and `recovery.ts` prepares
+ * delay a loss or concede early. After a loss, the votes are released (`attempt-locks.ts`), and `recovery.ts` prepares
  * the servers for the next attempt.
  */
 import type { AcquireReply, AcquireRequest, BackendSession, Ticket, Caller } from "../../store/backend.js";
@@ -17,6 +17,7 @@ import {
   isConfirmed,
   raiseSent,
   startTally,
+  toRelease,
   verdict,
   votesStillCount,
   withStanding,
@@ -35,6 +36,7 @@ import type { Endpoint, EndpointRequest } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 import type { QuorumConfig } from "../membership/view.js";
 import {
+  add,
   complement,
   difference,
   has,
@@ -44,11 +46,11 @@ import {
 } from "../endpoint/endpoint-set.js";
 import { Deadline } from "../time/deadline.js";
 import { Answers } from "./answers.js";
-import { AttemptCleanup } from "./attempt-cleanup.js";
 import {
   confirmation,
   createAttemptLocks,
   recordConfirmation,
+  releaseDelivery,
   touched,
   type AttemptLocks,
 } from "./attempt-locks.js";
@@ -109,7 +111,13 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   readonly #answers: Answers<AcquireReply>;
   readonly #splitBrainCheck: SplitBrainCheck;
   readonly #stragglerWait: StragglerWait;
-  readonly #cleanup: AttemptCleanup;
+  /** The latest acquire and the latest release to each endpoint. */
+  readonly #acquires: Promise<unknown>[] = [];
+  readonly #releases: Promise<unknown>[] = [];
+  /** The endpoints that may have had this locker's own orphan on the key when they were asked. */
+  #orphansAt: EndpointSet = NO_ENDPOINTS;
+  #hasMetRival = false;
+  #hasAskedTwice = false;
   #phase: Phase = "voting";
   /** The membership and quorum under which this attempt counts its votes. */
   #quorumConfig: QuorumConfig;
@@ -131,7 +139,6 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     this.#request = request;
     this.#acquire = { key, owner, ttlMs, proposal, ticket };
     this.#locks = createAttemptLocks({ key, owner, ttlMs }, endpoints.length);
-    this.#cleanup = new AttemptCleanup(core, this.#locks);
     this.#startedAt = system.now();
     this.#askedAt = this.#startedAt;
     this.#quorumConfig = membership.quorumConfig;
@@ -230,7 +237,9 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
 
   send(session: BackendSession, endpoint: Endpoint): Promise<AcquireReply> {
     const reply = session.acquire(this.#acquire, this);
-    this.#cleanup.onSent(endpoint, reply);
+    this.#hasAskedTwice ||= this.#acquires[endpoint.index] !== undefined;
+    this.#acquires[endpoint.index] = reply;
+    if (endpoint.mayHaveOrphanOn(this.#locks.key)) this.#orphansAt = add(this.#orphansAt, endpoint.index);
     return reply;
   }
 
@@ -244,7 +253,9 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     const whyNoVote = membership.handleReply(endpoint, this.#startedAt, answer);
     // A spare has no vote among the members, but its reply counts towards the majority of the list.
     const isSpare = membership.isSpare(endpoint);
-    const refusal = isSpare ? undefined : whyNoVote;
+    const doubt = this.#doubtAbout(answer, endpoint);
+    const refusal = (isSpare ? undefined : whyNoVote) ?? doubt;
+    this.#hasMetRival ||= answer.kind === "held" && doubt === undefined;
     this.#tally = withStanding(this.#tally, endpoint.index, isSpare);
 
     const now = system.now();
@@ -253,10 +264,7 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     this.#answers.record(endpoint, refusal ?? reply, now);
     if (membership.quorumConfig !== this.#quorumConfig) this.#onQuorumConfigChange(membership.quorumConfig);
 
-    if (reply.kind === "granted" && locks.stage !== "live") {
-      this.#cleanup.onLateGrant(endpoint);
-      return;
-    }
+    if (reply.kind === "granted" && locks.stage !== "live") return this.#release(endpoint);
     // The caller's request to leave may have overtaken this acquire. A freed key would then be reserved for nobody.
     if (reply.kind === "held" && this.#phase === "canceled") this.#request.onHeldLate?.(endpoint);
     if (reply.kind === "held" && this.#phase === "won") {
@@ -272,6 +280,17 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     this.#advance(endpoint, now);
   }
 
+  /**
+   * Suppose A and B granted an earlier attempt too late, and its releases are slow too. This attempt has a new
+   * owner, so both refuse it. If that counted as "held", the caller would skip work that nobody is doing.
+   */
+  #doubtAbout({ kind }: AcquireReply, endpoint: Endpoint): BackendError | undefined {
+    if (kind !== "held") return undefined;
+    if (!has(this.#orphansAt, endpoint.index) && !endpoint.mayHaveOrphanOn(this.#locks.key)) return undefined;
+    const detail = "it has not confirmed the release of an earlier attempt, so the key may have no holder";
+    return new BackendError("BACKEND_TIMEOUT", { backend: endpoint.backend.name, detail });
+  }
+
   #onQuorumConfigChange(next: QuorumConfig): void {
     const before = this.#quorumConfig;
     this.#quorumConfig = next;
@@ -281,7 +300,10 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   onFault(fault: BackendError, endpoint: Endpoint): void {
     const { membership, system } = this.#core;
     membership.failed(endpoint, fault);
-    this.#cleanup.onFault(endpoint, fault);
+    const locks = this.#locks;
+    // An acquire that had no effect needs no release, unless an extension may have created the lock in the meantime.
+    if (fault.effect === "unknown") this.#release(endpoint);
+    else if (!locks.extended) locks.untouched = add(locks.untouched, endpoint.index);
 
     const now = system.now();
     this.#answers.record(endpoint, fault, now);
@@ -289,8 +311,13 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     this.#advance(endpoint, now);
   }
 
+  /** A busy server keeps working on an acquire after its connection is gone, and no reply tells us when the lock appears. */
   onUnanswered(endpoint: Endpoint): void {
-    this.#cleanup.onUnanswered(endpoint);
+    const [{ system }, locks] = [this.#core, this.#locks];
+    for (const delayMs of LATE_RELEASE_DELAYS_MS)
+      endpoint.deliverLater(delayMs, () =>
+        locks.stage === "released" ? releaseDelivery(system, locks) : undefined,
+      );
   }
 
   #onRaised(endpoint: Endpoint, fence: bigint, vote: RaiseVote): void {
@@ -446,18 +473,18 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     const isCanceled = failure === "canceled";
     this.#phase = isCanceled ? "canceled" : "lost";
 
-    const [tally, answers, cleanup, startedAt] = [
-      this.#tally,
-      this.#answers.all,
-      this.#cleanup,
-      this.#startedAt,
-    ];
+    const [tally, answers, locks, startedAt] = [this.#tally, this.#answers.all, this.#locks, this.#startedAt];
     const votes = this.#answers.reports(touched(this.#locks));
     const now = this.#core.system.now();
     const hasQuorumChanged = this.#quorumConfig.quorum !== tally.rule.quorum;
     const isOutdated = failure === "outdated" || hasQuorumChanged || this.#splitBrainCheck.hasOutdatedReplies;
 
-    const releases = cleanup.releaseVotes(tally, isCanceled ? undefined : this.#ticketAt(now));
+    locks.stage = "released";
+    locks.mayPassForHolder = !isCanceled && !this.#hasMetRival;
+    const ticket = isCanceled ? undefined : this.#ticketAt(now);
+    for (const index of toRelease(tally))
+      if (has(touched(locks), index)) this.#release(this.#core.endpoints[index] as Endpoint, ticket);
+    const releases = this.#releases;
     const { problem, recovery } = startRecovery(this.#core, { isCanceled, isOutdated, startedAt, releases });
 
     this.#finish({
@@ -467,11 +494,38 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
       tooLateMs: wasTooLate(tally, votes, now) ? elapsedMs(startedAt, now) : undefined,
       overrunMs: this.#deadline.overrunMs,
       mayHaveGranted: ({ index }) => mayHaveGranted(answers[index]),
-      unreleased: () => cleanup.unreleased(answers),
-      releaseAgain: (endpoint) => cleanup.releaseAgain(endpoint),
-      releaseAfterReply: (endpoint) => cleanup.releaseAfterReply(endpoint),
+      released: () => this.#awaitReleases(),
       problem,
       recovery,
+    });
+  }
+
+  /** Releases what an acquire may have locked. The locks of a lease that is live or lost stay: see `Stage`. */
+  #release(endpoint: Endpoint, ticket?: Ticket): void {
+    if (this.#locks.stage !== "released") return;
+    const send = (): Promise<unknown> =>
+      endpoint.deliver(releaseDelivery(this.#core.system, this.#locks, ticket));
+
+    // If an earlier release has found the lock, another would only add to the backlog that made the grant late.
+    // But after two acquires, the backend may have executed that release between them.
+    const isGone = (reply: unknown): boolean => reply === "released" && !this.#hasAskedTwice;
+    const earlier = this.#releases[endpoint.index];
+    this.#releases[endpoint.index] = earlier?.then((reply) => (isGone(reply) ? reply : send())) ?? send();
+  }
+
+  /** See `LostAttempt.released`. */
+  #awaitReleases(): Promise<void> {
+    const { endpoints, membership } = this.#core;
+    const free = new Set<Endpoint>();
+    return new Promise((resolve) => {
+      const awaitEndpoint = async (endpoint: Endpoint): Promise<void> => {
+        // `onFault` handles a failure.
+        await this.#acquires[endpoint.index]?.catch(() => undefined);
+        await this.#releases[endpoint.index];
+        free.add(endpoint);
+        if (membership.areEnough((each) => free.has(each))) resolve();
+      };
+      void Promise.all(endpoints.filter((each) => each.isConnected).map(awaitEndpoint)).then(() => resolve());
     });
   }
 
@@ -511,5 +565,7 @@ function mayHaveGranted(answer: AcquireReply | BackendError | undefined): boolea
 
 /** The average delay before a deferred member is asked again. */
 const DEFERRED_RETRY_DELAY_MS = 25;
+/** Counted from the fault. Few, since the server is probably overloaded. A lock that appears even later expires. */
+const LATE_RELEASE_DELAYS_MS = [250, 1_000, 4_000];
 const FAULT = { kind: "fault" } as const;
 const LOST_VOTES: ReadonlySet<VoteState | undefined> = new Set(["held", "quarantined", "fault", "refused"]);

@@ -8,14 +8,7 @@ import { BackendError, type VoteReport } from "../../errors/errors.js";
 import type { Endpoint, EndpointRequest } from "../endpoint/endpoint.js";
 import type { LockerCore } from "../core.js";
 import type { QuorumConfig } from "../membership/view.js";
-import {
-  confirmation,
-  recordConfirmation,
-  handleLateFault,
-  handleLateGrant,
-  releaseDelivery,
-  type AttemptLocks,
-} from "./attempt-locks.js";
+import { confirmation, recordConfirmation, releaseDelivery, type AttemptLocks } from "./attempt-locks.js";
 import { Answers } from "./answers.js";
 import { Deadline } from "../time/deadline.js";
 import { add, allEndpoints, has, NO_ENDPOINTS, type EndpointSet } from "../endpoint/endpoint-set.js";
@@ -158,12 +151,9 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     const now = system.now();
     this.#answers.record(endpoint, refusal ?? reply, now);
 
-    if (reply.kind === "recreated") locks.recreated = add(locks.recreated, endpoint.index);
     if (reply.kind === "extended" || reply.kind === "recreated") {
       // The release may have overtaken this extension, which then put the lock back. So release it again.
-      if (locks.stage === "released" && reply.kind === "recreated")
-        endpoint.deliver(releaseDelivery(system, locks));
-      else if (locks.stage === "released") handleLateGrant(system, locks, endpoint);
+      if (locks.stage === "released") void endpoint.deliver(releaseDelivery(system, locks));
       else if (refusal === undefined) {
         const expiresBy = after(now, this.#ttlMsOn(endpoint));
         recordConfirmation(locks, endpoint.index, { expiresBy, incarnation: reply.identity.incarnation });
@@ -178,8 +168,8 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
     const { membership, system } = this.#core;
     const now = system.now();
     membership.failed(endpoint, fault);
-    if (this.#request.locks.stage === "released")
-      handleLateFault(system, this.#request.locks, endpoint, fault);
+    if (this.#request.locks.stage === "released" && fault.effect === "unknown")
+      void endpoint.deliver(releaseDelivery(system, this.#request.locks), { hasFailed: true });
     this.#answers.record(endpoint, fault, now);
     this.#count(endpoint, "fault", now);
   }

@@ -4,7 +4,6 @@ import { isEnough } from "../../protocol/quorum.js";
 import type { Instant } from "../../protocol/time.js";
 import type { QuorumLockError, VoteReport } from "../../errors/errors.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
-import type { EndpointSet } from "../endpoint/endpoint-set.js";
 import type { AttemptLocks } from "./attempt-locks.js";
 
 export type AttemptOutcome = { readonly kind: "won"; readonly grant: WonAttempt } | LostAttempt;
@@ -37,12 +36,8 @@ export interface LostAttempt {
   readonly overrunMs: number;
   /** True if the endpoint has granted by now, or has failed and so may have. Either way, it was sent a release. */
   readonly mayHaveGranted: (endpoint: Endpoint) => boolean;
-  /** The endpoints that may still have the attempt's lock. */
-  readonly unreleased: () => EndpointSet;
-  /** Sends another release, and waits for its reply or fault. Never rejects. */
-  readonly releaseAgain: (endpoint: Endpoint) => Promise<void>;
-  /** Waits for the endpoint's reply if that is outstanding, and then releases again. Never rejects. */
-  readonly releaseAfterReply: (endpoint: Endpoint) => Promise<void>;
+  /** Resolves when a quorum has answered the acquire and its release, or all requests have ended. Sends nothing. */
+  readonly released: () => Promise<unknown>;
   /** An error that keeps this locker from getting any lock, so that retrying is pointless. */
   readonly problem: QuorumLockError | undefined;
   /** A bootstrap or repair that the attempt has started. More backends can vote once it resolves, so a retry needs no backoff. */

@@ -13,7 +13,7 @@ interface Loss {
   readonly isOutdated: boolean;
   readonly startedAt: Instant;
   /** The releases of its votes. */
-  readonly releases: readonly Promise<void>[];
+  readonly releases: readonly Promise<unknown>[];
 }
 
 /** Checks suspected duplicates again, or bootstraps empty servers. A canceled attempt starts neither. */

@@ -6,10 +6,10 @@
  * have the lock, and C is down. After A's reply, a majority lacks the lock, but the next caller needs B too.
  * So a member that never had the lock only stands in for one whose reply is overdue, and only if it is voting.
  */
-import type { BackendSession, ReleaseReply, Ticket } from "../../store/backend.js";
-import type { System, Timer } from "../../protocol/time.js";
+import type { BackendSession, ReleaseReply } from "../../store/backend.js";
+import type { Timer } from "../../protocol/time.js";
 import type { BackendError } from "../../errors/errors.js";
-import { handleDenial, handleFailedRelease, type AttemptLocks } from "./attempt-locks.js";
+import { type AttemptLocks, releaseDelivery } from "./attempt-locks.js";
 import type { LockerCore } from "../core.js";
 import type { QuorumConfig } from "../membership/view.js";
 import type { ReleaseOutcome } from "../lease.js";
@@ -24,32 +24,6 @@ export function releaseEverywhere(
   deadlineMs: number,
 ): Promise<ReleaseOutcome> {
   return new Promise((resolve) => new RunningRelease(core, locks, resolve).start(deadlineMs));
-}
-
-/**
- * Releases one vote of a lost attempt, and retries in the background if that fails.
- *
- * A grant takes the waiter out of the backend's queue. The ticket puts it back before the backend picks whom to
- * wake, or a waiter would lose its place with every split vote. Resolves to undefined on a fault.
- */
-export function giveBack(
-  system: System,
-  endpoint: Endpoint,
-  { locks, ticket }: { readonly locks: AttemptLocks; readonly ticket: Ticket | undefined },
-): Promise<ReleaseReply | undefined> {
-  return new Promise((resolve) => {
-    endpoint.call(
-      (session) => session.release(locks.key, locks.owner, ticket),
-      (reply) => {
-        if (reply === "not-owner") handleDenial(system, locks, endpoint);
-        resolve(reply);
-      },
-      () => {
-        handleFailedRelease(system, locks, endpoint);
-        resolve(undefined);
-      },
-    );
-  });
 }
 
 class RunningRelease implements EndpointRequest<ReleaseReply> {
@@ -113,7 +87,6 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
     } else {
       // A new process also asks the endpoints that it knows nothing about, and those need not have had the lock.
       if (this.#mayBeMember(endpoint) && this.#core.membership.view.isMember(endpoint.index)) this.#denied++;
-      handleDenial(this.#core.system, this.#locks, endpoint);
     }
     this.#decide();
   }
@@ -121,7 +94,7 @@ class RunningRelease implements EndpointRequest<ReleaseReply> {
   onFault(_fault: BackendError, endpoint: Endpoint): void {
     this.#pending--;
     this.#faults++;
-    handleFailedRelease(this.#core.system, this.#locks, endpoint);
+    void endpoint.deliver(releaseDelivery(this.#core.system, this.#locks), { hasFailed: true });
     this.#decide();
   }
 
@@ -175,6 +148,6 @@ export async function awaitBriefly(
     await within(core.system, Math.min(LAST_RELEASE_MS, ttlMs / 10), core.closing, releases);
 }
 
-export function isQuorumAnswering({ membership, system }: LockerCore): boolean {
+function isQuorumAnswering({ membership, system }: LockerCore): boolean {
   return membership.areEnough((each) => !each.isFailing && each.overdueInMs(system.now()) > 0);
 }

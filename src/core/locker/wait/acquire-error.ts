@@ -74,13 +74,6 @@ export function overloadError(core: LockerCore, tries: Tries, areSilent: boolean
   return new NoQuorumError({ ...tries, votes, retryAfterMs: undefined }, hint);
 }
 
-/** "Held" would tell the caller that somebody else is doing the work. */
-export function ownOrphanError({ votes }: LostAttempt, tries: Tries): NoQuorumError {
-  const hint =
-    "the backends have not confirmed the release of this call's earlier attempt, so the key may have no holder";
-  return new NoQuorumError({ ...tries, votes, retryAfterMs: undefined }, hint);
-}
-
 /**
  * Suppose the quarantines of A and B have 5 and 30 seconds left. Their replies end the attempt before C's arrives. If C
  * is healthy, locking resumes in 5 seconds, although the replies alone say 30.

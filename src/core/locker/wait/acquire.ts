@@ -17,7 +17,6 @@ import { voteWindowMs } from "../../protocol/deadlines.js";
 import { failureReason } from "../../protocol/tally.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
-import { has, NO_ENDPOINTS } from "../endpoint/endpoint-set.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
 import type { Holders } from "../query/holders.js";
 import { warnIfQuorumLost } from "../query/outage-warnings.js";
@@ -31,13 +30,12 @@ import {
   type LostAttempt,
   type WonAttempt,
 } from "../vote/outcome.js";
-import { awaitBriefly, isQuorumAnswering, releaseEverywhere } from "../vote/release.js";
-import { acquireError, overloadError, ownOrphanError } from "./acquire-error.js";
+import { awaitBriefly, releaseEverywhere } from "../vote/release.js";
+import { acquireError, overloadError } from "./acquire-error.js";
 import type { AttemptQueue } from "./attempt-queue.js";
 import { HolderAge } from "./holder-age.js";
 import type { LocalQueue } from "./local-queue.js";
 import { RetryWindow } from "./retry-window.js";
-import { mayBeBlockedBy, OwnOrphans } from "./own-orphans.js";
 import type { QueuedWait, WaitQueue } from "./wait-queue.js";
 import { causeKinds } from "../query/condition.js";
 
@@ -57,13 +55,8 @@ export interface AcquireContext {
   readonly onRefusal: () => void;
 }
 
-/** Why a call has ended without the lock. */
-type Failure =
-  | LostAttempt
-  /** Its time ran out in the attempt queue. */
-  | { readonly kind: "no-slot" }
-  /** It was refused, but perhaps only because of its own earlier attempt. */
-  | { readonly kind: "own-orphan"; readonly lost: LostAttempt };
+/** Why a call has ended without the lock. "no-slot" means that its time ran out in the attempt queue. */
+type Failure = LostAttempt | { readonly kind: "no-slot" };
 
 /** Rejects like `Locker.acquire`. If this lock is only one step of a call, `wait` is that call's. */
 export function acquireLock(
@@ -115,8 +108,7 @@ class Acquisition {
     try {
       // A call whose turn doesn't come still makes an attempt, so that its error never rests on another call's replies.
       if (waiter?.isFirst() === false) await waiter.turn(this.#waitLeftMs(), this.#interruption);
-      const hasLostBefore = OwnOrphans.of(this.#wait, this.#key) !== undefined;
-      if (waitQueue.lastKeyWasHeld || hasLostBefore) this.#takeTicket();
+      if (waitQueue.lastKeyWasHeld || this.#wait.ofCall.lostAttempts > 0) this.#takeTicket();
 
       outcome = await this.#makeAttempts();
       if (outcome.kind === "won") {
@@ -152,16 +144,15 @@ class Acquisition {
       // A refusal is out of date by now, but a fault may be the reason why there is no slot.
       if (!hasSlot) return lost === undefined || isRefusal(lost) ? { kind: "no-slot" } : lost;
 
-      // An orphan that is released during the attempt may still have caused a refusal, so look first.
-      const orphans = OwnOrphans.of(this.#wait, this.#key);
-      const orphansAt = orphans?.endpoints(core) ?? NO_ENDPOINTS;
       const outcome = await this.#attempt(queuedAt);
       if (outcome.kind === "won") return outcome;
 
       lost = outcome;
-      OwnOrphans.add(this.#wait, this.#key, lost, core.system.now());
+      ofCall.lostAttempts++;
       const isWaiting = this.#waitLeftMs() > 0;
-      if (this.#options.signal?.aborted === true) await this.#awaitCleanUp(lost);
+      // An acquire that was in flight at the abort may still be granted, and only this thread can release it.
+      if (this.#options.signal?.aborted === true)
+        await awaitBriefly(core, this.#options.ttlMs, lost.released());
       this.#throwIfInterrupted();
       this.#recordLoss(lost);
       retryWindow.excuseDelay(lost);
@@ -180,10 +171,7 @@ class Acquisition {
       if (isRefusal(lost) && this.#wait.ofCall.leftMs() > 0) return lost;
 
       // The wait is over. Only an unclear answer is worth another attempt.
-      if (await retryWindow.awaitRetry(lost)) continue;
-      if (orphans === undefined || !isRefusal(lost) || !mayBeBlockedBy(orphansAt, lost)) return lost;
-      if (!(await retryWindow.awaitCleanUp(orphans.releaseWhereRefused(core, lost))))
-        return { kind: "own-orphan", lost };
+      if (!(await retryWindow.awaitRetry(lost))) return lost;
     }
   }
 
@@ -320,22 +308,6 @@ class Acquisition {
 
   // Ending
 
-  /** An acquire that was in flight at the abort may still be granted, and only this thread can release it. A free quorum is enough. */
-  async #awaitCleanUp(lost: LostAttempt): Promise<void> {
-    const { endpoints, membership } = this.#core;
-    const mayBeLocked = ({ index }: Endpoint): boolean => has(lost.unreleased(), index);
-    const isFree = (): boolean => membership.areEnough((each) => !mayBeLocked(each));
-    if (isFree() || !isQuorumAnswering(this.#core)) return;
-    // Behind a backlog, the replies won't come in time, and a second release for each aborted call would keep it from clearing.
-    if (this.#context.attemptQueue.isThrottled) return;
-
-    const freed = new Promise<void>((resolve) => {
-      for (const each of endpoints.filter(mayBeLocked))
-        void lost.releaseAfterReply(each).then(() => isFree() && resolve());
-    });
-    await awaitBriefly(this.#core, this.#options.ttlMs, freed);
-  }
-
   /** An abort leaves no lock behind, even if the attempt has won at the same moment. Rejects. */
   async #giveBack({ locks, ttlMs }: WonAttempt): Promise<void> {
     const core = this.#core;
@@ -368,14 +340,8 @@ class Acquisition {
   #error(failure: Failure, holder: Holder | undefined): QuorumLockError {
     const { core, localLease } = this.#context;
     const tries = { key: this.#key, attempts: this.#attempts, waitedMs: this.#wait.ofCall.waitedMs() };
-    switch (failure.kind) {
-      case "lost":
-        return acquireError(core, failure, { ...tries, here: localLease(this.#key), holder });
-      case "no-slot":
-        return overloadError(core, tries, isQuorumSilent(core));
-      case "own-orphan":
-        return ownOrphanError(failure.lost, tries);
-    }
+    if (failure.kind === "no-slot") return overloadError(core, tries, isQuorumSilent(core));
+    return acquireError(core, failure, { ...tries, here: localLease(this.#key), holder });
   }
 
   #throwIfInterrupted(): void {

@@ -85,19 +85,8 @@ export class RetryWindow {
     }
 
     // The retry must not join the servers' backlog, or run into the lost attempt's locks.
-    return this.leftMs() >= 1 && this.awaitCleanUp(cleanUp(core, lost));
-  }
-
-  /** Waits for some releases, and backs off. Resolves to false if the time runs out first. */
-  async awaitCleanUp(released: Promise<unknown>): Promise<boolean> {
-    const { system, resolved } = this.#core;
-    const isClean = await within(
-      system,
-      this.leftMs(),
-      this.#interruption,
-      released.then(() => true),
-    );
-    return isClean === true && this.#pause(retryDelayMs(this.#retries++, resolved.retry, system.random()));
+    await within(core.system, this.leftMs(), this.#interruption, lost.released());
+    return this.#pause(retryDelayMs(this.#retries++, core.resolved.retry, core.system.random()));
   }
 
   #restart(): void {
@@ -157,18 +146,4 @@ function mayStillAnswer({ endpoints, membership }: LockerCore, { votes }: LostAt
   const hasQuorumGranted = membership.areEnough(({ index }) => votes[index]?.vote === "granted");
   const needsAll = areNew || (hasQuorumGranted && !membership.view.isSplitBrainRuledOut);
   return !needsAll || endpoints.every((each) => hopeful.includes(each) || !membership.mayBeMember(each));
-}
-
-/** Resolves when enough of the connected backends are free of the attempt's locks, or all of them are. */
-function cleanUp({ endpoints, membership }: LockerCore, lost: LostAttempt): Promise<void> {
-  const connected = endpoints.filter((each) => each.isConnected);
-  const free = new Set<Endpoint>();
-  return new Promise((resolve) => {
-    const onFree = (endpoint: Endpoint): void => {
-      free.add(endpoint);
-      if (free.size === connected.length || membership.areEnough((each) => free.has(each))) resolve();
-    };
-    if (connected.length === 0) resolve();
-    for (const endpoint of connected) void lost.releaseAfterReply(endpoint).then(() => onFree(endpoint));
-  });
 }
