@@ -30,7 +30,7 @@ import { JobRestorer } from "../admin/job-restorer.js";
 import { INTERNALS, internalsOf, type LockerInternals } from "../locker/hold/internals.js";
 import { acquireEach } from "../recipes/acquire-each.js";
 import { joinLeases, type JoinedLease } from "../recipes/several-keys.js";
-import { checkKey, checkKeyOrKeys } from "../options/keys.js";
+import { checkKey, checkKeys } from "../options/keys.js";
 import { acquireLock, type AcquireContext } from "../locker/wait/acquire.js";
 import { EVENT_NAMES } from "../locker/report/event-log.js";
 import {
@@ -60,12 +60,14 @@ import { unlessHeld } from "../locker/report/acquire-failure.js";
 import { ReadinessCheck } from "./readiness-check.js";
 import type { LockerStatus } from "./status.js";
 import { WaitQueue } from "../locker/wait/wait-queue.js";
-import { createInterruption, NEVER, sleep, throwIfInterrupted } from "../locker/time/interruption.js";
+import { createInterruption, NEVER, sleep } from "../locker/time/interruption.js";
 import { Wait } from "../locker/time/wait.js";
 
-/** A lease on one key or on several, depending on what the caller asked for. */
-type AnyLease = HeldLease & JoinedLease;
-type Callback<T> = (lease: AnyLease) => T | Promise<T>;
+/** A call for a key gets that key's lease, and a call for a list gets one lease on all of its keys. */
+type Wanted = string | readonly string[];
+type AnyLease = HeldLease | JoinedLease;
+type Callback<T, Held = AnyLease> = (lease: Held) => T | Promise<T>;
+type CallbackArguments<T, Held> = [WithLockOptions | Callback<T, Held>, Callback<T, Held>?];
 
 const DRAIN_CHECK_MS = 10;
 
@@ -100,7 +102,7 @@ export class QuorumLocker implements Locker {
     const { endpoints, system, resolved } = core;
     this.#core = core;
     this.#closeClients = closeClients;
-    this.#defaults = resolveAcquire({}, resolved, "caller");
+    this.#defaults = resolveAcquire({}, resolved, "manual");
     this.#withLockDefaults = resolveWithLock({}, resolved);
     this.#warning = singleBackendWarning(resolved);
     this.#heartbeat = new Heartbeat(core, () => this.#leases.renewer.size > 0);
@@ -108,29 +110,23 @@ export class QuorumLocker implements Locker {
     this.#recipeContext = {
       core,
       heldKeys: () => this.#leases.heldKeys(),
-      acquire: (key, options) => this.#acquire(key, options),
-      acquireEach: (keys, options, wait) => this.#acquireEach(keys, options, wait),
-      acquireQuietly: (key, options, wait) => this.#acquireLease(key, options, wait),
+      acquire: (keys, options, wait) => this.#acquire(keys, options, wait),
       win: (key, options, wait) => acquireLock(this.#acquireContext, key, options, wait),
       hold: (acquired, options) => this.#leases.hold(acquired, options),
-      asOneCall: (name, options, call) => this.#call(name, options, call),
+      runCall: (name, options, take) => this.#runCall(name, options, take),
     };
     this.#restorer = new JobRestorer(core);
     this.#questions = new QuestionQueue(core);
     this.admin = new LockerAdmin(core, {
       questions: this.#questions,
-      // Losing this lock does no harm, so it gets none of the warnings of a manual lease.
-      acquire: (key, options) =>
-        this.#acquire(key, { ...resolveAcquire(options, resolved, "caller"), isManual: false }),
+      acquire: async (key, options) =>
+        (await this.#acquire([key], resolveAcquire(options, resolved, "internal")))[0] as HeldLease,
     });
     Object.defineProperty(this, OBSERVE, {
       value: (observer: LockObserver) => core.reporter.observe(observer),
     });
     Object.defineProperty(this, INTERNALS, {
-      value: (): LockerInternals => ({
-        core,
-        acquire: (key, options, wait) => this.#acquire(key, options, wait),
-      }),
+      value: (): LockerInternals => this.#recipeContext,
     });
     this.#acquireContext = {
       core,
@@ -164,40 +160,47 @@ export class QuorumLocker implements Locker {
     this.#core.reporter.warn(warning);
   }
 
-  async acquire(wanted: string | readonly string[], options?: AcquireOptions): Promise<AnyLease> {
-    const key = checkKeyOrKeys(wanted);
-    if (options === undefined) return this.#acquireAny(key, this.#defaults);
-    return this.#acquireAny(key, resolveAcquire(options, this.#core.resolved, "caller"));
+  acquire(key: string, options?: AcquireOptions): Promise<HeldLease>;
+  acquire(keys: readonly string[], options?: AcquireOptions): Promise<JoinedLease>;
+  async acquire(wanted: Wanted, options?: AcquireOptions): Promise<AnyLease> {
+    const keys = checkKeys(wanted);
+    const resolved =
+      options === undefined ? this.#defaults : resolveAcquire(options, this.#core.resolved, "manual");
+    return this.#leaseFor(wanted, await this.#acquire(keys, resolved));
   }
 
-  async tryAcquire(
-    wanted: string | readonly string[],
-    options: Omit<AcquireOptions, "waitMs"> = {},
-  ): Promise<AnyLease | undefined> {
-    const key = checkKeyOrKeys(wanted);
-    return unlessHeld(this.#acquireAny(key, resolveTry(options, this.#core.resolved)));
+  tryAcquire(key: string, options?: AcquireOptions): Promise<HeldLease | undefined>;
+  tryAcquire(keys: readonly string[], options?: AcquireOptions): Promise<JoinedLease | undefined>;
+  async tryAcquire(wanted: Wanted, options: AcquireOptions = {}): Promise<AnyLease | undefined> {
+    const leases = await unlessHeld(
+      this.#acquire(checkKeys(wanted), resolveTry(options, this.#core.resolved)),
+    );
+    return leases && this.#leaseFor(wanted, leases);
   }
 
+  withLock<T, Held extends AnyLease>(wanted: Wanted, ...rest: CallbackArguments<T, Held>): Promise<T>;
   async withLock<T>(
-    wanted: string | readonly string[],
+    wanted: Wanted,
     optionsOrCallback: WithLockOptions | Callback<T>,
     maybeCallback?: Callback<T>,
   ): Promise<T> {
-    const key = checkKeyOrKeys(wanted);
     const callback = checkCallback("withLock", optionsOrCallback, maybeCallback);
     const hasOptions = typeof optionsOrCallback !== "function";
     const resolved = hasOptions
       ? resolveWithLock(optionsOrCallback, this.#core.resolved)
       : this.#withLockDefaults;
-    return this.#withLock(key, resolved, callback);
+    return this.#withLock(wanted, resolved, callback);
   }
 
+  tryWithLock<T, Held extends AnyLease>(
+    wanted: Wanted,
+    ...rest: CallbackArguments<T, Held>
+  ): Promise<{ readonly result: T } | undefined>;
   async tryWithLock<T>(
-    wanted: string | readonly string[],
+    wanted: Wanted,
     optionsOrCallback: WithLockOptions | Callback<T>,
     maybeCallback?: Callback<T>,
   ): Promise<{ readonly result: T } | undefined> {
-    const key = checkKeyOrKeys(wanted);
     const callback = checkCallback("tryWithLock", optionsOrCallback, maybeCallback);
     const options = typeof optionsOrCallback === "function" ? {} : optionsOrCallback;
     const resolved = resolveTryWithLock(options, this.#core.resolved);
@@ -208,7 +211,7 @@ export class QuorumLocker implements Locker {
       return callback(lease);
     };
     try {
-      return { result: await this.#withLock(key, resolved, start) };
+      return { result: await this.#withLock(wanted, resolved, start) };
     } catch (error) {
       // A callback that fails to get another lock has not been skipped.
       if (error instanceof LockHeldError && !hasStarted) return undefined;
@@ -216,28 +219,58 @@ export class QuorumLocker implements Locker {
     }
   }
 
-  #withLock<T>(
-    key: string | readonly string[],
-    options: ResolvedWithLock,
-    callback: Callback<T>,
-  ): Promise<T> {
-    if (options.reentrant && key.length > 0) return this.#withReentrantLock(key, options, callback);
-    const how = { key: firstOf(key), timeoutMs: options.timeoutMs };
-    return this.#acquireAny(key, options).then((lease) => runUnder(lease, how, callback));
+  async #withLock<T>(wanted: Wanted, options: ResolvedWithLock, callback: Callback<T>): Promise<T> {
+    const keys = checkKeys(wanted);
+    const how = { key: keys[0] ?? "", timeoutMs: options.timeoutMs };
+    if (!options.reentrant || keys.length === 0)
+      return runUnder(this.#leaseFor(wanted, await this.#acquire(keys, options)), how, callback);
+
+    const call = await enterCall(this.#recipeContext, keys, options);
+    const leases = keys.map((key) => call.leaseOf(key));
+    const release = (): Promise<unknown> => call.leave();
+    return runUnder(this.#leaseFor(wanted, leases), { ...how, release }, (held) =>
+      call.run(() => callback(held)),
+    );
   }
 
-  async #withReentrantLock<T>(
-    key: string | readonly string[],
-    options: ResolvedWithLock,
-    callback: Callback<T>,
-  ): Promise<T> {
-    const keys = typeof key === "string" ? [key] : key;
-    const call = await enterCall(this.#recipeContext, keys, options);
-    const leases = keys.map((each) => call.leaseOf(each));
+  /** Acquires all keys or none. */
+  #acquire(keys: readonly string[], options: ResolvedAcquire, begun?: Wait): Promise<readonly HeldLease[]> {
+    const [first = ""] = keys;
+    const take = (wait: Wait): Promise<readonly HeldLease[]> =>
+      withFullTtl(this.#core, options, wait, async () => {
+        if (keys.length !== 1) return acquireEach(this.#recipeContext, keys, options, wait);
+        const acquired = await acquireLock(this.#acquireContext, first, options, wait);
+        return [this.#leases.hold(acquired, options)];
+      });
+    return this.#runCall(first, options, take, begun);
+  }
 
-    const lease = typeof key === "string" ? leases[0] : joinLeases(leases);
-    const how = { key: firstOf(key), timeoutMs: options.timeoutMs, release: () => call.leave() };
-    return runUnder(lease as AnyLease, how, (held) => call.run(() => callback(held)));
+  /** Runs one call, however many locks it takes. It reports the leases that the call ends up with, or a single failure. */
+  async #runCall<T extends HeldLease | readonly HeldLease[]>(
+    name: string,
+    options: ResolvedAcquire,
+    take: (wait: Wait) => Promise<T>,
+    wait: Wait = new Wait(this.#core.system, options.waitMs),
+  ): Promise<T> {
+    const waiters = options.waitMs === 0 ? 0 : 1;
+    this.#calls++;
+    this.#waiters += waiters;
+    try {
+      this.#leases.prepare(name, options);
+      const held = await take(wait);
+      this.#leases.announce(leasesIn(held), options, wait.waitedMs());
+      return held;
+    } catch (error) {
+      this.#core.reporter.onFailedCall(name, error, wait.waitedMs());
+      throw error;
+    } finally {
+      this.#calls--;
+      this.#waiters -= waiters;
+    }
+  }
+
+  #leaseFor(wanted: Wanted, leases: readonly HeldLease[]): AnyLease {
+    return typeof wanted === "string" ? (leases[0] as HeldLease) : joinLeases(leases, this.#core);
   }
 
   async releaseDetached(text: string): Promise<ReleaseOutcome> {
@@ -267,64 +300,6 @@ export class QuorumLocker implements Locker {
 
   readWriteLock(name: string): ReadWriteLock {
     return createReadWriteLock(this.#recipeContext, name, this.#readers);
-  }
-
-  #acquireAny(key: string | readonly string[], options: ResolvedAcquire): Promise<AnyLease> {
-    if (typeof key === "string") return this.#acquire(key, options) as Promise<AnyLease>;
-    return this.#acquireEach(key, options).then((leases) =>
-      joinLeases(leases, this.#core),
-    ) as Promise<AnyLease>;
-  }
-
-  async #acquireEach(
-    keys: readonly string[],
-    options: ResolvedAcquire,
-    wait?: Wait,
-  ): Promise<readonly HeldLease[]> {
-    const [first] = keys;
-    if (first === undefined) {
-      throwIfInterrupted(this.#core.drain.closingFor(options), firstOf(keys), options.signal);
-      return [];
-    }
-    if (keys.length === 1) return [await this.#acquire(first, options, wait)];
-    const call = (shared: Wait): Promise<readonly HeldLease[]> =>
-      withFullTtl(this.#core, options, shared, () => acquireEach(this.#recipeContext, keys, options, shared));
-    return this.#call(first, options, call, wait);
-  }
-
-  /** `wait` is given if the call began to wait before it got here. */
-  #acquire(key: string, options: ResolvedAcquire, wait?: Wait): Promise<HeldLease> {
-    const call = (shared: Wait): Promise<HeldLease> =>
-      withFullTtl(this.#core, options, shared, () => this.#acquireLease(key, options, shared));
-    return this.#call(key, options, call, wait);
-  }
-
-  async #acquireLease(key: string, options: ResolvedAcquire, wait: Wait): Promise<HeldLease> {
-    return this.#leases.hold(await acquireLock(this.#acquireContext, key, options, wait), options);
-  }
-
-  /** Runs one call, however many locks it takes. It reports the leases that the call ends up with, or a single failure. */
-  async #call<T extends HeldLease | readonly HeldLease[]>(
-    name: string,
-    options: ResolvedAcquire,
-    take: (wait: Wait) => Promise<T>,
-    wait: Wait = new Wait(this.#core.system, options.waitMs),
-  ): Promise<T> {
-    const waiters = options.waitMs === 0 ? 0 : 1;
-    this.#calls++;
-    this.#waiters += waiters;
-    try {
-      this.#leases.prepare(name, options);
-      const held = await take(wait);
-      this.#leases.announce(leasesIn(held), options, wait.waitedMs());
-      return held;
-    } catch (error) {
-      this.#core.reporter.onFailedCall(name, error, wait.waitedMs());
-      throw error;
-    } finally {
-      this.#calls--;
-      this.#waiters -= waiters;
-    }
   }
 
   status(): LockerStatus {
@@ -416,11 +391,6 @@ function checkCallback<T>(
   const callback = typeof first === "function" ? first : second;
   if (typeof callback !== "function") throw notAFunctionError("callback", callback);
   return callback;
-}
-
-/** The key that stands for a call in messages. */
-function firstOf(keys: string | readonly string[]): string {
-  return typeof keys === "string" ? keys : (keys[0] ?? "");
 }
 
 /** The warning for a single backend that loses its locks on restart, or that doesn't lock at all. */

@@ -12,7 +12,7 @@ import { Wait } from "../locker/time/wait.js";
 import type { WonAttempt } from "../locker/vote/outcome.js";
 import { releaseEverywhere } from "../locker/vote/release.js";
 import { acquireLock, type AcquireContext } from "../locker/wait/acquire.js";
-import { resolveTry } from "../options/calls.js";
+import { resolveAcquire } from "../options/calls.js";
 import { elapsedMs, type Instant } from "../protocol/time.js";
 
 const KEY_PREFIX = "quorum-lock:readiness:";
@@ -117,8 +117,7 @@ export class ReadinessCheck {
 
   async #lockKey(key: string): Promise<WonAttempt> {
     this.#key = key;
-    // Behind a burst of calls, the test would time out while the servers are granting locks, and on every replica at once.
-    const options = { ...resolveTry({}, this.#context.core.resolved), startsWork: true, isUrgent: true };
+    const options = resolveAcquire({ waitMs: 0 }, this.#context.core.resolved, "readiness");
     return (await acquireLock(this.#context, key, options)).grant;
   }
 

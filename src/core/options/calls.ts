@@ -2,6 +2,7 @@
 import { InvalidOptionError } from "../errors/errors.js";
 import { optionNames, rejectUnknownOptions, checkInteger } from "../errors/validate.js";
 import { checkKey } from "./keys.js";
+import type { CallerName } from "./caller-kinds.js";
 import { checkedSuffix, checkTtl, checkValidity, checkWait } from "./checks.js";
 import { DEFAULTS, LIMITS } from "./limits.js";
 import type { ResolvedOptions } from "./locker.js";
@@ -94,26 +95,9 @@ export interface ResolvedAcquire {
   readonly signal: AbortSignal | undefined;
   readonly keepAlive: boolean;
   readonly ownerSuffix: string;
-  /** The lock is scoped to a finite callback, so the renewal worker keeps it alive while that callback blocks the event loop. */
-  readonly isScoped?: boolean | undefined;
+  readonly caller: CallerName;
   /** Aborts the wait like `signal`, but is cheaper: creating an AbortController costs a fifth of a request. */
   readonly until?: { interrupted(): boolean; listen(listener: () => void): () => void };
-  /** Despite `keepAlive`, the lease is only renewed until its call returns. */
-  readonly willLapse?: boolean;
-  /** An error needn't name the holder, as for a semaphore. That saves a request. */
-  readonly isAnonymous?: boolean;
-  /** The caller releases the lease, so no call is left that could reject after a loss. */
-  readonly isManual: boolean;
-  /** The lease is manual, and is renewed although the caller didn't ask for that. */
-  readonly mayBeForgotten: boolean;
-  /** The lock starts a scheduled run or a leader, which a draining locker leaves to other hosts. */
-  readonly startsWork?: boolean;
-  /** The lock goes to one of several calls, each of which obeys a drain by itself. */
-  readonly isShared?: boolean;
-  /** The call only waits for the holder to go away, as a leader candidate does. It needs no turn, so it takes no ticket and polls slowly. */
-  readonly isStandby?: boolean;
-  /** The attempts don't wait for a slot. A locker must only make one such call at a time. */
-  readonly isUrgent?: boolean;
 }
 
 /** {@link CallbackOptions} after validation, with defaults applied. */
@@ -126,9 +110,6 @@ export interface ResolvedWithLock extends ResolvedCallback {
   readonly reentrant: boolean;
 }
 
-/** Among the options of a call, this sets {@link ResolvedAcquire.isStandby}. It is for `quorum-lock run --leader`. @internal */
-export const STANDBY: unique symbol = Symbol("standby");
-
 const ACQUIRE_NAMES = { ttlMs: true, waitMs: true, signal: true, keepAlive: true, label: true } as const;
 const ACQUIRE_OPTIONS = optionNames<AcquireOptions>(ACQUIRE_NAMES);
 
@@ -136,7 +117,7 @@ const ACQUIRE_OPTIONS = optionNames<AcquireOptions>(ACQUIRE_NAMES);
 export function resolveAcquire(
   options: AcquireOptions,
   locker: ResolvedOptions,
-  holder: "caller" | "callback" | "leader",
+  caller: CallerName,
 ): ResolvedAcquire {
   rejectUnknownOptions(options, ACQUIRE_OPTIONS, "the acquire options");
   const { ttlMs, waitMs, signal, keepAlive, label } = options;
@@ -147,17 +128,14 @@ export function resolveAcquire(
   }
   if (ttlMs !== undefined) checkValidity("ttlMs", checkTtl("ttlMs", ttlMs), locker.clockBounds);
 
-  const isManual = holder === "caller";
+  const isManual = caller === "manual";
   return {
     ttlMs: ttlMs ?? locker.ttlMs,
     waitMs: waitMs === undefined ? locker.waitMs : checkWait(waitMs),
     signal,
     keepAlive: keepAlive ?? (!isManual || ttlMs === undefined),
     ownerSuffix: label === undefined ? locker.ownerSuffix : checkedSuffix(label),
-    isScoped: holder === "callback",
-    isStandby: holder === "leader" || STANDBY in options,
-    isManual,
-    mayBeForgotten: isManual && keepAlive === undefined && ttlMs === undefined,
+    caller: isManual && keepAlive === undefined && ttlMs === undefined ? "openEnded" : caller,
   };
 }
 
@@ -167,7 +145,7 @@ export function resolveTry(
   locker: ResolvedOptions,
 ): ResolvedAcquire {
   return withoutWait(
-    resolveAcquire(options, locker, "caller"),
+    resolveAcquire(options, locker, "manual"),
     options,
     "tryAcquire does not wait, so use acquire",
   );

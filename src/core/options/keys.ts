@@ -25,9 +25,9 @@ export function checkKey(key: string): string {
   return key;
 }
 
-/** Returns the key, or the keys without duplicates. Throws `INVALID_KEY` or `INVALID_OPTION`. */
-export function checkKeyOrKeys(keys: string | readonly string[]): string | readonly string[] {
-  if (typeof keys === "string" || !Array.isArray(keys)) return checkKey(keys as string);
+/** Returns one key or several as a list without duplicates. Throws `INVALID_KEY` or `INVALID_OPTION`. */
+export function checkKeys(keys: string | readonly string[]): readonly string[] {
+  if (typeof keys === "string" || !Array.isArray(keys)) return [checkKey(keys as string)];
 
   const unique = [...new Set<string>(keys)];
   if (unique.length > MAX_KEYS) {

@@ -18,9 +18,11 @@ export function acquireAll(
   options: ResolvedAcquire,
   wait: Wait,
 ): Promise<readonly HeldLease[]> {
-  return permits.runCall(options, wait, async (named) => {
+  return permits.asGroup(options, wait, async () => {
     for (let attempts = 1; ; attempts++) {
-      const leases = await permits.behindGate(named, wait, (gate) => allOrNone(permits, named, wait, gate));
+      const leases = await permits.behindGate({ ...options, caller: "internal" }, wait, (gate) =>
+        allOrNone(permits, options, wait, gate),
+      );
       if (leases !== undefined) return leases;
       if (attempts > 1 && wait.leftMs() === 0) throw partsExpiredError(permits.name, attempts, wait);
     }
@@ -34,20 +36,22 @@ async function allOrNone(
   wait: Wait,
   gate: HeldLease,
 ): Promise<readonly HeldLease[] | undefined> {
-  const { core, acquireQuietly } = permits.context;
+  const { core, win, hold } = permits.context;
   const all = linkSignals(options.signal, gate.signal);
   const wanted = { ...options, signal: all.signal };
   const leases: HeldLease[] = [];
   let failure: unknown;
 
   const acquired = permits.all.map((permit) =>
-    acquireQuietly(permits.keyOf(permit), wanted, wait).then(
-      (lease) => leases.push(lease),
-      (error: unknown) => {
-        failure ??= error;
-        all.abort();
-      },
-    ),
+    win(permits.keyOf(permit), wanted, wait)
+      .then((acquired) => hold(acquired, wanted))
+      .then(
+        (lease) => leases.push(lease),
+        (error: unknown) => {
+          failure ??= error;
+          all.abort();
+        },
+      ),
   );
   await Promise.all(acquired);
   all.stop();

@@ -27,8 +27,8 @@ const RECENT_MS = 100;
 
 /** Rejects as `Locker.acquire` does. */
 export function acquireAny(permits: Permits, options: ResolvedAcquire, wait: Wait): Promise<HeldPermit> {
-  return permits.runCall(options, wait, (named) =>
-    PermitSearch.join(permits, (search) => new Acquisition(permits, search, wait).run(named)),
+  return permits.asGroup(options, wait, () =>
+    PermitSearch.join(permits, (search) => new Acquisition(permits, search, wait).run(options)),
   );
 }
 
@@ -158,8 +158,10 @@ class Acquisition {
   // One permit
 
   #try(permit: number, options: ResolvedAcquire): Promise<HeldPermit> {
+    // A reader's error names the writer, but a semaphore has no single holder.
+    const caller = this.#permits.unit === "permit" ? "permitTry" : options.caller;
     const tried = this.#search
-      .win(permit, options, this.#wait.forStep(0))
+      .win(permit, { ...options, caller }, this.#wait.forStep(0))
       .then((acquired) => this.#permits.hold(permit, acquired, options));
     return this.#search.track(permit, tried);
   }

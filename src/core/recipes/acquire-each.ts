@@ -12,7 +12,7 @@ import { LockHeldError } from "../errors/errors.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
 import { isSeenFree } from "../locker/query/holders.js";
 import { refusalOf } from "../locker/report/acquire-failure.js";
-import { either, sleep, within } from "../locker/time/interruption.js";
+import { either, sleep, throwIfInterrupted, within } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { trustedTtlMs } from "../protocol/validity.js";
@@ -43,6 +43,7 @@ export async function acquireEach(
   options: ResolvedAcquire,
   wait: Wait,
 ): Promise<readonly HeldLease[]> {
+  if (keys.length === 0) throwIfInterrupted(context.core.drain.closingFor(options), "", options.signal);
   const acquisition = new Acquisition(context, keys, options, wait);
   try {
     return await acquisition.run();
@@ -217,13 +218,13 @@ class Acquisition {
 
   /** Never rejects, so no request is left running when the call fails. */
   async #take(key: string, wait: Wait): Promise<Missing | undefined> {
-    const { core, acquireQuietly } = this.#context;
+    const { core, win, hold } = this.#context;
     const released = this.#releases.get(key);
     if (released !== undefined) await awaitReleases(core, this.#options, [released]);
 
-    const renewed = { ...this.#options, keepAlive: true, willLapse: !this.#options.keepAlive };
     try {
-      this.#held.set(key, await acquireQuietly(key, renewed, wait));
+      // Whatever the caller has asked for, the lease is renewed until the call has its other keys.
+      this.#held.set(key, hold(await win(key, this.#options, wait), { ...this.#options, keepAlive: true }));
       return undefined;
     } catch (error) {
       this.#missed.add(key);

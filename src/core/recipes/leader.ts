@@ -51,7 +51,6 @@ export async function runAsLeader(
   if (typeof work !== "function") throw notAFunctionError("runAsLeader(…, work)", work);
   checkKey(name);
 
-  // Not "callback". A leader that blocks isn't leading, so another process should take over after one TTL.
   const wanted = resolveAcquire(options, context.core.resolved, "leader");
   const { system, draining } = context.core;
   let failures = 0;
@@ -79,7 +78,8 @@ async function campaign(
 ): Promise<HeldLease | undefined> {
   for (;;) {
     try {
-      return await acquire(name, { ...options, waitMs: LIMITS.maxWaitMs, startsWork: true });
+      const [lease] = await acquire([name], { ...options, waitMs: LIMITS.maxWaitMs });
+      return lease;
     } catch (error) {
       // If the locker was closed in the same turn, the error is `CLOSED`, but the abort takes precedence.
       if (error instanceof AbortedError || options.signal?.aborted === true) return undefined;

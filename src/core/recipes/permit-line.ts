@@ -5,21 +5,23 @@
  * caller, and last until it is empty. Different lines pick different permits, so they are served in parallel. A line that
  * doesn't move asks for the gate, whose holder queues for all permits. So nobody starves behind a few long callbacks.
  */
+import type { HeldLease } from "../locker/hold/held-lease.js";
 import { refusalOf } from "../locker/report/acquire-failure.js";
 import {
-  type InterruptionSource,
-  NEVER,
   anyOf,
   createInterruption,
   either,
+  NEVER,
   sleep,
   throwIfInterrupted,
+  type InterruptionSource,
 } from "../locker/time/interruption.js";
 import type { Wait } from "../locker/time/wait.js";
 import type { Acquired } from "../locker/vote/outcome.js";
 import { awaitBriefly } from "../locker/vote/release.js";
 import type { ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
+import { outsideCaller } from "../runtime/async-context.js";
 import type { HeldPermit, Permits } from "./permits.js";
 
 /** How many locks a line queues for per caller, and how long it must stand still before it asks for the gate. */
@@ -38,12 +40,16 @@ interface Search {
   onEmpty(): void;
 }
 
+type LineOptions = ResolvedAcquire & { readonly caller: "permitLine" };
+
 type Result = { readonly permit: number; readonly acquired: Acquired } | { readonly error: unknown };
 
 interface Waiter {
   readonly wait: Wait;
   readonly served: InterruptionSource;
   result?: Result;
+  /** The turn at the gate that its result has ended. */
+  gateTurn?: Promise<unknown> | undefined;
 }
 
 export class PermitLine {
@@ -56,11 +62,12 @@ export class PermitLine {
   readonly #life = new AbortController();
   /** Aborts when the line gets a permit, or empties. A caller that gives up doesn't count as a move. */
   #standstill = new AbortController();
-  #atGate: Promise<void> | undefined;
+  /** The gate and the requests that end with the standstill. Never rejects. */
+  #gateTurn: Promise<unknown> | undefined;
 
   constructor(permits: Permits, options: ResolvedAcquire, search: Search) {
     this.#permits = permits;
-    this.#options = { ...options, isShared: true };
+    this.#options = options;
     this.#search = search;
   }
 
@@ -74,14 +81,10 @@ export class PermitLine {
     const closing = core.drain.closingFor(options);
     const waiter: Waiter = { wait, served: createInterruption() };
     const over = anyOf(waiter.served, either(closing, options.signal));
-    this.#waiters.add(waiter);
-    this.#requestMore();
-    this.#atGate ??= this.#useGateWhenStuck();
+    outsideCaller(() => this.#add(waiter));
+
     // A very short wait would be over before the requests that are on their way have been answered.
-    const roundTripMs = core.endpoints.map((each) => each.usualLatencyMs).sort((a, b) => a - b)[
-      core.quorum - 1
-    ];
-    await sleep(core.system, ANSWER_ROUND_TRIPS * (roundTripMs ?? 0), over);
+    await sleep(core.system, this.#answerMs(), over);
     while (!over.interrupted() && wait.leftMs() > 0) await sleep(core.system, wait.leftMs(), over);
     this.#remove(waiter);
 
@@ -92,9 +95,25 @@ export class PermitLine {
       return result && this.#permits.hold(result.permit, result.acquired, options);
     } finally {
       // A callback that blocks would otherwise keep the gate, and every permit that came free with its own.
-      if (this.#waiters.size === 0)
-        await awaitBriefly(core, options.ttlMs, Promise.all([this.#atGate, ...this.#requests.values()]));
+      const ending =
+        this.#waiters.size === 0
+          ? Promise.all([this.#gateTurn, ...this.#requests.values()])
+          : waiter.gateTurn;
+      if (ending !== undefined) await awaitBriefly(core, options.ttlMs, ending);
     }
+  }
+
+  /** How long a quorum takes to wake the line and grant its request. */
+  #answerMs(): number {
+    const { endpoints, quorum } = this.#permits.context.core;
+    const latenciesMs = endpoints.map(({ usualLatencyMs }) => usualLatencyMs).sort((a, b) => a - b);
+    return ANSWER_ROUND_TRIPS * (latenciesMs[quorum - 1] ?? 0);
+  }
+
+  #add(waiter: Waiter): void {
+    this.#waiters.add(waiter);
+    this.#requestMore();
+    if (this.#waiters.size === 1) void this.#useGateWhenStuck();
   }
 
   #remove(waiter: Waiter): void {
@@ -106,6 +125,7 @@ export class PermitLine {
 
   #serve(waiter: Waiter, result: Result): void {
     waiter.result = result;
+    waiter.gateTurn = this.#gateTurn;
     waiter.served.interrupt();
     this.#remove(waiter);
     this.#standstill.abort("moved");
@@ -126,7 +146,11 @@ export class PermitLine {
       .sort((a, b) => isHeldHere(a) - isHeldHere(b));
   }
 
-  async #request(permit: number | undefined, signal: AbortSignal, waitMs?: number): Promise<void> {
+  async #request(
+    permit: number | undefined,
+    signal: AbortSignal,
+    waitMs: number = LIMITS.maxWaitMs,
+  ): Promise<void> {
     if (permit === undefined || signal.aborted) return;
     let wasGranted = false;
     const request = this.#run(signal, waitMs, async (options, wait) => {
@@ -150,37 +174,40 @@ export class PermitLine {
   }
 
   async #useGateWhenStuck(): Promise<void> {
-    const {
-      context: { core },
-      unit,
-      all,
-    } = this.#permits;
+    const { context, unit, all } = this.#permits;
     const { queues, stuckMs } = LINE[unit];
     while (this.#waiters.size > 0 && all.length > queues) {
-      const { signal } = (this.#standstill = new AbortController());
-      const moved = either(NEVER, signal);
-      if (stuckMs > 0) await sleep(core.system, stuckMs, moved);
-      await this.#run(signal, undefined, (options, wait) =>
-        this.#permits.behindGate(options, wait, async (gate) => {
-          for (let tries = 0; tries < GATE_TRIES; tries++) await this.#request(this.#others()[0], signal, 0);
-          for (const permit of this.#others()) void this.#request(permit, signal);
-          await sleep(core.system, LIMITS.maxWaitMs, moved);
-          await awaitBriefly(core, options.ttlMs, gate.release());
-        }),
+      this.#standstill = new AbortController();
+      const { signal } = this.#standstill;
+      if (stuckMs > 0) await sleep(context.core.system, stuckMs, either(NEVER, signal));
+
+      this.#gateTurn = this.#run(signal, LIMITS.maxWaitMs, (options, wait) =>
+        this.#permits.behindGate(options, wait, (gate) => this.#requestAll(gate, signal)),
       );
+      await this.#gateTurn;
     }
+  }
+
+  /** Queues for every permit until the line moves, and then releases the gate. */
+  async #requestAll(gate: HeldLease, moved: AbortSignal): Promise<void> {
+    const { core } = this.#permits.context;
+    for (let tries = 0; tries < GATE_TRIES; tries++) await this.#request(this.#others()[0], moved, 0);
+    const requests = this.#others().map((permit) => this.#request(permit, moved));
+
+    await sleep(core.system, LIMITS.maxWaitMs, either(NEVER, moved));
+    await awaitBriefly(core, this.#options.ttlMs, Promise.all([gate.release(), ...requests]));
   }
 
   /** The tickets date from the first caller's start, because it will get the permit. Never rejects. */
   async #run(
     signal: AbortSignal,
-    waitMs: number | undefined,
-    work: (options: ResolvedAcquire, wait: Wait) => Promise<void>,
+    waitMs: number,
+    work: (options: LineOptions, wait: Wait) => Promise<void>,
   ): Promise<void> {
     const [first] = this.#waiters;
     if (first === undefined || signal.aborted) return;
     try {
-      await work({ ...this.#options, signal }, first.wait.forStep(waitMs ?? LIMITS.maxWaitMs));
+      await work({ ...this.#options, signal, caller: "permitLine" }, first.wait.forStep(waitMs));
     } catch (error) {
       if (signal.aborted || refusalOf(error) !== undefined) return;
       for (const waiter of this.#waiters) this.#serve(waiter, { error });

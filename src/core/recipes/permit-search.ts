@@ -55,8 +55,8 @@ export class PermitSearch {
    */
   lineFor(options: ResolvedAcquire): PermitLine {
     const polls = this.#permits.context.core.membership.areEnough((each) => each.lacksWaitQueue);
-    const { ttlMs, keepAlive, isScoped, ownerSuffix } = options;
-    const terms = polls ? Symbol() : `${ttlMs} ${keepAlive} ${isScoped} ${ownerSuffix}`;
+    const { ttlMs, keepAlive, ownerSuffix } = options;
+    const terms = polls ? Symbol() : `${ttlMs} ${keepAlive} ${ownerSuffix}`;
 
     const line =
       this.#lines.get(terms) ??

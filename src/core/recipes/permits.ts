@@ -52,20 +52,16 @@ export class Permits {
     return Object.assign(this.context.hold(acquired, options), { permit });
   }
 
-  /** Runs `work` while holding the gate. */
+  /** Runs `work` while holding the gate. The renewal worker must not keep that, or a blocked process would hold up others. */
   async behindGate<T>(
-    options: ResolvedAcquire,
+    options: ResolvedAcquire & { readonly caller: "internal" | "permitLine" },
     wait: Wait,
     work: (gate: HeldLease) => Promise<T>,
   ): Promise<T> {
-    const { core, acquireQuietly } = this.context;
+    const { core, win, hold } = this.context;
     const ttlMs = trustedTtlMs(Math.min(options.ttlMs, MAX_GATE_TTL_MS), core.clockBounds);
-    // The renewal worker must not keep the gate: a blocked process would hold up other callers while it only waits.
-    const gate = await acquireQuietly(
-      this.gate,
-      { ...options, ttlMs, keepAlive: true, isScoped: false },
-      wait,
-    );
+    const ofGate = { ...options, ttlMs, keepAlive: true };
+    const gate = hold(await win(this.gate, ofGate, wait), ofGate);
     try {
       return await work(gate);
     } catch (error) {
@@ -76,15 +72,14 @@ export class Permits {
     }
   }
 
-  /** Runs one call, and rewrites its errors to show the name that the caller used. */
-  async runCall<T extends HeldLease | readonly HeldLease[]>(
+  /** Takes the locks of one call, and rewrites its errors to show the name that the caller used. */
+  async asGroup<T extends HeldLease | readonly HeldLease[]>(
     options: ResolvedAcquire,
     wait: Wait,
-    acquire: (named: ResolvedAcquire) => Promise<T>,
+    acquire: () => Promise<T>,
   ): Promise<T> {
-    const named = { ...options, isAnonymous: this.unit === "permit" };
     try {
-      return await withFullTtl(this.context.core, options, wait, () => acquire(named));
+      return await withFullTtl(this.context.core, options, wait, acquire);
     } catch (error) {
       throw error instanceof Error ? this.#restated(error, wait) : error;
     }

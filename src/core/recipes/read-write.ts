@@ -115,7 +115,7 @@ export function createReadWriteLock(
       try {
         let slot!: Slot;
         const outer = around();
-        await context.asOneCall(name, resolved, async (wait) => {
+        await context.runCall(name, resolved, async (wait) => {
           if (outer !== undefined && outer.slot === undefined) throw blocksItself(name);
           // A nested read shares the outer read's slot. If it queued behind a writer that is waiting for the outer
           // read, all three would deadlock.
@@ -134,7 +134,7 @@ export function createReadWriteLock(
       const [options, callback] = optionsAndCallback<WriteCallback<T>>("withWrite", first, second);
       const resolved = resolve(options);
       let leases: readonly HeldLease[] = [];
-      const reported = await context.asOneCall(name, resolved, async (wait) => {
+      const reported = await context.runCall(name, resolved, async (wait) => {
         if (around() !== undefined) throw blocksItself(name);
         const asWriter = { ...resolved, ownerSuffix: writerSuffix(resolved.ownerSuffix) };
         leases = await acquireAll(slots, asWriter, wait);

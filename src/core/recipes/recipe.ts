@@ -4,6 +4,7 @@ import { notAFunctionError } from "../errors/validate.js";
 import { checkKey } from "../options/keys.js";
 import type { LockerCore } from "../locker/core.js";
 import type { HeldLease } from "../locker/hold/held-lease.js";
+import type { Acquire } from "../locker/hold/internals.js";
 import { awaitBriefly } from "../locker/vote/release.js";
 import type { CallbackOptions, ResolvedAcquire } from "../options/calls.js";
 import { LIMITS } from "../options/limits.js";
@@ -15,20 +16,14 @@ export interface RecipeContext {
   readonly core: LockerCore;
   /** The keys that this locker holds. Only a hint: it is empty when there are too many to list. */
   readonly heldKeys: () => ReadonlySet<string>;
-  readonly acquire: (key: string, options: ResolvedAcquire) => Promise<HeldLease>;
-  /** Acquires all keys or none. */
-  readonly acquireEach: (
-    keys: readonly string[],
-    options: ResolvedAcquire,
-    wait: Wait,
-  ) => Promise<readonly HeldLease[]>;
-  /** Acquires one of the locks of a call, without an event, log line, metric or span. */
-  readonly acquireQuietly: (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
-  /** The two halves of `acquireQuietly`, for a lock that goes to another call than the one that has asked for it. */
+  /** A whole call, which acquires all keys or none. */
+  readonly acquire: Acquire;
+  /** Wins one of the locks of a call. */
   readonly win: (key: string, options: ResolvedAcquire, wait: Wait) => Promise<Acquired>;
+  /** Turns that into a lease, which has no events, logs or metrics unless its call ends up with it. */
   readonly hold: (acquired: Acquired, options: ResolvedAcquire) => HeldLease;
-  /** Runs a call that acquires such locks within one wait. Only its resulting lease, or a single failure, is reported. */
-  readonly asOneCall: <T extends HeldLease>(
+  /** Runs a call that takes such locks within one wait, and reports its lease or its one failure. */
+  readonly runCall: <T extends HeldLease>(
     name: string,
     options: ResolvedAcquire,
     call: (wait: Wait) => Promise<T>,

@@ -109,7 +109,7 @@ export class ReentrantCall {
   async acquireRest(keys: readonly string[]): Promise<void> {
     const rest = keys.filter((key) => !this.has(key));
     if (rest.length > 0) {
-      for (const lease of await this.#context.acquireEach(rest, this.#options, this.#wait)) {
+      for (const lease of await this.#context.acquire(rest, this.#options, this.#wait)) {
         this.#cleanups.push(() => lease.releaseInBatch());
         this.#leases.set(lease.key, lease);
       }

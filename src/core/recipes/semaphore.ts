@@ -64,7 +64,7 @@ export function createSemaphore(context: RecipeContext, name: string, options: S
   const { resolved } = context.core;
 
   function acquire(wanted: ResolvedAcquire): Promise<HeldPermit> {
-    return context.asOneCall(name, wanted, (wait) => acquireAny(permits, wanted, wait));
+    return context.runCall(name, wanted, (wait) => acquireAny(permits, wanted, wait));
   }
 
   return {
@@ -73,7 +73,7 @@ export function createSemaphore(context: RecipeContext, name: string, options: S
       const options = resolveCallback(wanted, resolved);
       return runUnder(await acquire(options), { key: name, timeoutMs: options.timeoutMs }, callback);
     },
-    acquire: async (wanted = {}) => acquire(resolveAcquire(wanted, resolved, "caller")),
+    acquire: async (wanted = {}) => acquire(resolveAcquire(wanted, resolved, "manual")),
     tryAcquire: async (wanted = {}) => unlessHeld(acquire(resolveTry(wanted, resolved))),
   };
 }

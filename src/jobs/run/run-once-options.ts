@@ -80,7 +80,7 @@ export function resolveRun(core: LockerCore, options: RunOnceOptions): ResolvedR
   return {
     identity: identityOf(core, { scheduledAt, everyMs }),
     ...resolveRunOptions(options, "run"),
-    lock: resolveAcquire({ ttlMs, waitMs, signal, label }, core.resolved, "callback"),
+    lock: resolveAcquire({ ttlMs, waitMs, signal, label }, core.resolved, "job"),
   };
 }
 

@@ -98,7 +98,7 @@ export async function resolveSchedule(
   return {
     catchUpMs,
     ...resolveRunOptions(options, "skip"),
-    lock: resolveAcquire({ ttlMs, label }, core.resolved, "callback"),
+    lock: resolveAcquire({ ttlMs, label }, core.resolved, "job"),
     job,
     times: await parseCron({ cron, timeZone }),
   };

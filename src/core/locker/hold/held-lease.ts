@@ -15,6 +15,7 @@ import { inspect, type InspectOptions } from "node:util";
 import { currentContext, type AsyncContext } from "../../runtime/async-context.js";
 import { InvalidOptionError, LeaseLostError, type LossReason } from "../../errors/errors.js";
 import { optionNames, rejectUnknownOptions } from "../../errors/validate.js";
+import { CALLERS } from "../../options/caller-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import { renewalAllowanceMs } from "../../protocol/deadlines.js";
 import { extendedUntil } from "../../protocol/extension.js";
@@ -95,7 +96,7 @@ export class HeldLease implements Lease, Extendable {
     this.#locks = grant.locks;
     this.#context = context;
     this.#system = core.system;
-    this.#isManual = options.isManual;
+    this.#isManual = CALLERS[options.caller].heldBy === "application";
     this.#ttlMs = grant.ttlMs;
     grant.locks.lease = this;
   }

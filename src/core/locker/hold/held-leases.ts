@@ -1,6 +1,7 @@
 /** The leases of one locker. It creates them from won attempts, reports them, and ends them when the locker closes. */
 import type { Instant } from "../../protocol/time.js";
 import { ClosedError, type LocalLease } from "../../errors/errors.js";
+import { CALLERS } from "../../options/caller-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { Acquired } from "../vote/outcome.js";
 import type { LockerCore } from "../core.js";
@@ -93,8 +94,8 @@ export class HeldLeases implements LeaseContext {
     this.#workerFor(options)?.check?.(this.core, { key, ttlMs: options.ttlMs });
   }
 
-  #workerFor({ keepAlive, isScoped }: ResolvedAcquire): RenewalWorker | undefined {
-    return keepAlive && isScoped === true && this.core.resolved.maxBlockMs > 0
+  #workerFor({ keepAlive, caller }: ResolvedAcquire): RenewalWorker | undefined {
+    return keepAlive && CALLERS[caller].heldBy === "callback" && this.core.resolved.maxBlockMs > 0
       ? this.renewalWorker
       : undefined;
   }
@@ -123,7 +124,7 @@ export class HeldLeases implements LeaseContext {
 
   /** Reports a call's leases as acquired. Until then they are quiet: they have no events, logs or metrics. */
   announce(leases: readonly HeldLease[], options: ResolvedAcquire, waitedMs: number): void {
-    const warns = options.isManual || options.isScoped === true;
+    const warns = CALLERS[options.caller].heldBy !== "library";
     const warnings = warns ? new HoldWarnings(this.core.reporter, options) : undefined;
     for (const lease of leases) {
       lease.reporter.warnings = warnings;

@@ -3,6 +3,7 @@
  * resolved. Each warning is given once, however many keys the call has locked.
  */
 import { formatValue, type LossReason } from "../../errors/errors.js";
+import { CALLERS } from "../../options/caller-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import type { Reporter } from "../report/reporter.js";
 
@@ -16,11 +17,11 @@ export class HoldWarnings {
   #mayBeForgotten: boolean;
   #hasWarnedOfLoss = false;
 
-  constructor(reporter: Reporter, { isManual, keepAlive, mayBeForgotten }: ResolvedAcquire) {
+  constructor(reporter: Reporter, { caller, keepAlive }: ResolvedAcquire) {
     this.#reporter = reporter;
-    this.#isManual = isManual;
+    this.#isManual = CALLERS[caller].heldBy === "application";
     this.#keepAlive = keepAlive;
-    this.#mayBeForgotten = mayBeForgotten;
+    this.#mayBeForgotten = caller === "openEnded";
   }
 
   onExtended(key: string, heldMs: number): void {

@@ -8,7 +8,12 @@ import type { LockerCore } from "../core.js";
 import type { Wait } from "../time/wait.js";
 import type { HeldLease } from "./held-lease.js";
 
-export type Acquire = (key: string, options: ResolvedAcquire, wait: Wait) => Promise<HeldLease>;
+/** Resolves to one lease for each key. `wait` is given if the call began to wait before it got here. */
+export type Acquire = (
+  keys: readonly string[],
+  options: ResolvedAcquire,
+  wait?: Wait,
+) => Promise<readonly HeldLease[]>;
 
 export interface LockerInternals {
   readonly core: LockerCore;

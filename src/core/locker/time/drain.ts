@@ -7,6 +7,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createInterruption, type Interruption } from "./interruption.js";
+import { CALLERS } from "../../options/caller-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 
 export class Drain {
@@ -41,10 +42,15 @@ export class Drain {
   }
 
   /** Interrupts when the current call must fail with `CLOSED`. */
-  closingFor({ startsWork, isShared }: Pick<ResolvedAcquire, "startsWork" | "isShared">): Interruption {
-    if (isShared === true) return this.#closing;
-    if (startsWork === true) return this.#draining;
-    return this.#lateCallback?.getStore()?.isRunning === true ? this.#closing : this.#refusing;
+  closingFor({ caller }: Pick<ResolvedAcquire, "caller">): Interruption {
+    switch (CALLERS[caller].servedUntil) {
+      case "drain":
+        return this.#draining;
+      case "drained":
+        return this.#lateCallback?.getStore()?.isRunning === true ? this.#closing : this.#refusing;
+      case "close":
+        return this.#closing;
+    }
   }
 
   runCallback<T, Held>(callback: (lease: Held) => T | Promise<T>, lease: Held): T | Promise<T> {

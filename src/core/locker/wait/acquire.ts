@@ -7,10 +7,10 @@
  * - The retry window gives the servers five seconds for a clear answer, even if the wait is over (`retry-window.ts`). A step of
  *   a call that is still waiting, such as the try of one permit, settles for any refusal.
  *
- * And three queues: a call waits behind this locker's other calls for the key (`local-queue.ts`), and then behind other
- * clients (`wait-queue.ts`). Under overload, each of its attempts also waits for a slot (`attempt-queue.ts`).
+ * On its way, a call passes the three queues of `docs/internals/architecture.md`.
  */
 import { AbortedError, type Holder, type LocalLease, type QuorumLockError } from "../../errors/errors.js";
+import { CALLERS, type CallerKind } from "../../options/caller-kinds.js";
 import type { ResolvedAcquire } from "../../options/calls.js";
 import { backoffMs, ticketMs } from "../../protocol/backoff.js";
 import { voteWindowMs } from "../../protocol/deadlines.js";
@@ -73,6 +73,7 @@ class Acquisition {
   readonly #core: LockerCore;
   readonly #key: string;
   readonly #options: ResolvedAcquire;
+  readonly #caller: CallerKind;
   readonly #wait: Wait;
   /** Fires when the locker closes, or when a drain rules this call out. */
   readonly #closing: Interruption;
@@ -92,11 +93,12 @@ class Acquisition {
     this.#core = core;
     this.#key = key;
     this.#options = options;
+    this.#caller = CALLERS[options.caller];
     this.#wait = wait;
     this.#closing = core.drain.closingFor(options);
     const interruption = either(this.#closing, options.signal);
     this.#interruption = options.until === undefined ? interruption : anyOf(interruption, options.until);
-    this.#lateVoteMs = core.lateVoteMs(options.ttlMs, options.keepAlive && options.willLapse !== true);
+    this.#lateVoteMs = core.lateVoteMs(options.ttlMs, options.keepAlive);
   }
 
   async run(): Promise<Acquired> {
@@ -138,7 +140,7 @@ class Acquisition {
       if (pauseMs > 0) await sleep(core.system, pauseMs, this.#interruption);
       this.#throwIfInterrupted();
 
-      const queuedAt = attemptQueue.tryEnter(this.#options.isUrgent) ? undefined : core.system.now();
+      const queuedAt = attemptQueue.tryEnter(this.#caller.waits === "urgent") ? undefined : core.system.now();
       const hasSlot =
         queuedAt === undefined || (await attemptQueue.enter(ofCall, queueLeftMs, this.#interruption));
       // A refusal is out of date by now, but a fault may be the reason why there is no slot.
@@ -256,7 +258,7 @@ class Acquisition {
   #explainWait(lost: LostAttempt): void {
     const { membership, reporter, isOnTerminal } = this.#core;
     // A service may wait for a busy lock all day, so that is only news to a person at a terminal.
-    if (isRefusal(lost) && (!isOnTerminal || this.#options.isAnonymous === true)) return;
+    if (isRefusal(lost) && !isOnTerminal) return;
     const isLong = this.#wait.waitedMs() >= LONG_WAIT_MS && this.#waitLeftMs() >= 2 * LONG_WAIT_MS;
     const isStartup = this.#waitLeftMs() > 0 && membership.startupWait() !== undefined;
     if (!(isLong || isStartup) || !reporter.isNews(`wait ${causeKinds(this.#core).join()}`)) return;
@@ -282,7 +284,7 @@ class Acquisition {
 
   /** True if the call has just got a ticket. A standby takes none: it may wait for months, and would renew it every second. */
   #takeTicket(): boolean {
-    if (this.#queued !== undefined || this.#options.isStandby === true || this.#waitLeftMs() === 0)
+    if (this.#queued !== undefined || this.#caller.waits === "standby" || this.#waitLeftMs() === 0)
       return false;
     this.#queued = this.#context.waitQueue.enter(this.#key, this.#wait.ofCall.waitedMs());
     return this.#queued !== undefined;
@@ -297,7 +299,7 @@ class Acquisition {
       hasTicket: queued !== undefined,
       expectsWakeUp: queued?.expectsWakeUp(lost.votes) === true,
       holderAgeMs: (this.#holderAge ??= new HolderAge()).observe(lost.tally, system.now()),
-      isStandby: this.#options.isStandby === true,
+      isStandby: this.#caller.waits === "standby",
     };
     const wantedMs = backoffMs(resolved.retry, lost.tally, state, system.random());
     const delayMs = Math.min(Math.max(wantedMs, atLeastMs), this.#waitLeftMs());
@@ -330,7 +332,7 @@ class Acquisition {
     const { ofCall } = this.#wait;
     const hasWaitedToEnd = ofCall.limitMs > 0 && ofCall.leftMs() === 0;
     const namesHolder =
-      failure.kind === "lost" && isRefusal(failure) && hasWaitedToEnd && this.#options.isAnonymous !== true;
+      failure.kind === "lost" && isRefusal(failure) && hasWaitedToEnd && this.#caller.namesHolder;
     const holder = namesHolder ? await holders.find(this.#key, this.#interruption) : undefined;
     this.#throwIfInterrupted();
 

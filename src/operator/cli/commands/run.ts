@@ -33,7 +33,10 @@ import { isAlwaysPrinted, withLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { Redundancy } from "../run/redundancy.js";
 import { readRunSettings, type OnceSettings, type RunSettings } from "../run/settings.js";
-import { STANDBY } from "../../../core/options/calls.js";
+import { internalsOf } from "../../../core/locker/hold/internals.js";
+import { runUnder } from "../../../core/locker/hold/run-under.js";
+import { resolveAcquire } from "../../../core/options/calls.js";
+import { checkKeys } from "../../../core/options/keys.js";
 import { ENDING_SIGNALS, GROUP_SIGNALS, LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIGNAL } from "../signals.js";
 import { keysText, Supervisor, type Outcome } from "../run/supervise.js";
 import { pastText, printError, printErrorIfTerminal } from "../output/terminal.js";
@@ -272,19 +275,24 @@ async function runJob(
     return EXIT.ok.code;
   }
   if (once === undefined) {
-    await locker.withLock(
-      keys,
-      { waitMs, signal, ...(settings.leads && { [STANDBY]: true }) },
-      async (lease) => {
-        // If the key is a job's, this is a manual run of that job.
-        const joined = lease as JoinedLease;
-        const first = joined.leases[0] as HeldLease;
-        const { core } = jobContextOf(locker);
-        const tracker = isJobName(first.key) ? await startManualRun(core, first) : undefined;
-        if (tracker === undefined) await job(joined, "lock");
-        else await attemptManually({ job: () => job(joined, "job"), timeoutMs: undefined }, tracker);
-      },
+    const {
+      core: { resolved },
+      acquire,
+    } = internalsOf(locker);
+    const options = resolveAcquire(
+      { waitMs, signal },
+      resolved,
+      settings.leads ? "leaderCommand" : "callback",
     );
+    const leases = await acquire(checkKeys(keys), options);
+    await runUnder(joinLeases(leases), { key, timeoutMs: undefined }, async (joined) => {
+      // If the key is a job's, this is a manual run of that job.
+      const first = joined.leases[0] as HeldLease;
+      const { core } = jobContextOf(locker);
+      const tracker = isJobName(first.key) ? await startManualRun(core, first) : undefined;
+      if (tracker === undefined) await job(joined, "lock");
+      else await attemptManually({ job: () => job(joined, "job"), timeoutMs: undefined }, tracker);
+    });
     return EXIT.ok.code;
   }
 

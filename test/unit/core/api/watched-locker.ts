@@ -38,7 +38,7 @@ export function watchedLocker({ time, memoryBackends }: Stage) {
   createJobs(locker);
 
   const { closing, draining, drain } = QuorumLocker.coreOf(locker);
-  const listeners = watchListeners([closing, draining, drain.closingFor({})]);
+  const listeners = watchListeners([closing, draining, drain.closingFor({ caller: "callback" })]);
   return { locker, system, links, writes, timers, isKeptAlive, listeners, collections: watchCollections() };
 }
 

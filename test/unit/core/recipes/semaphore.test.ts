@@ -217,6 +217,8 @@ describe("a semaphore", () => {
     const core = {
       system,
       resolved,
+      clockBounds: resolved.clockBounds,
+      endpoints: [],
       closing: NEVER,
       membership: { areEnough: () => false },
       drain: new Drain(NEVER, NEVER),
@@ -228,7 +230,7 @@ describe("a semaphore", () => {
       heldKeys: () => new Set(),
     } as unknown as RecipeContext;
     const permits = new Permits(context, { name: "jobs", unit: "permit", count: 2 });
-    const options = resolveAcquire({}, resolved, "caller");
+    const options = resolveAcquire({}, resolved, "manual");
     const waiting = acquireAny(permits, options, new Wait(core.system, options.waitMs));
     expect(await stage.error(waiting)).toBe(mismatch);
   });

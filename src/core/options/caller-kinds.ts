@@ -1,0 +1,57 @@
+/** Who asks for a lock. Apart from its options, this is all that makes one acquire differ from another. */
+export interface CallerKind {
+  /**
+   * Who ends the lease.
+   * - "application": no call is left that could reject after a loss, so the locker warns instead.
+   * - "callback": it is finite, so the renewal worker keeps its lease while it blocks the event loop.
+   * - "library": it needs neither.
+   */
+  readonly heldBy: "application" | "callback" | "library";
+  /**
+   * When a closing locker stops serving it (`locker/time/drain.ts`): as soon as the drain starts, once the
+   * leases from before the drain have ended, or only at the very end.
+   */
+  readonly servedUntil: "drain" | "drained" | "close";
+  /**
+   * - "in-turn": it waits in every queue.
+   * - "standby": it may wait for months, so it takes no ticket, and polls slowly.
+   * - "urgent": its attempts need no slot. A locker must only make one such call at a time.
+   */
+  readonly waits: "in-turn" | "standby" | "urgent";
+  /** Whether its error is worth a request to find out who has the lock. */
+  readonly namesHolder: boolean;
+}
+
+export type CallerName =
+  | "manual"
+  | "openEnded"
+  | "callback"
+  | "job"
+  | "leader"
+  | "leaderCommand"
+  | "readiness"
+  | "internal"
+  | "permitTry"
+  | "permitLine";
+
+export const CALLERS: Readonly<Record<CallerName, CallerKind>> = {
+  /** `acquire` with `ttlMs` or `keepAlive`. */
+  manual: { heldBy: "application", servedUntil: "drained", waits: "in-turn", namesHolder: true },
+  /** `acquire` with neither. Its lease is renewed by default, and so may be forgotten. */
+  openEnded: { heldBy: "application", servedUntil: "drained", waits: "in-turn", namesHolder: true },
+  /** `withLock`, `withPermit`, `withRead` and `withWrite`. */
+  callback: { heldBy: "callback", servedUntil: "drained", waits: "in-turn", namesHolder: true },
+  job: { heldBy: "callback", servedUntil: "drain", waits: "in-turn", namesHolder: true },
+  /** A leader that blocks isn't leading, so another process should take over after one TTL. */
+  leader: { heldBy: "library", servedUntil: "drain", waits: "standby", namesHolder: true },
+  /** `quorum-lock run --leader`. */
+  leaderCommand: { heldBy: "callback", servedUntil: "drained", waits: "standby", namesHolder: true },
+  /** Behind a burst of calls, its test lock would time out on every replica at once. */
+  readiness: { heldBy: "library", servedUntil: "drain", waits: "urgent", namesHolder: false },
+  /** A lock whose loss does no harm: a writer's gate, or that of an operator's command. */
+  internal: { heldBy: "library", servedUntil: "drained", waits: "in-turn", namesHolder: true },
+  /** A semaphore's try of one permit. */
+  permitTry: { heldBy: "library", servedUntil: "drained", waits: "in-turn", namesHolder: false },
+  /** A line asks on behalf of several calls, each of which obeys a drain by itself. */
+  permitLine: { heldBy: "library", servedUntil: "close", waits: "in-turn", namesHolder: false },
+};
