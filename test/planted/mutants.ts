@@ -532,8 +532,8 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a release does not cancel an acquire between its read and its write",
-    file: "src/core/store/locking-requests",
-    find: "each.isReleased = true;",
+    file: "src/core/store/session",
+    find: "if (decided?.next !== undefined) throwIfGivenUp(this.name, caller);",
     put: "",
     seenBy: ["leaks"],
     profile: "graceful",

@@ -9,7 +9,10 @@ import { BackendError } from "../errors/errors.js";
 
 /** The operation that waits for a request. A store that queues requests asks it before sending one. */
 export interface Caller {
-  /** True once its deadline has passed, or it has been aborted. Only the caller knows the clock of that deadline. */
+  /**
+   * True once its deadline has passed, it has been aborted, or its lock has been released. Only the caller
+   * knows the clock of that deadline.
+   */
   hasGivenUp(): boolean;
   /** A lease depends on the request, so it should skip any queue. Default false. */
   readonly isUrgent?: boolean | undefined;

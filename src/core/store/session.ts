@@ -50,7 +50,6 @@ import { batched, type Batched } from "./batches.js";
 import { throwIfGivenUp, type Caller } from "./caller.js";
 import { nextOrRewrite } from "./next-or-rewrite.js";
 import { HeldLocks, type HeldLock } from "./held-locks.js";
-import { LockingRequests, type LockingRequest } from "./locking-requests.js";
 import { counterCorrupt } from "./backend-errors.js";
 import { READ_ONLY, SessionMetadata, retryOnConflict } from "./session-metadata.js";
 import { realTime } from "../runtime/real-time.js";
@@ -90,7 +89,7 @@ interface Decision<Answer> extends Step<Answer> {
 interface LockingOperation {
   readonly ttlMs: number;
   readonly acquire?: Intent["acquire"];
-  readonly tracked: LockingRequest;
+  readonly owner: string;
   readonly caller: Caller | undefined;
 }
 
@@ -124,7 +123,6 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   readonly #read: Store<Version>["read"];
   readonly #skewMicros: bigint;
   readonly #longerMs: number;
-  readonly #locking = new LockingRequests();
   readonly #monotonicMs: () => number;
   readonly #held: HeldLocks<Version>;
   #untilPurge = PURGE_EVERY;
@@ -231,60 +229,42 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   }
 
   #sendAcquire(request: AcquireRequest, caller: Caller | undefined): Promise<AcquireReply> {
-    const releasesAtStart = this.#locking.releases;
     const { known } = this;
     const { fast } = this.#store;
-    if (fast === undefined || known?.votes !== true)
-      return this.#acquireCold(request, releasesAtStart, caller);
+    if (fast === undefined || known?.votes !== true) return this.#acquireCold(request, caller);
 
     return fast.acquire(request, known.text, caller).then((answer) => {
       const reply = answer && fastPathReply(answer, known.identity, this.deployment);
       // The fast path usually declines because the metadata record has changed. The slow path gets the new record
       // and the key's holder in a single read, which matters because the attempt may be waiting for both.
-      return (
-        reply ??
-        this.#locking.track(request, releasesAtStart, (tracked) =>
-          this.#acquireSlowly(request, tracked, caller),
-        )
-      );
+      return reply ?? this.#acquireSlowly(request, caller);
     });
   }
 
   /** For a store without a fast path, or a backend that isn't known to vote. */
-  #acquireCold(
-    request: AcquireRequest,
-    releasesAtStart: number,
-    caller: Caller | undefined,
-  ): Promise<AcquireReply> {
-    return this.#locking.track(request, releasesAtStart, async (tracked) => {
-      const { fast } = this.#store;
-      if (fast === undefined || this.known?.votes === false)
-        return this.#acquireSlowly(request, tracked, caller);
+  async #acquireCold(request: AcquireRequest, caller: Caller | undefined): Promise<AcquireReply> {
+    const { fast } = this.#store;
+    if (fast === undefined || this.known?.votes === false) return this.#acquireSlowly(request, caller);
 
-      // These are the session's first requests. They share one read of the metadata record.
-      const status = await this.refreshStatus();
-      // Without a membership, the key isn't worth a read. A lock there is either a vote that never counted, or
-      // has outlived the metadata record, and then this reply is the same as after a total data loss.
-      if (status.kind === "quarantined" && status.identity.membership === undefined) return status;
+    // These are the session's first requests. They share one read of the metadata record.
+    const status = await this.refreshStatus();
+    // Without a membership, the key isn't worth a read. A lock there is either a vote that never counted, or
+    // has outlived the metadata record, and then this reply is the same as after a total data loss.
+    if (status.kind === "quarantined" && status.identity.membership === undefined) return status;
 
-      const { known } = this;
-      const mayUseFastPath = known?.votes === true && !tracked.isReleased;
-      const answer = mayUseFastPath ? await fast.acquire(request, known.text, caller) : undefined;
-      const reply = answer && known && fastPathReply(answer, known.identity, this.deployment);
-      return reply ?? this.#acquireSlowly(request, tracked, caller);
-    });
+    // The attempt may have sent its release during that read, and a fast path without a queue doesn't ask.
+    throwIfGivenUp(this.name, caller);
+    return this.known?.votes === true
+      ? this.#sendAcquire(request, caller)
+      : this.#acquireSlowly(request, caller);
   }
 
-  #acquireSlowly(
-    request: AcquireRequest,
-    tracked: LockingRequest,
-    caller: Caller | undefined,
-  ): Promise<AcquireReply> {
+  #acquireSlowly(request: AcquireRequest, caller: Caller | undefined): Promise<AcquireReply> {
     const { key, owner, ttlMs, proposal, ticket } = request;
     let earlierExpiry = -Infinity;
     return this.#underMetadata<AcquireReply>(
       key,
-      { ttlMs, tracked, caller, acquire: { ticket } },
+      { ttlMs, owner, caller, acquire: { ticket } },
       ({ metadata, seen, context }) => {
         const quarantined = this.reader.quarantine(metadata, seen);
         if (quarantined !== undefined) {
@@ -296,9 +276,6 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
         }
 
         const identity = this.reader.identityOf(metadata, seen);
-        // The release has already been sent, so a lock written now would be an orphan.
-        if (tracked.isReleased)
-          return { answer: { kind: "held", remainingMs: undefined, identity }, next: undefined };
 
         const bounded = {
           owner,
@@ -333,11 +310,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   extend(original: ExtendRequest, caller?: Caller): Promise<ExtendReply> {
     // A TTL of 0 only raises the counter, and must not move the expiry.
     const request = { ...original, ttlMs: original.ttlMs === 0 ? 0 : original.ttlMs + this.#longerMs };
-    const releasesAtStart = this.#locking.releases;
-    const slowly = (): Promise<ExtendReply> =>
-      this.#locking.track(request, releasesAtStart, (tracked) =>
-        this.#extendSlowly(request, tracked, caller),
-      );
+    const slowly = (): Promise<ExtendReply> => this.#extendSlowly(request, caller);
 
     const { known } = this;
     const extending = known && this.#store.fast?.extend(request, known.text, caller);
@@ -351,19 +324,13 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     });
   }
 
-  #extendSlowly(
-    request: ExtendRequest,
-    tracked: LockingRequest,
-    caller: Caller | undefined,
-  ): Promise<ExtendReply> {
-    const { key, ttlMs, mayHeal } = request;
-    const locking = { ttlMs, tracked, caller };
+  #extendSlowly(request: ExtendRequest, caller: Caller | undefined): Promise<ExtendReply> {
+    const { key, ttlMs, owner } = request;
+    const locking = { ttlMs, owner, caller };
     return this.#underMetadata<ExtendReply>(key, locking, ({ metadata, seen, context }) => {
       const quarantined = this.reader.quarantine(metadata, seen);
       const extension = {
         ...request,
-        // Recreating the lock after its release would leave an orphan.
-        mayHeal: mayHeal && !tracked.isReleased,
         quarantined: quarantined !== undefined,
         mayRestoreLocks: quarantined !== undefined && mayRestoreLocks(quarantined, this.deployment),
       };
@@ -380,10 +347,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     if (ticket !== undefined && this.#inRecord(addressed) !== undefined)
       this.#store.wakeUps?.joined?.(ticket);
 
-    const writesInFlight = this.#locking.release(key, owner);
-    return writesInFlight === undefined
-      ? this.#releaseNow(key, owner, addressed)
-      : writesInFlight.then(() => this.#releaseNow(key, owner, addressed));
+    return this.#releaseNow(key, owner, addressed);
   }
 
   /** Tries the cheapest way first: the fast path, then a write on the remembered record, then a read and a write. */
@@ -493,10 +457,10 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     return this.#readAndSwap(
       key,
       locking,
-      { caller: locking.caller, forOwner: locking.tracked.owner },
+      { caller: locking.caller, forOwner: locking.owner },
       async (seen) => {
         const metadata = await this.ensureMetadata(seen);
-        return metadata && (() => decide({ metadata, seen, context: this.#contextOf(seen) }));
+        return metadata && decide({ metadata, seen, context: this.#contextOf(seen) });
       },
     );
   }
@@ -507,26 +471,21 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     decide: (record: LockRecord | undefined, context: RecordContext) => Decision<Answer>,
     asker: Asker = {},
   ): Promise<Answer> {
-    return this.#readAndSwap(
-      key,
-      undefined,
-      asker,
-      async (seen) => () => decide(seen.key?.value, this.#contextOf(seen)),
+    return this.#readAndSwap(key, undefined, asker, async (seen) =>
+      decide(seen.key?.value, this.#contextOf(seen)),
     );
   }
 
   /**
    * The slow path: reads a key's record, decides, and swaps the result in. Starts over after a conflict.
    *
-   * `prepare` resolves to the function that decides. Either yields undefined if the store must be read again. `prepare` doesn't
-   * decide by itself, because there must be no `await` between the decision and the write. A release that arrived
-   * in that gap would neither stop the write nor wait for it.
+   * `decide` resolves to undefined if the store must be read again.
    */
   async #readAndSwap<Answer>(
     key: string,
     locking: LockingOperation | undefined,
     { caller, forOwner }: Asker,
-    prepare: (seen: Read<Version>) => Promise<(() => Decision<Answer> | undefined) | undefined>,
+    decide: (seen: Read<Version>) => Promise<Decision<Answer> | undefined>,
   ): Promise<Answer> {
     const store = this.#store;
     const { answer } = await retryOnConflict(this.name, async (tries) => {
@@ -540,8 +499,9 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
 
       let step: Decision<Answer> | undefined;
       try {
-        const decide = await prepare(seen);
-        const decided = decide?.();
+        const decided = await decide(seen);
+        // Suppose an attempt sends its release while its acquire is still reading. The release finds nothing,
+        // so a lock written now would be an orphan.
         if (decided?.next !== undefined) throwIfGivenUp(this.name, caller);
         step = decided;
       } finally {
@@ -559,7 +519,6 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
         mayBeLost: step.isBestEffort,
         ticket: step.ticket,
       });
-      if (locking !== undefined) locking.tracked.lastWrite = write;
 
       // A request gets its answer even if its ticket can't be added to the wait queue.
       const outcome = await (isBestEffort ? write.catch(() => "failed" as const) : write);
@@ -568,7 +527,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
 
       if (locking !== undefined && typeof outcome === "object") {
         const written = { value: step.next, version: outcome.version };
-        this.#held.remember(key, { owner: locking.tracked.owner, seen, askedAtMs, written });
+        this.#held.remember(key, { owner: locking.owner, seen, askedAtMs, written });
       }
       this.#purgePeriodically(seen);
       return step;

@@ -4,8 +4,8 @@
  *
  * A lock that nobody releases is an orphan, and blocks its key for a whole TTL. Five defenses cover different races:
  *
- * 1. The release comes between the read and the write of an acquire. The session cancels the write
- *    (`store/locking-requests.ts`).
+ * 1. The release comes between the read and the write of an acquire. The write isn't sent, because its
+ *    caller has given up (`store/caller.ts`).
  * 2. The release overtakes the acquire, whose reply arrives later. {@link handleLateGrant} releases again.
  * 3. The connection breaks while the server is still working on the acquire, so no reply will arrive. The release is
  *    repeated (`onUnanswered` in `attempt-cleanup.ts`).

@@ -176,7 +176,7 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
 
   /** A grant is still welcome after the win, but a slow member's queue must not grow while the others run ahead. */
   hasGivenUp(): boolean {
-    if (this.#hasFailed) return true;
+    if (this.#locks.stage === "released") return true;
     return (
       this.#phase === "won" && elapsedMs(this.#askedAt, this.#core.system.now()) >= this.#request.deadlineMs
     );

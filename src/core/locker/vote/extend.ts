@@ -107,7 +107,8 @@ class RunningExtension implements Caller, EndpointRequest<ExtendReply> {
 
   /** A member outside the quorum gets the whole deadline too. */
   hasGivenUp(): boolean {
-    const { sentAt, deadlineMs } = this.#request;
+    const { sentAt, deadlineMs, locks } = this.#request;
+    if (locks.stage === "released") return true;
     return this.#resolve === undefined && elapsedMs(sentAt, this.#core.system.now()) >= deadlineMs;
   }
 

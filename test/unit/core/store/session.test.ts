@@ -7,7 +7,6 @@ import { openSession } from "../../../../src/core/store/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { ALICE, BOB, putInService } from "../../../tools/kit.js";
-import { drain } from "../locker/stage.js";
 import { Replica } from "../../../../src/jobs/records/replica.js";
 
 const LOCK = { key: "k", owner: ALICE, ttlMs: 10_000, proposal: 1n };
@@ -97,19 +96,31 @@ test("purges once in 500 writes, and ignores a purge that fails", async () => {
   expect(purge).toHaveBeenCalledTimes(2);
 });
 
-test("lets a release wait for the write of its acquire, which would otherwise leave an orphan", async () => {
-  const { store, session } = await setUp({ fast: undefined });
-  const { swap } = store;
-  let arrive = (): void => undefined;
-  const arrived = new Promise<void>((resolve) => (arrive = resolve));
-  vi.spyOn(store, "swap").mockImplementationOnce((...write) => arrived.then(() => swap(...write)));
+const decline = async (): Promise<undefined> => undefined;
 
-  void session.acquire(LOCK);
-  await drain();
-  const releasing = session.release(LOCK.key, ALICE);
-  await drain();
-  arrive();
-  expect(await releasing).toBe("released");
+test.each([
+  ["on a session's first request", {}, false],
+  ["without a fast path", { fast: undefined }, true],
+  [
+    "after the fast path has declined",
+    { fast: { acquire: decline, extend: decline, release: decline } },
+    true,
+  ],
+])("writes no lock for a caller that has given up meanwhile, %s", async (_, difference, knowsMetadata) => {
+  const { session } = await setUp(difference);
+  if (knowsMetadata) await session.status();
+  let isReleased = false;
+  const caller = { hasGivenUp: () => isReleased };
+
+  const requests = [
+    session.acquire(LOCK, caller),
+    session.extend({ ...LOCK, token: 1n, mayHeal: true }, caller),
+  ];
+  isReleased = true;
+
+  const unsent = { reason: { code: "BACKEND_NOT_SENT" } };
+  expect(await Promise.allSettled(requests)).toMatchObject([unsent, unsent]);
+  expect((await session.inspect(LOCK.key)).lock).toBeUndefined();
 });
 
 test.each([
