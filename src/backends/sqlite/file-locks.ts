@@ -27,6 +27,9 @@ export const FOREIGN_TABLE = `SELECT name FROM sqlite_master
 
 export const USE_OWN_FILE = "give the locks a file of their own, or pass your open database to sqlite()";
 
+/** The native addons that contain a copy of SQLite. The query engine is Prisma's. */
+const SQLITE_ADDON = /(sqlite|libsql|sqlcipher|turso|query_engine).*\.node$/i;
+
 /** Notices when a connection in WAL mode no longer shares its log with other processes. */
 export class LogWatch {
   readonly #log: string;
@@ -37,11 +40,19 @@ export class LogWatch {
     this.#log = `${path}-wal`;
     this.#inode = inodeOf(this.#log);
     // Other systems don't show their locks, so there we only notice once the log has been deleted.
-    this.#locks = existsSync("/proc/locks") ? [new FileLock(path), new FileLock(`${path}-shm`)] : [];
+    this.#locks =
+      ifAvailable(() => existsSync("/proc/locks")) === true
+        ? [new FileLock(path), new FileLock(`${path}-shm`)]
+        : [];
   }
 
   isShared(): boolean {
     return inodeOf(this.#log) === this.#inode && this.#locks.every((lock) => lock.isHeld());
+  }
+
+  /** True if another process has started a new log since. */
+  get isReplaced(): boolean {
+    return (inodeOf(this.#log) ?? this.#inode) !== this.#inode;
   }
 
   close(): void {
@@ -89,6 +100,26 @@ export function descriptorsOf(path: string): readonly number[] {
   const all =
     ifAvailable(() => readdirSync(process.platform === "linux" ? "/proc/self/fd" : "/dev/fd")) ?? [];
   return all.map(Number).filter((descriptor) => ifAvailable(() => inodeIn(fstatSync(descriptor))) === inode);
+}
+
+/** Whether the process has loaded a copy of SQLite besides that of `driver`. True if we can't tell. */
+export function hasOtherCopy(driver: string | undefined): boolean {
+  const libraries = ifAvailable(loadedLibraries);
+  if (libraries === undefined) return true;
+  return libraries.filter((file) => SQLITE_ADDON.test(file)).length > (driver === "node:sqlite" ? 0 : 1);
+}
+
+/** Those of all threads. */
+function loadedLibraries(): readonly string[] | undefined {
+  const { report } = process;
+  const excludeNetwork: unknown = Reflect.get(report, "excludeNetwork");
+  // Otherwise the report would look up the name of every socket's peer.
+  Object.assign(report, { excludeNetwork: true });
+  try {
+    return (report.getReport() as { readonly sharedObjects?: readonly string[] }).sharedObjects;
+  } finally {
+    Object.assign(report, { excludeNetwork });
+  }
 }
 
 export function inodeOf(path: string): string | undefined {

@@ -1,20 +1,15 @@
 /** Opens the file of a `sqlite:` URL, unless the application may use it with another driver. See `file-locks.ts`. */
 import { accessSync, constants, existsSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
+import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
 import { formatValue, InvalidConfigError, type ConfigPlace } from "../../core/errors/errors.js";
 import { fileOf, type DatabaseClass, type Row, type SqliteFile, type SqliteLike } from "./client.js";
-import { descriptorsOf, FOREIGN_TABLE, USE_OWN_FILE } from "./file-locks.js";
+import { descriptorsOf, FOREIGN_TABLE, hasOtherCopy, USE_OWN_FILE } from "./file-locks.js";
 import { ifAvailable } from "./host.js";
 
 interface Target extends Omit<SqliteFile, "open"> {
   readonly place: ConfigPlace;
 }
-
-/** The native addons that contain a copy of SQLite. The query engine is Prisma's. */
-const SQLITE_ADDON = /(sqlite|libsql|sqlcipher|turso|query_engine).*\.node$/i;
-
-/** The paths that have passed. If the process has one of those files open, that is our own doing. */
-const accepted = new Set<string>();
 
 /** Throws `INVALID_CONFIG`. */
 export function openByPath(
@@ -30,8 +25,13 @@ export function openByPath(
     );
 
   // This must come first: even a look at the tables would drop the other driver's locks.
-  if (isOnlyForLocks && !accepted.has(path) && descriptorsOf(path).length > 0 && hasOtherCopy(driver))
-    throw shared("this process already has it open");
+  const acceptedAs = `quorum-lock sqlite:${resolve(path)}`;
+  if (isOnlyForLocks && descriptorsOf(path).length > 0 && hasOtherCopy(driver)) {
+    // If this thread or its parent has accepted the file before, another locker is using it.
+    const known = getEnvironmentData(acceptedAs);
+    if (typeof known !== "string") throw shared("this process already has it open");
+    return { path: known, open: () => new Database(known), driver, isOnlyForLocks };
+  }
 
   let database: SqliteLike;
   try {
@@ -43,8 +43,9 @@ export function openByPath(
   try {
     const table = isOnlyForLocks ? foreignTableIn(database) : undefined;
     if (table !== undefined) throw shared(`it has the table ${table["name"]}`);
-    accepted.add(path);
-    return { ...fileOf(database), driver, isOnlyForLocks };
+    const file = fileOf(database);
+    setEnvironmentData(acceptedAs, file.path);
+    return { ...file, driver, isOnlyForLocks };
   } finally {
     database.close();
   }
@@ -53,26 +54,6 @@ export function openByPath(
 /** If the file is busy or broken, the adapter looks again, and reports that. */
 function foreignTableIn(database: SqliteLike): Row | undefined {
   return ifAvailable(() => database.prepare(FOREIGN_TABLE).all()[0] as Row | undefined);
-}
-
-/** Without another copy, a file that is open does no harm. A locker in another thread may be using it. */
-function hasOtherCopy(driver: string | undefined): boolean {
-  const libraries = ifAvailable(loadedLibraries);
-  if (libraries === undefined) return true;
-  return libraries.filter((file) => SQLITE_ADDON.test(file)).length > (driver === "node:sqlite" ? 0 : 1);
-}
-
-/** Those of all threads. */
-function loadedLibraries(): readonly string[] | undefined {
-  const { report } = process;
-  const excludeNetwork: unknown = Reflect.get(report, "excludeNetwork");
-  // Otherwise the report would look up the name of every socket's peer.
-  Object.assign(report, { excludeNetwork: true });
-  try {
-    return (report.getReport() as { readonly sharedObjects?: readonly string[] }).sharedObjects;
-  } finally {
-    Object.assign(report, { excludeNetwork });
-  }
 }
 
 /** The operating system's error, which SQLite doesn't report. Undefined if the file is accessible. */

@@ -18,6 +18,8 @@ test.for([
   { way: "the renewal worker", outcome: /^ran$/ },
   { way: "a URL", outcome: /already has it open/ },
   { way: "a URL that is opened first", outcome: /has the table orders/ },
+  { way: "a URL that has been used before", outcome: /has the table orders/ },
+  { way: "a locker that is closed first", outcome: /^ran$/ },
 ])("an application with another driver loses no commit to $way", async ({ way, outcome }, { path }) => {
   const { stdout } = await run(await runtime("node"), [pathOf("two-copies-process.mjs"), path, way]);
   expect(JSON.parse(stdout)).toEqual({ outcome: expect.stringMatching(outcome), orders: 2 });

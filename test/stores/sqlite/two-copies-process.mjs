@@ -9,10 +9,13 @@ import { createLocker } from "../../../dist/index.js";
 
 const [, , path, way] = process.argv;
 const byUrl = () => openLocker({ backends: [`sqlite:${path}`], file: false, env: {} });
-const early = way === "a URL that is opened first" ? await byUrl() : undefined;
+const early = way.endsWith("first") ? await byUrl() : undefined;
+if (way === "a URL that has been used before") await lock();
 
 const database = new Database(path);
-database.exec("PRAGMA journal_mode = WAL; CREATE TABLE orders (id); INSERT INTO orders VALUES (1)");
+database.exec("PRAGMA journal_mode = WAL; SELECT * FROM sqlite_master");
+const firstOutcome = way === "a locker that is closed first" ? await lock() : undefined;
+database.exec("CREATE TABLE orders (id); INSERT INTO orders VALUES (1)");
 
 async function lock() {
   const asWorker = async () =>
@@ -29,7 +32,7 @@ function countElsewhere() {
   return Number(execFileSync(process.execPath, ["--no-warnings", "-e", script, path]));
 }
 
-const outcome = await lock().catch((error) => error.message);
+const outcome = firstOutcome ?? (await lock().catch((error) => error.message));
 // If our file locks are gone, this deletes the log.
 countElsewhere();
 database.exec("INSERT INTO orders VALUES (2)");
