@@ -20,10 +20,6 @@ export class SelectedDatabase {
     this.#selected = configured;
   }
 
-  get isConfigured(): boolean {
-    return this.#selected === this.#configured;
-  }
-
   /** Undefined keeps what was known before. */
   record(selected: string | undefined): void {
     this.#selected = selected ?? this.#selected;
@@ -43,7 +39,7 @@ export class SelectedDatabase {
   }
 
   assertConfigured(): void {
-    if (this.isConfigured) return;
+    if (this.#selected === this.#configured) return;
     throw new BackendError("BACKEND_UNSUPPORTED", {
       backend: this.#backend,
       detail: `its client has selected the database ${this.#selected}, which isn't the one in its options`,

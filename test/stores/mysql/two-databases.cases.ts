@@ -45,7 +45,9 @@ export async function describeTwoDatabases(product: MysqlServerName): Promise<vo
 
       for (const client of [connection, switchingTo("orders")])
         await expect(lock(client)).rejects.toThrow("has selected the database orders");
-      expect(await lock(switchingTo("test"))).toBe("ran");
+      const unused = switchingTo("test");
+      expect(await lock(unused)).toBe("ran");
+      expect(unused.pool).toHaveProperty("_freeConnections.length", 0);
       expect(await lock(switchingTo("orders"), { table: "test.quorum_lock" })).toBe("ran");
     });
 
