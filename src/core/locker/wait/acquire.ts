@@ -118,7 +118,8 @@ class Acquisition {
         return this.#accept(outcome.grant);
       }
     } finally {
-      this.#queued?.leave(() => true);
+      // Only an attempt brings the ticket. Needless requests from calls without a slot would keep an overload going.
+      this.#queued?.leave(() => this.#attempts > 0);
       waiter?.leave();
     }
     throw await this.#finalError(outcome);

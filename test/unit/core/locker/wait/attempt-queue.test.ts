@@ -201,3 +201,21 @@ test("an abort adds only one release to a backlog", async () => {
   expect(link.calls.release - before).toBe(1);
   expect(await stage.owners("key")).toEqual([undefined]);
 });
+
+test("a waiter that never gets a slot sends nothing", async () => {
+  const { stage, client } = await slowStage(10);
+  const [link = expect.fail()] = client.links;
+  // After a busy key, calls take a ticket before their first attempt.
+  await stage.wait((await startedClient(stage)).locker.acquire("busy"));
+  await stage.error(client.locker.acquire("busy", { waitMs: 100 }));
+  link.hang();
+  void Promise.allSettled(burst(client, 0));
+  await stage.time.advance(10);
+  const before = { ...link.calls };
+
+  const controller = new AbortController();
+  void stage.time.sleep(10).then(() => controller.abort());
+  await stage.error(client.locker.acquire("key", { waitMs: 5_000, signal: controller.signal }));
+  await stage.time.advance(10);
+  expect(link.calls).toEqual(before);
+});
