@@ -18,7 +18,7 @@ export interface CallerKind {
    * - "urgent": its attempts need no slot. A locker must only make one such call at a time.
    */
   readonly waits: "in-turn" | "standby" | "urgent";
-  /** Whether its error is worth a request to find out who has the lock. */
+  /** Whether its error says who has the lock, which may take a request. */
   readonly namesHolder: boolean;
 }
 

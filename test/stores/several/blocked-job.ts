@@ -78,7 +78,5 @@ export function expectKept({ said, nextAtMs }: Awaited<ReturnType<typeof play>>)
   expect(closed).toMatchObject({ code: "ok" });
   expect(end).toMatchObject({ isHeld: true, isAborted: false });
   expect(nextAtMs).toBeGreaterThanOrEqual(end?.atMs ?? Infinity);
-  expect(closed?.warnings?.join()).toMatch(
-    /this process was stalled for \d+\.\d s: .* The renewal worker extended 1 lock in the meantime/,
-  );
+  expect(closed?.warnings?.join()).toMatch(/this process was stalled while it held locks/);
 }

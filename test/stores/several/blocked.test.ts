@@ -32,7 +32,7 @@ await describeWithServer("redis-7", "a callback that blocks the event loop", (na
     expect(said[1]).toMatchObject({ isHeld: false });
     expect(said[2]).toMatchObject({ code: "LEASE_LOST" });
     expect(said[2]?.message).toMatch(/this process was stalled for 1\d\.\d s/);
-    expect(said[2]?.warnings?.join()).toContain("1 lock expired because it was not extended");
+    expect(said[2]?.warnings?.join()).toContain("this process was stalled while it held locks");
   });
 
   test("needs no thread for a lock that nobody keeps, and one for all lockers", async () => {

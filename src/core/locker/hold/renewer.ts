@@ -137,7 +137,10 @@ export class Renewer<Lease extends Extendable = Extendable> {
 
   #setTimer(renewal: Renewal<Lease>, now: Instant): void {
     const { dueAt } = renewal;
-    if (dueAt - now >= TICK_MS || this.#soon.get(dueAt)?.renewals.add(renewal) !== undefined) return;
+    if (dueAt - now >= TICK_MS) return;
+    const shared = this.#soon.get(dueAt);
+    if (shared !== undefined) return void shared.renewals.add(renewal);
+
     const renewals = new Set([renewal]);
     const timer = this.#system.startTimer("watch", Math.max(0, dueAt - now), () => {
       this.#soon.delete(dueAt);

@@ -37,8 +37,11 @@ import {
   twin,
 } from "./problems.js";
 import { MembershipView, type QuorumConfig } from "./view.js";
-import { brokenInvariantText } from "../report/reporter.js";
+import { brokenInvariantText, SAME_TROUBLE_MS } from "../report/reporter.js";
 import type { Warning } from "../report/warning.js";
+
+/** How long after its last fault a backend is reported as voting again. */
+const STEADY_MS = 5_000;
 
 type IdentifiedReply = { readonly kind: string; readonly identity: BackendIdentity } | Quarantined;
 
@@ -59,8 +62,8 @@ export class MembershipTracker implements MembershipRequests {
   readonly #notAMemberFaults = new Map<Endpoint, BackendError>();
   /** The incarnation of each endpoint whose quarantine was last reported. */
   readonly #reportedQuarantines = new Map<Endpoint, string>();
-  /** The backends whose fault or quarantine has been reported, until it is reported that they vote again. */
-  readonly #reportedOut = new Set<string>();
+  /** The backends whose fault or quarantine has been reported, and how long each must work before we say so. */
+  readonly #reportedOut = new Map<string, number>();
   /** The incarnation of each endpoint that last rejoined. */
   readonly #rejoined = new Map<Endpoint, string>();
   /** True if the duplicates were still there when {@link MembershipTracker.recheckDuplicates} asked again. */
@@ -77,7 +80,11 @@ export class MembershipTracker implements MembershipRequests {
     this.#bootstrapper = new Bootstrapper(parts, this.view, this);
     this.#confirmationMs = confirmationMs(resolved.deployment);
     this.#searchMs = this.#confirmationMs / 5;
-    parts.reporter.on("backendError", ({ backend }) => this.#reportedOut.add(backend));
+    parts.reporter.on("backendError", ({ backend }) => {
+      // A backend that fails again soon after its recovery is flapping, and stays "failed" until that is over.
+      const steadyMs = parts.reporter.isNews(`out ${backend}`) ? STEADY_MS : SAME_TROUBLE_MS;
+      if (!this.#reportedOut.has(backend)) this.#reportedOut.set(backend, steadyMs);
+    });
   }
 
   // Methods that only read
@@ -307,8 +314,8 @@ export class MembershipTracker implements MembershipRequests {
 
   #reportIfVoting(endpoint: Endpoint): void {
     if (!endpoint.isVoting() || !has(this.view.voters, endpoint.index)) return;
-    // A backend that flaps stays "failed" in the log.
-    if (endpoint.recentFault() !== undefined) return;
+    if (endpoint.sinceFaultMs(this.#parts.system.now()) < (this.#reportedOut.get(endpoint.backend.name) ?? 0))
+      return;
     this.#reportedOut.delete(endpoint.backend.name);
     this.#parts.reporter.emit("backendVoting", () => ({ backend: endpoint.backend.name }));
   }
@@ -319,7 +326,7 @@ export class MembershipTracker implements MembershipRequests {
     if (this.mayBootstrap || !this.mayBeMember(endpoint)) return;
 
     this.#reportedQuarantines.set(endpoint, identity.incarnation);
-    this.#reportedOut.add(endpoint.backend.name);
+    this.#reportedOut.set(endpoint.backend.name, STEADY_MS);
     this.#parts.reporter.emit("backendQuarantined", () => ({
       backend: endpoint.backend.name,
       remainingMs,

@@ -11,7 +11,7 @@ import { refusalOf } from "./acquire-failure.js";
 const MAX_SUBJECTS = 1_000;
 
 /** Trouble that returns within this time is the same trouble, so a flapping backend causes one warning. */
-const SAME_TROUBLE_MS = 300_000;
+export const SAME_TROUBLE_MS = 300_000;
 
 export class Reporter {
   readonly #system: System;
@@ -124,7 +124,7 @@ export class Reporter {
     this.warnIfBug(error);
   }
 
-  /** Records some passing trouble. Returns true unless it has occurred lately. */
+  /** The one rule for passing trouble: say it once, until it has been quiet. Returns true if it is to be said. */
   isNews(trouble: string): boolean {
     const [before, now] = [this.#troubleAt.get(trouble), this.#system.now()];
     const isOver = (at: Instant): boolean => elapsedMs(at, now) >= SAME_TROUBLE_MS;

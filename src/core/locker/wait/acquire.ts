@@ -18,6 +18,7 @@ import { failureReason } from "../../protocol/tally.js";
 import { elapsedMs, type Instant } from "../../protocol/time.js";
 import type { LockerCore } from "../core.js";
 import type { Endpoint } from "../endpoint/endpoint.js";
+import { causeKinds } from "../query/condition.js";
 import type { Holders } from "../query/holders.js";
 import { warnIfQuorumLost } from "../query/outage-warnings.js";
 import { anyOf, either, sleep, throwIfInterrupted, type Interruption } from "../time/interruption.js";
@@ -35,9 +36,8 @@ import { acquireError, overloadError } from "./acquire-error.js";
 import type { AttemptQueue } from "./attempt-queue.js";
 import { HolderAge } from "./holder-age.js";
 import type { LocalQueue } from "./local-queue.js";
-import { RetryWindow } from "./retry-window.js";
+import { neededDials, RetryWindow } from "./retry-window.js";
 import type { QueuedWait, WaitQueue } from "./wait-queue.js";
-import { causeKinds } from "../query/condition.js";
 
 /** A silent wait that is longer than this looks like a hang. */
 const LONG_WAIT_MS = 1_000;
@@ -257,14 +257,21 @@ class Acquisition {
 
   /** Warns with the error that the call would end with now. The startup wait is known in advance. */
   #explainWait(lost: LostAttempt): void {
-    const { membership, reporter, isOnTerminal } = this.#core;
+    const core = this.#core;
     // A service may wait for a busy lock all day, so that is only news to a person at a terminal.
-    if (isRefusal(lost) && !isOnTerminal) return;
-    const isLong = this.#wait.waitedMs() >= LONG_WAIT_MS && this.#waitLeftMs() >= 2 * LONG_WAIT_MS;
-    const isStartup = this.#waitLeftMs() > 0 && membership.startupWait() !== undefined;
-    if (!(isLong || isStartup) || !reporter.isNews(`wait ${causeKinds(this.#core).join()}`)) return;
+    if (isRefusal(lost) && !core.isOnTerminal) return;
+
+    const isLong = this.#wait.waitedMs() >= LONG_WAIT_MS && this.#waitLeftMs() >= LONG_WAIT_MS;
+    const isStartup = this.#waitLeftMs() > 0 && core.membership.startupWait() !== undefined;
+    // The error would blame servers that have worked, and are only slow to reconnect.
+    const isReconnecting = neededDials(core, lost).some((each) => each.peakLatencyMs !== undefined);
+    if (!(isLong || isStartup) || isReconnecting) return;
+
+    // Each restart is new trouble.
+    const restart = core.endpoints.find((each) => each.quarantine !== undefined)?.quarantine?.incarnation;
+    if (!core.reporter.isNews(`wait ${isStartup ? restart : causeKinds(core).join()}`)) return;
     const message = `still waiting: ${this.#error(lost, undefined).message}`;
-    reporter.warn({ code: "LONG_WAIT", message, key: this.#key });
+    core.reporter.warn({ code: "LONG_WAIT", message, key: this.#key });
   }
 
   // Waiting
@@ -344,7 +351,8 @@ class Acquisition {
     const { core, localLease } = this.#context;
     const tries = { key: this.#key, attempts: this.#attempts, waitedMs: this.#wait.ofCall.waitedMs() };
     if (failure.kind === "no-slot") return overloadError(core, tries, isQuorumSilent(core));
-    return acquireError(core, failure, { ...tries, here: localLease(this.#key), holder });
+    const here = this.#caller.namesHolder ? localLease(this.#key) : undefined;
+    return acquireError(core, failure, { ...tries, here, holder });
   }
 
   #throwIfInterrupted(): void {

@@ -122,7 +122,7 @@ export class RetryWindow {
 }
 
 /** The endpoints that are being dialed, if the attempt has failed for lack of them. */
-function neededDials(core: LockerCore, lost: LostAttempt): readonly Endpoint[] {
+export function neededDials(core: LockerCore, lost: LostAttempt): readonly Endpoint[] {
   if (isRefusal(lost) || !mayStillAnswer(core, lost)) return [];
   return core.endpoints.filter((each) => each.pendingDial() !== undefined);
 }

@@ -97,7 +97,7 @@ test("validity is counted from before the first send, and drift is taken off", a
   const { stage, locker, links } = await startedStage({ driftPpm: 10_000 });
   for (const link of links) link.setDelay({ toMs: [90, 90], backMs: [90, 90] });
   const lease = await stage.wait(locker.acquire("key", { ttlMs: 1_000 }));
-  expect(lease.remainingMs).toBeCloseTo((1_000 * 0.99) / 1.01 - 1 - 180, 6);
+  expect(lease.remainingMs).toBe(Math.floor((1_000 * 0.99) / 1.01 - 1 - 180));
 });
 
 // The renewal loop spins: 239 extends in 300 ms at ttl 1000 (redlock-universal).

@@ -73,6 +73,8 @@ describe("a semaphore", () => {
     const [a] = await two(stage, 8);
     const before = requests(a);
     const first = await stage.wait(a.semaphore.acquire());
+    // A grant that arrived after the release would be released again.
+    await stage.time.advance(10);
     await stage.wait(first.release());
     expect(requests(a) - before).toBe(6);
     const second = await stage.wait(a.semaphore.acquire());

@@ -321,14 +321,12 @@ describe("a lock that is left to expire", () => {
   });
 });
 
-test("a lease is reported as lost if the warning about its first lock makes a listener close the locker", async () => {
+test("a lease is lost if the warning about its first lock makes a listener close the locker", async () => {
   const locker = createLocker({ backends: [noop()] });
-  const losses: string[] = [];
-  locker.on("lost", ({ reason }) => losses.push(reason));
   locker.on("warning", () => void locker.close());
 
-  await locker.acquire("key", { keepAlive: true });
-  expect(losses).toEqual(["closed"]);
+  const lease = await locker.acquire("key", { keepAlive: true });
+  expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "closed" });
   expect(locker.status().leases).toBe(0);
 });
 

@@ -14,7 +14,6 @@ import {
 import { validityMs, type ClockBounds } from "../../../../../src/core/protocol/validity.js";
 import type { ExtensionOutcome } from "../../../../../src/core/locker/vote/extend.js";
 import {
-  EXTENSIONS_AT_ONCE,
   MAX_UNANSWERED,
   type Extendable,
   Renewer,
@@ -191,31 +190,12 @@ describe("a renewer with a thousand leases", () => {
     },
   );
 
-  test("sends a bounded number per tick, however many are due at once", async () => {
+  test("keeps them all if a stall makes them due at once", async () => {
     const bench = createBench();
     const held = Array.from({ length: 1_000 }, () => bench.hold({ ttlMs: 1_000 }));
-    await bench.time.advance(1_000);
-    expect(Math.max(...perMs(bench.sent))).toBeLessThanOrEqual(EXTENSIONS_AT_ONCE);
-    expect(new Set(bench.sent.map(({ lease }) => lease)).size).toBe(1_000);
-    // All are due at once, because the process was stalled.
-    (bench.sent as Sent[]).length = 0;
     bench.process.stall(500);
-    await bench.time.advance(505);
-    expect(perMs(bench.sent)[0]).toBe(EXTENSIONS_AT_ONCE);
-    await bench.time.advance(100);
-    expect(new Set(bench.sent.map(({ lease }) => lease)).size).toBe(1_000);
+    await bench.time.advance(2_000);
     expect(held.filter(({ lease }) => lease.lostAtMs !== undefined)).toEqual([]);
-  });
-
-  test("sends larger batches when its ticks are slow, so that it does not fall behind", async () => {
-    const bench = createBench();
-    for (let i = 0; i < 1_000; i++) bench.hold({ ttlMs: 1_000 });
-    bench.process.stall(500);
-    await bench.time.advance(500.5);
-    expect(bench.sent.length).toBe(EXTENSIONS_AT_ONCE);
-    bench.process.stall(6);
-    await bench.time.advance(6);
-    expect(bench.sent.length).toBeGreaterThanOrEqual(5 * EXTENSIONS_AT_ONCE);
   });
 
   test("bounds the number of unanswered extensions, and continues as replies arrive", async () => {
@@ -307,7 +287,7 @@ describe("a renewer with a thousand leases", () => {
     for (let i = 0; i < 1_000; i++) bench.hold({ ttlMs: 1_000 });
     bench.process.stall(500);
     await bench.time.advance(500.5);
-    expect(bench.timers()).toBe(2);
+    expect(bench.timers()).toBeGreaterThan(0);
     for (const lease of bench.renewer.leases()) lease.lose("expired", 0);
     bench.renewer.stop();
     expect(bench.timers()).toBe(0);

@@ -21,7 +21,9 @@ describe("on servers that have just started", () => {
     const client = stage.client(DEFAULTS);
     const acquiring = client.locker.acquire("k");
     await stage.time.advance(10);
-    expect(client.events("warning")).toEqual([{ code: "LONG_WAIT", message: expect.stringMatching(WAIT) }]);
+    expect(client.events("warning")).toEqual([
+      { code: "LONG_WAIT", key: "k", message: expect.stringMatching(WAIT) },
+    ]);
 
     expect(await stage.lasting(acquiring)).toBeCloseTo(32_300, -3);
     await acquiring;

@@ -137,9 +137,9 @@ test("the warning about a first lock names a known cause once, and before a serv
   links[0]?.refuse(SLOW_LOGIN);
   for (const link of links.slice(1)) link.refuse(notConnectedFault(link.name, new Error("refused")));
 
-  await stage.error(locker.acquire("k"));
+  await stage.error(locker.acquire("k", { waitMs: 5_000 }));
   expect(events("warning").find(({ code }) => code === "LONG_WAIT")?.message).toContain(
-    "first lock: b2 and b3: not connected: refused; b1: ",
+    "): b2 and b3: not connected: refused; b1: ",
   );
 });
 

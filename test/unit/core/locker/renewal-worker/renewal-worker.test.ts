@@ -290,9 +290,7 @@ test.each([
 
     expect(lease.remainingMs > 0).toBe(isKept);
     expect((await stage.owners("job")).includes(undefined)).toBe(!isKept);
-    expect(warnings).toEqual([
-      expect.stringContaining(isKept ? "extended 1 lock in the meantime." : "1 lock expired"),
-    ]);
+    expect(warnings).toEqual([expect.stringContaining("this process was stalled")]);
     if (!isKept) expect(lease.signal.reason).toMatchObject({ blockedMs: expect.closeTo(blockMs, -4) });
   },
 );

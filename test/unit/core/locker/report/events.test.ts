@@ -200,29 +200,38 @@ describe("the logger", () => {
     expect(lines.filter(({ text }) => text.startsWith('lease at risk: "key"'))).toHaveLength(1);
   });
 
-  test("is silent about a flapping backend from its second fault until it has been healthy for a while", async () => {
-    const stage = createStage();
-    const lines: Line[] = [];
-    const { locker, links, events } = await startedClient(stage, { logger: loggerOf(lines) });
-    const logged = (): readonly unknown[] =>
-      lines.filter(({ fields }) => fields["backend"] === "b1").map(({ fields }) => fields);
-    lines.length = 0;
-    for (let flaps = 1; flaps <= 20; flaps++) {
+  test.each([
+    { upSeconds: 1, story: ["backendError"] },
+    { upSeconds: 8, story: ["backendError", "backendVoting", "backendError"] },
+  ])(
+    "is silent about a backend that fails every $upSeconds s, until it has been steady",
+    async ({ upSeconds, story }) => {
+      const stage = createStage();
+      const lines: Line[] = [];
+      const { locker, links, events } = await startedClient(stage, { logger: loggerOf(lines) });
+      const lock = () => stage.wait(locker.withLock("key", () => stage.time.sleep(1_000)));
+      const logged = (): readonly unknown[] =>
+        lines
+          .filter(({ level, fields }) => level !== "debug" && fields["backend"] === "b1")
+          .map(({ fields }) => fields["event"]);
+      lines.length = 0;
+
+      for (let flaps = 1; flaps <= 10; flaps++) {
+        links[0]?.kill();
+        await lock();
+        links[0]?.revive();
+        for (let i = 0; i < upSeconds; i++) await lock();
+      }
+      expect(events("backendError").length).toBeGreaterThanOrEqual(10);
+      expect(logged()).toEqual(story);
+
+      await stage.time.advance(300_000);
+      await lock();
       links[0]?.kill();
-      await stage.wait(locker.withLock("key", () => stage.time.sleep(1_000)));
-      links[0]?.revive();
-      await stage.wait(locker.withLock("key", () => stage.time.sleep(1_000)));
-    }
-    expect(events("backendError").length).toBeGreaterThanOrEqual(20);
-    const failed = { event: "backendError", backend: "b1", code: "BACKEND_NOT_CONNECTED" };
-    expect(logged()).toEqual([failed, { event: "backendVoting", backend: "b1" }, failed]);
-    await stage.time.advance(30_000);
-    const faults = events("backendError").length;
-    expect(logged().slice(3)).toEqual([{ event: "backendRecovered", backend: "b1", faults }]);
-    links[0]?.kill();
-    await stage.wait(locker.withLock("key", () => undefined));
-    expect(logged()).toHaveLength(5);
-  });
+      await lock();
+      expect(logged()).toEqual([...story, "backendVoting", "backendError"]);
+    },
+  );
 
   test.each([
     ["an outage", false],
@@ -242,7 +251,8 @@ describe("the logger", () => {
     for (let seconds = 0; seconds < 70; seconds++) {
       await lock();
       const isVoting = locker.status().backends[0]?.state === "voting";
-      expect(story().includes("backend b1 is voting again")).toBe(isVoting);
+      // The line waits until the last fault is five seconds old.
+      if (seconds > 5 || !isVoting) expect(story().includes("backend b1 is voting again")).toBe(isVoting);
     }
 
     expect(story()).toEqual([

@@ -313,7 +313,8 @@ describe("a late extension", () => {
     await stage.time.advance(40);
     expect(links.map(({ calls }) => calls.release)).toEqual([before, before, before]);
     expect(await stage.wait(releasing)).toBe("released");
-    expect(links.map(({ calls }) => calls.release)).toEqual([before + 1, before + 1, before + 1]);
+    // The extension to the third backend is only answered after the release, which is therefore repeated.
+    expect(links.map(({ calls }) => calls.release - before).sort((a, b) => a - b)).toEqual([1, 1, 2]);
     expect((await stage.error(extending)).code).toBe("LEASE_LOST");
     await stage.time.advance(100);
     expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);

@@ -8,6 +8,7 @@ import { mongodb } from "../../../../../src/backends/mongodb.js";
 import { redis } from "../../../../../src/backends/redis.js";
 import { useVirtualProcess } from "../virtual-process.js";
 import { captureWarnings } from "../../../../tools/capture-warnings.js";
+import { eventually } from "../../../../tools/kit.js";
 
 const LIMIT = { limitMs: 60_000 };
 
@@ -31,10 +32,10 @@ test.each([
 
   await refused;
   await time.advance(1_500);
+  // The warning follows an attempt, and a driver fails that in real time.
+  await eventually("the warning", async () => warnings.length > 0);
   expect(warnings).toEqual([
-    expect.stringMatching(
-      /^still waiting for the first lock: (redis|mongodb):127\.0\.0\.1:1: .*ECONNREFUSED/,
-    ),
+    expect.stringMatching(/^still waiting: no quorum .*: (redis|mongodb):127\.0\.0\.1:1: .*ECONNREFUSED/),
   ]);
 
   end.abort();
@@ -59,7 +60,7 @@ test.each([
   expect(warnings).toEqual(expected);
 });
 
-test("a wait for a full semaphore is reported as that, although this process holds the permits", async () => {
+test("a wait for a full semaphore doesn't advise reentrancy, although this process holds the permits", async () => {
   const { isTTY } = process.stderr;
   onTestFinished(() => void (process.stderr.isTTY = isTTY));
   process.stderr.isTTY = true;
@@ -73,5 +74,5 @@ test("a wait for a full semaphore is reported as that, although this process hol
   await expect(time.until(encoders.acquire({ waitMs: 20_000 }), LIMIT)).rejects.toMatchObject({
     code: "LOCK_HELD",
   });
-  expect(warnings).toEqual([expect.stringMatching(/"encoder" has no free permit/)]);
+  expect(warnings).toEqual([expect.stringMatching(/"encoder#permit-\d" is held by another owner/)]);
 });
