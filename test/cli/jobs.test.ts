@@ -2,7 +2,6 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { waitUntil } from "../tools/servers/wait-until.js";
-import { expectDocumented } from "./matches-fields.js";
 import { test, type RunningCli } from "./running-cli.js";
 
 type Cli = (args: readonly string[], options: { readonly env: Record<string, string> }) => RunningCli;
@@ -37,7 +36,6 @@ test("--cron runs the command once for the last scheduled time in the host's zon
   expect(await run("--cron", cron, "--", "echo", "ran")).toEqual({ code: 0, stdout: "", stderr: "" });
 
   const printed = JSON.parse((await jobs("backup", "--json")).stdout) as { jobs: { nextRunAt: string }[] };
-  await expectDocumented("jobs", printed);
   expect(printed.jobs).toMatchObject([{ cron, timeZone: "Asia/Tokyo", state: "succeeded", problems: [] }]);
   expect(Date.parse(printed.jobs[0]?.nextRunAt ?? "") - Date.now()).toBeGreaterThan(23 * 3_600_000);
 });

@@ -4,7 +4,6 @@ import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { OTHER, useDeployment } from "./deployment.js";
-import { expectDocumented } from "./matches-fields.js";
 import { backendsOf, runArgs, test } from "./running-cli.js";
 
 interface PrintedReport {
@@ -29,7 +28,6 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     const json = cli(["inspect", "--json", "held", ...backends]);
     expect(await json.exited).toBe(0);
     const report = JSON.parse(json.stdout()) as PrintedReport;
-    await expectDocumented("inspect", report);
     expect(report).toMatchObject({ key: "held", state: "held", quorum: 2 });
     expect(report.backends.map(({ role }) => role)).toEqual(["holder", "holder", "holder"]);
     holder.signal("SIGTERM");
@@ -93,7 +91,6 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
       readonly keys: readonly PrintedReport[];
       readonly complete: boolean;
     };
-    await expectDocumented("list", listed);
     expect([listed.keys.map(({ state }) => state), listed.complete]).toEqual([
       ["held", "orphan", "held"],
       true,
@@ -163,7 +160,6 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     const objects = lines.map((line) => JSON.parse(line) as PrintedReport & { readonly at: string });
     for (const { at, ...report } of objects) {
       expect(at).toMatch(/^\d{4}-\d\d-\d\dT\S+Z$/);
-      await expectDocumented("inspect", report);
     }
     const states = objects.map(({ state }) => state).filter((state, i, all) => state !== all[i - 1]);
     expect(states).toEqual(["free", "held", "free"]);

@@ -27,7 +27,6 @@ export const COMMON: Readonly<Record<string, CommandOption>> = {
   ...settings("quorum", "maxValidity", "clockSkew", "restartGuard", "logLevel"),
 };
 const JSON_OPTION: CommandOption = { type: FLAG, about: "output JSON" };
-const WATCH: CommandOption = { type: FLAG, about: "watch for changes until Ctrl-C" };
 const YES: CommandOption = { type: FLAG, about: "skip the confirmation prompt" };
 const KEY: PositionalSpec = { name: "KEY", about: "the name of the lock" };
 const CHANGES = [EXIT.ok, { ...EXIT.problem, brief: "not confirmed" }, EXIT.usage, EXIT.unavailable];
@@ -143,7 +142,7 @@ and its late write is rejected.`,
     name: "inspect",
     summary: "show who holds a lock, and its state on each backend",
     positionals: [KEY],
-    options: { watch: WATCH, json: JSON_OPTION, ...COMMON },
+    options: { json: JSON_OPTION, ...COMMON },
     details: `held: one owner has a quorum. contended: the votes are split between owners.
 orphan: a leftover lock without a quorum, which will expire. unknown: too few
 backends can vote. For a semaphore or a read/write lock, it shows the permits
@@ -157,7 +156,6 @@ in use, the readers and the writer. This command is read-only.`,
     summary: "list all locks, or those whose key starts with PREFIX",
     positionals: [{ name: "PREFIX", about: "only list keys with this prefix", optional: true }],
     options: {
-      watch: WATCH,
       json: JSON_OPTION,
       limit: {
         type: { kind: "whole", min: 1, max: 1_000_000 },

@@ -14,59 +14,16 @@ import { formatMs } from "../../../config/duration.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
-import { field, list, printJson, type JsonFields } from "../output/json.js";
 import { withOperatorLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { usage } from "../parse-arguments.js";
 import { ENDING_SIGNALS } from "../signals.js";
 import { wrapped } from "../output/layout.js";
-import { print, printError } from "../output/terminal.js";
-
-interface Outcome {
-  readonly plan: ServerChangePlan;
-  /** Undefined after a dry run. */
-  readonly changed: ServerList | undefined;
-}
-
-const SERVERS: JsonFields<ServerList> = {
-  servers: field("string[]", "the names of the members", "servers"),
-  quorum: field("integer", "how many members form a quorum", "quorum"),
-};
-
-const LONG_LOCK: JsonFields<LongLock> = {
-  key: field("string", "the lock's key", "key"),
-  label: field("string | null", "the label of the process that acquired it", "label"),
-  remainingMs: field("integer", "the time until it expires", "remainingMs"),
-};
+import { print, printError, printJson } from "../output/terminal.js";
 
 const MAX_SHOWN_LOCKS = 20;
 const UNLISTED =
   "Not all locks can be listed, so this change may free detached or long locks that aren't shown.";
-
-export const fields: JsonFields<Outcome> = {
-  changed: field("boolean", "false after a dry run, or if there was nothing to do", isChange),
-  servers: field("string[]", "the names of the current members", (of) => nowOf(of).servers),
-  quorum: field("integer", "how many members form a quorum", (of) => nowOf(of).quorum),
-  steps: list("the membership at each step of the change", ({ plan }) => plan.steps, SERVERS),
-  longLocks: list(
-    "the detached and long locks that the change may free",
-    ({ plan }) => plan.longLocks?.locks ?? [],
-    LONG_LOCK,
-  ),
-  longLocksComplete: field(
-    "boolean",
-    "false if not all locks could be listed",
-    ({ plan }) => plan.longLocks?.isComplete ?? true,
-  ),
-};
-
-function isChange({ plan, changed }: Outcome): boolean {
-  return changed !== undefined && plan.steps.length > 0;
-}
-
-function nowOf({ plan, changed }: Outcome): ServerList {
-  return changed ?? plan.current;
-}
 
 export async function changeServers(args: Arguments): Promise<number> {
   const isJson = args.has("json");
@@ -87,7 +44,7 @@ export async function changeServers(args: Arguments): Promise<number> {
     if (isNeeded && !(isDry && isJson))
       for (const text of [...longLockLines(plan.longLocks), riskText(plan)]) say(text);
     if (isDry || !isNeeded) {
-      if (isJson) printJson({ plan, changed: undefined }, fields);
+      if (isJson) printJson({ plan });
       return EXIT.ok.code;
     }
 
@@ -124,7 +81,7 @@ export async function changeServers(args: Arguments): Promise<number> {
         );
       });
 
-    if (isJson) printJson({ plan, changed }, fields);
+    if (isJson) printJson({ plan, changed });
     else print(wrapped(doneText(changed, without)));
     return EXIT.ok.code;
   });

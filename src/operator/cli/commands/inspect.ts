@@ -1,7 +1,4 @@
-/**
- * `quorum-lock inspect`: shows who holds a lock. To add a field to `--json` and its docs, add it to one of the
- * tables below. `list` uses `keyFields` too, and `release` the same text.
- */
+/** `quorum-lock inspect`: shows who holds a lock. */
 import { majority } from "../../../core/protocol/quorum.js";
 import { messageWithoutBackend, BackendError } from "../../../core/errors/errors.js";
 import { formatMs } from "../../../config/duration.js";
@@ -16,38 +13,27 @@ import { awaitConnections } from "../../../core/locker/query/await-connections.j
 import { readCommonOptions, readKey } from "../common-options.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { withRemedy } from "../../../core/errors/remedies.js";
-import { watch } from "../output/watch.js";
-import { FAULT_FIELDS, field, list, oneOf, printJson, type JsonFields } from "../output/json.js";
-import { withLocker, withOperatorLocker } from "../open-locker.js";
+import { withOperatorLocker } from "../open-locker.js";
 import type { Arguments } from "../command-spec.js";
 import { jobText } from "../output/job-text.js";
 import { painted } from "../output/table.js";
 import { isDown } from "../../diagnosis/outage.js";
-import { lockStatus, NEW, UNUSED } from "../../diagnosis/lock-summary.js";
+import { lockStatus, NEW } from "../../diagnosis/lock-summary.js";
 import { wrapped } from "../output/layout.js";
-import { coloursOfStdout, elapsedText, pastText, print } from "../output/terminal.js";
+import { coloursOfStdout, elapsedText, pastText, print, printJson } from "../output/terminal.js";
 import { keyText, printable, timeZoneText } from "../../diagnosis/text.js";
 
 const { bold, dim, good, doubtful, bad } = coloursOfStdout();
 
-/** Prints the report, and then throws a `CommandLineError` if the state is unknown. */
 /** A report, and the job of the same name if there is one. */
 type WithJob<Report> = Report & { readonly job?: JobReport | undefined };
 
 export async function inspect(args: Arguments): Promise<number> {
   const key = readKey(args);
-  // A watch shows the failed backends on its screen.
-  const open = args.has("watch") ? withLocker : withOperatorLocker;
-  return open(await readCommonOptions(args), async (locker) => {
-    const poll = async (): Promise<WithJob<LockReport>> => {
-      const report = await inspectWithJob(locker, key);
-      rejectWrongMembership(report.backends, report.quorum);
-      return report;
-    };
-    if (args.has("watch")) return watch(args, { poll, fields, textOf: reportText });
-
-    const report = await poll();
-    if (args.has("json")) printJson(report, fields);
+  return withOperatorLocker(await readCommonOptions(args), async (locker) => {
+    const report = await inspectWithJob(locker, key);
+    rejectWrongMembership(report.backends, report.quorum);
+    if (args.has("json")) printJson(report);
     else print(reportText(report));
     if (report.state !== "unknown") return EXIT.ok.code;
     const faults = report.backends.flatMap((view) =>
@@ -76,97 +62,6 @@ async function jobOf(locker: Locker, name: string): Promise<JobReport | undefine
     throw error;
   }
 }
-
-const BACKEND: JsonFields<BackendView> = {
-  backend: field("string", "the backend's name", "backend"),
-  kind: field(oneOf("locked", "free", "fault"), "fault: the backend failed or timed out", "kind"),
-  role: field(
-    `${oneOf("holder", "possible-holder", "rival", "orphan")} | null`,
-    "the role of its lock's owner; orphan: a leftover that cannot reach a quorum; null without a lock",
-    "role",
-  ),
-  ownerHash: field("string | null", "the owner of its lock", "ownerHash"),
-  label: field("string | null", "the label of that owner", "label"),
-  fence: field("token | null", "the value that this backend granted for its lock", "fence"),
-  counter: field("token | null", "the highest value that it has granted", "counter"),
-  remainingMs: field("integer | null", "time until its lock expires", "remainingMs"),
-  quarantinedMs: field("integer | null", "time until it votes again; null if it is voting", "quarantinedMs"),
-  unused: field("boolean", UNUSED, (view) => view.kind !== "fault" && view.unused === true),
-  ...FAULT_FIELDS,
-};
-
-const STATES = oneOf("held", "contended", "orphan", "free", "unknown");
-
-export const keyFields: JsonFields<WithJob<KeyReport>> = {
-  key: field("string", "the name of the lock", "key"),
-  state: field(
-    STATES,
-    "held: one owner has a quorum; contended: several owners, none with a quorum; orphan: left over, without a " +
-      "quorum; unknown: too few backends can vote",
-    "state",
-  ),
-  ownerHash: field(
-    "string | null",
-    "the holder, or the owner of an orphan: the first 8 hex digits of a SHA-256 hash, as in events and logs",
-    "ownerHash",
-  ),
-  label: field("string | null", "the label of that owner; by default its host name and process id", "label"),
-  heldSince: field(
-    "string | null",
-    "roughly when the lock was acquired (ISO 8601, UTC); null without a holder, or if unknown",
-    "heldSince",
-  ),
-  token: field("token | null", "the holder's fencing token, if enough backends report it", "token"),
-  remainingMs: field(
-    "integer | null",
-    "time until the lock expires unless renewed; without a holder, until the last leftover expires",
-    "remainingMs",
-  ),
-  counter: field("token", 'the highest counter on any backend; "0" for none', "counter"),
-  waiters: field(
-    "integer",
-    "how many processes are waiting; only Redis, PostgreSQL and etcd report this",
-    "waiters",
-  ),
-  waitingSince: field(
-    "string | null",
-    "when the first waiter started waiting; null if none is known",
-    "waitingSince",
-  ),
-  lastRunAt: field(
-    "string | null",
-    "the scheduled time or start of a run-once job's last run; null if there is none, and always null in list",
-    ({ job }) => job?.scheduledAt,
-  ),
-  quorum: field("integer", "how many backends must agree", "quorum"),
-  backends: list("in the configured order", ({ backends }) => backends, BACKEND),
-};
-
-const HOLDER: JsonFields<HolderReport> = {
-  state: field(
-    oneOf("held", "partial", "unknown"),
-    "partial: a writer has only some slots, usually while it waits for readers; unknown: too few backends can vote",
-    "state",
-  ),
-  keys: field("string[]", "the keys that it has locked, as release takes them", "keys"),
-  ownerHash: field("string", "its owner, as in events and logs", "ownerHash"),
-  label: field("string | null", "the label of that owner", "label"),
-  heldSince: field("string | null", "roughly when it acquired the lock", "heldSince"),
-  token: field("token | null", "its fencing token, if enough backends report it", "token"),
-  remainingMs: field("integer", "time until its lock expires unless renewed", "remainingMs"),
-};
-
-export const fields: JsonFields<LockReport> = {
-  ...keyFields,
-  plainState: field(
-    STATES,
-    "the state of the plain lock, which the fields above describe; state also counts permits, readers and writers",
-    "plainState",
-  ),
-  permits: list("the permits of a semaphore that are in use", ({ permits }) => permits, HOLDER),
-  readers: list("the processes that hold a read lock", ({ readers }) => readers, HOLDER),
-  writers: list("the writers of a read/write lock; at most one holds it", ({ writers }) => writers, HOLDER),
-};
 
 export function reportText(report: WithJob<LockReport>): string {
   const { key, state, plainState, job, permits, readers, writers, backends } = report;

@@ -35,6 +35,11 @@ export function print(text: string): void {
   process.exit(EXIT.internal.code);
 }
 
+/** `--json` prints the reports of the library, so their types are its documentation. */
+export function printJson(report: object): void {
+  print(JSON.stringify(report, undefined, 2));
+}
+
 export function printError(line: string): void {
   const text = `quorum-lock: ${printable(sentenceWithoutPasswords(line))}`;
   // Logs and scripts get a single line. On a terminal it is wrapped, which would otherwise happen mid-word.
@@ -84,10 +89,6 @@ export function canAsk(): boolean {
 
 export function writeStderr(text: string): void {
   write(STDERR, text);
-}
-
-export function writeStdout(text: string): void {
-  write(STDOUT, text);
 }
 
 /** Writes the whole text, or returns the code of the error that stopped it. */
