@@ -6,7 +6,6 @@ import type { ConnectionOptions } from "node:tls";
 import type { DialOptions } from "../connection/dialer.js";
 import { abortedWith, agentOn, connectFaultOf } from "../connection/http-agent.js";
 import type { Link } from "../connection/link.js";
-import { STEP } from "../connection/sockets.js";
 import type { FetchLike } from "./options.js";
 
 export interface ConnectionSettings {
@@ -50,7 +49,6 @@ async function dial(settings: ConnectionSettings, link: Link): Promise<Send> {
       body === undefined ? { method: "GET", headers } : { method: "PUT", headers, body },
     );
 
-  link.sockets.step = () => STEP.query;
   await send(`/v1/kv/${prefix}/meta?consistent`);
   return send;
 }

@@ -20,11 +20,6 @@ export class Login {
     this.#theirs = theirs;
   }
 
-  /** True until the first login has succeeded. */
-  get isPending(): boolean {
-    return optionsOf(this.#theirs).auth !== undefined && this.#token === undefined;
-  }
-
   /** Adds the token to a call, and keeps etcd3 from repeating that call. */
   authorize(call: GrpcCall): GrpcCall {
     const { metadata, methodDefinition, callback } = call;
