@@ -9,7 +9,7 @@ import type { ConsulBackendOptions } from "./options.js";
 import { accessAdvice, ConsulStore } from "./store.js";
 import { addressOf, serverAt } from "../../core/store/address.js";
 
-/** An election of two rounds with Consul's default timing (`raft_multiplier` 5). See `electionOf` in health-check.ts. */
+/** An election of two rounds with Consul's default timing (`raft_multiplier` 5).  */
 const ELECTION_MS = 25_000;
 
 export function createConsulBackend(

@@ -56,11 +56,6 @@ export interface HealthCheck {
   readonly wallMs: number | undefined;
   /** The precision of `wallMs` in milliseconds. Default 1. */
   readonly wallGrainMs?: number | undefined;
-  /**
-   * How long a leader election may take with this server's actual settings, or 0 if it holds none. `check` warns of a
-   * TTL that is too short for it. Default: `Capabilities.failoverMs`.
-   */
-  readonly failoverMs?: number | undefined;
   /** Like `BackendIdentity.serverId`. Omitted if the server doesn't report one. */
   readonly serverId?: string | undefined;
   readonly findings: readonly Finding[];

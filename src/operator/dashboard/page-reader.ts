@@ -8,7 +8,6 @@ import { findLocks } from "../diagnosis/lock-summary.js";
 import { failureText } from "./failure-text.js";
 import { Feed } from "./feed.js";
 import { jobPage, overviewPage, type JobDetails, type JobListing, type PageContext } from "./page.js";
-import { RoundTrips } from "./round-trips.js";
 
 export interface PageReader {
   overview(context: PageContext): Promise<string>;
@@ -21,24 +20,18 @@ const MAX_LOCKS = 20_000;
 const MAX_JOB_FEEDS = 50;
 
 export function createPageReader(locker: Locker): PageReader {
-  const { deployment, ttlMs, configuredQuorum } = QuorumLocker.coreOf(locker).resolved;
+  const { deployment, configuredQuorum } = QuorumLocker.coreOf(locker).resolved;
   const feedOf = <T>(read: () => Promise<T>): Feed<T> =>
     new Feed(read, (error) => failureText(locker, error));
 
-  const roundTrips = new RoundTrips();
   const health = feedOf(checkBackends);
   const jobs = feedOf(listJobs);
   const locks = feedOf(() => findLocks(locker, { limit: MAX_LOCKS }));
   const jobFeeds = new Map<string, Feed<JobDetails>>();
 
-  /**
-   * The diagnosis of `check --read-only`, without the time to connect. That is measured once per connection, so a
-   * server that stalled while we connected would be called slow for weeks.
-   */
+  /** The diagnosis of `check --read-only`. */
   async function checkBackends(): Promise<CheckReport> {
-    const examined = await locker.admin.checkHealth();
-    const current = examined.map((each) => ({ ...roundTrips.smoothed(each), connect: undefined }));
-    return diagnose(current, { ...deployment, ttlMs, configuredQuorum }, new Map());
+    return diagnose(await locker.admin.checkHealth(), { ...deployment, configuredQuorum }, new Map());
   }
 
   async function listJobs(): Promise<JobListing> {

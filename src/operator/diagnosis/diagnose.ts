@@ -13,10 +13,7 @@ import {
 } from "../../core/protocol/membership.js";
 import { isAfterEviction } from "../../core/protocol/metadata.js";
 import { wasInterrupted } from "../../core/protocol/reconfiguration.js";
-import { canOutlastFailover } from "../../core/protocol/renewal-delay.js";
-import { isOneDurableServer, timeLimitMs } from "../../core/protocol/deadlines.js";
 import { mayHaveJustRestarted, startupWaitAmong, type Waiting } from "../../core/protocol/bootstrap-pause.js";
-import { trustedTtlMs } from "../../core/protocol/validity.js";
 import { hostWrongByMs, type ClockOffset } from "../../core/protocol/wall-clocks.js";
 import { messageWithoutBackend, type BackendError } from "../../core/errors/errors.js";
 import { isNew, type BackendHealth } from "../../core/admin/check-health.js";
@@ -36,26 +33,16 @@ import {
   UPGRADE_CLIENT,
 } from "../../core/errors/remedies.js";
 
-export const TOPICS = [
-  "version",
-  "role",
-  "durability",
-  "eviction",
-  "access",
-  "clock",
-  "storage",
-  "backup",
-  "replication",
-  "connection",
-  "state",
-  "restart",
-  "duplicate",
-  "test-lock",
-  "quorum",
-  "membership",
-  "jobs",
-] as const;
-type Topic = (typeof TOPICS)[number];
+type Topic =
+  | Finding["topic"]
+  | "connection"
+  | "state"
+  | "restart"
+  | "duplicate"
+  | "test-lock"
+  | "quorum"
+  | "membership"
+  | "jobs";
 
 export interface CheckFinding extends Pick<Finding, "rejectsWrites"> {
   readonly level: Finding["level"];
@@ -79,9 +66,8 @@ export interface CheckReport extends Counts {
   readonly availability: CheckFinding;
 }
 
-/** `ttlMs` is the default TTL of a lock, and `configuredQuorum` is the `quorum` option, if it is set. */
+/** `configuredQuorum` is the `quorum` option, if it is set. */
 export type CheckedDeployment = Deployment & {
-  readonly ttlMs?: number;
   readonly configuredQuorum?: number | undefined;
 };
 
@@ -110,11 +96,8 @@ interface Overview extends Counts {
   readonly hostOffsetMs: number;
 }
 
-const SLOW_MS = 100;
 /** Only one write is timed, and it may have to wait for a checkpoint. */
 const SLOW_WRITE_MS = 1_000;
-/** The fraction of a limit at which `check` warns. */
-const CLOSE_TO_LIMIT = 0.5;
 const CHECK_COMMITS = "check its disk, and any replica that its commits wait for";
 
 export function diagnose(
@@ -229,9 +212,7 @@ function diagnoseBackend(each: BackendHealth, testLock: TestLock, overview: Over
   const findings: CheckFinding[] = [];
 
   findings.push(...namespaceFindings(each, overview), ...stateFindings(each, state, overview));
-  // A leader election only stalls locking if the quorum depends on this backend.
-  if (state === "voting" && marginOf(overview) <= 0) findings.push(...electionFindings(each, deployment));
-  findings.push(...latencyFindings(each, testLock.writeMs, deployment), ...connectFindings(each));
+  findings.push(...slowWriteFindings(testLock));
   findings.push(...reported.map((finding): CheckFinding => ({ remedy: undefined, ...finding })));
   // If this host's clock is the wrong one, that is reported once, and not against every backend.
   const clock = overview.clocks.find(({ backend }) => backend === each.backend);
@@ -266,45 +247,10 @@ function isWorthShowing({ level, topic }: Finding, testLockError: BackendError |
   return !(topic === "access" && testLockError?.code === "BACKEND_NO_PERMISSION");
 }
 
-function latencyFindings(
-  { latencyMs = 0, capabilities }: BackendHealth,
-  writeMs: number | undefined = 0,
-  deployment: CheckedDeployment,
-): readonly CheckFinding[] {
-  const isWriteSlow = writeMs >= SLOW_WRITE_MS + latencyMs;
-  if (latencyMs < SLOW_MS && !isWriteSlow) return [];
-
-  const text = isWriteSlow
-    ? `takes ${formatMs(writeMs)} to write`
-    : `takes ${formatMs(latencyMs)} to respond`;
-  const readsMs = latencyMs * Math.max(0, capabilities.acquireRoundTrips - 1);
-  const voteMs = readsMs + (isWriteSlow ? writeMs : latencyMs);
-  const { limitMs, rule } = voteLimit(capabilities, deployment);
-  if (voteMs < CLOSE_TO_LIMIT * limitMs)
-    return [warning("connection", text, isWriteSlow ? CHECK_COMMITS : "check its load and the network")];
-
-  const consequence = `${text}, so a vote takes about ${formatMs(voteMs)}, and ${rule} ${formatMs(limitMs)}`;
-  const remedy = isWriteSlow
-    ? CHECK_COMMITS
-    : "use a closer or less busy server, or bypass the queue of a connection pooler";
-  return [(voteMs < limitMs ? warning : problem)("connection", consequence, remedy)];
-}
-
-function voteLimit(
-  capabilities: BackendHealth["capabilities"],
-  { backends, maxValidityMs, ttlMs = maxValidityMs }: CheckedDeployment,
-): { readonly limitMs: number; readonly rule: string } {
-  const listed = Array.from({ length: backends }, () => ({ capabilities }));
-  const limitMs = timeLimitMs(listed, Math.min(ttlMs, maxValidityMs));
-  const rule = isOneDurableServer(listed) ? "locking stops at about" : "only counts if it arrives within";
-  return { limitMs, rule };
-}
-
-function connectFindings({ connect }: BackendHealth): readonly CheckFinding[] {
-  if (connect === undefined || connect.tookMs < CLOSE_TO_LIMIT * connect.timeoutMs) return [];
-
-  const text = `takes ${formatMs(connect.tookMs)} to connect, which is close to the connect timeout of ${formatMs(connect.timeoutMs)}`;
-  return [warning("connection", text, "check DNS and the network, or raise the client's connect timeout")];
+function slowWriteFindings({ writeMs = 0 }: TestLock): readonly CheckFinding[] {
+  return writeMs < SLOW_WRITE_MS
+    ? []
+    : [warning("connection", `takes ${formatMs(writeMs)} to write`, CHECK_COMMITS)];
 }
 
 const findingOf =
@@ -415,26 +361,6 @@ function namespaceFindings(each: BackendHealth, { examined, size }: Overview): r
       `first ${COMPARE_NAMESPACES}`,
     ),
   ];
-}
-
-/** Warns if a lease with the configured TTL would expire while the backend elects a new leader. */
-function electionFindings(
-  { capabilities, health }: BackendHealth,
-  { ttlMs = Infinity, maxValidityMs }: CheckedDeployment,
-): readonly CheckFinding[] {
-  const { failoverMs = capabilities.failoverMs ?? 0 } = health.kind === "reply" ? health.reply : {};
-  const trustedMs = trustedTtlMs(ttlMs, { maxValidityMs });
-  if (ttlMs === Infinity || canOutlastFailover(trustedMs, failoverMs)) return [];
-
-  const which =
-    trustedMs < ttlMs
-      ? `leases, which last at most ${formatMs(maxValidityMs)},`
-      : `locks with a TTL of ${formatMs(ttlMs)}`;
-  const text = `a leader election can stall it for ${formatMs(failoverMs)}, so ${which} would expire`;
-  const remedy = canOutlastFailover(maxValidityMs, failoverMs)
-    ? `use a TTL of ${formatMs(Math.min(2 * failoverMs, maxValidityMs))}`
-    : `use a TTL of ${formatMs(2 * failoverMs)}, and raise --max-validity to match`;
-  return [warning("restart", text, remedy)];
 }
 
 function testLockFindings(

@@ -16,8 +16,8 @@ export async function check(args: Arguments): Promise<number> {
     const isReadOnly = args.has("read-only");
     const examined = await locker.admin.checkHealth({ startsRecovery: !isReadOnly });
     const testLocks = isReadOnly ? new Map() : await tryAll(examined, options);
-    const { deployment, ttlMs, configuredQuorum } = options;
-    const diagnosis = diagnose(examined, { ...deployment, ttlMs, configuredQuorum }, testLocks);
+    const { deployment, configuredQuorum } = options;
+    const diagnosis = diagnose(examined, { ...deployment, configuredQuorum }, testLocks);
     return { ...diagnosis, overall: [...diagnosis.overall, ...(await jobFindings(locker, diagnosis))] };
   });
 
