@@ -9,8 +9,8 @@ import { splitList } from "../../config/url.js";
 import { InvalidKeyError, formatValue } from "../../core/errors/errors.js";
 import { checkKey } from "../../core/options/keys.js";
 import { LIMITS } from "../../core/options/limits.js";
+import type { Arguments } from "./arguments.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
-import type { Arguments } from "./command-spec.js";
 
 /** Rejects with an `InvalidConfigError`. `minTtlMs` is the shortest TTL that the command can use. */
 export async function readCommonOptions(
@@ -33,7 +33,7 @@ export function requireBackends({ backends }: Config): void {
 
 export function readKey(args: Arguments): string {
   try {
-    return checkKey(args.positional("KEY"));
+    return checkKey(args.words[0] ?? "");
   } catch (error) {
     if (!(error instanceof InvalidKeyError)) throw error;
     throw new CommandLineError(EXIT.usage, `KEY must be ${error.rule}; got ${formatValue(error.key)}`);

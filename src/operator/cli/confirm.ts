@@ -1,8 +1,7 @@
 import { once } from "node:events";
 import { createInterface } from "node:readline";
+import { usage, type Arguments } from "./arguments.js";
 import { CommandLineError, EXIT } from "./exit-codes.js";
-import type { Arguments } from "./command-spec.js";
-import { usage } from "./parse-arguments.js";
 import { canAsk, writeStderr } from "./output/terminal.js";
 
 const ANSWER_WITHIN_MS = 300_000;

@@ -1,49 +1,44 @@
 import { readFileSync } from "node:fs";
-import { nearest } from "../../config/nearest.js";
-import { COMMANDS } from "./command-table.js";
-import { EXIT } from "./exit-codes.js";
-import { helpOf, mainHelp } from "./help.js";
-import { parseArguments, usage } from "./parse-arguments.js";
-import { print } from "./output/terminal.js";
+import { Command, CommanderError } from "commander";
+import { argumentsIn, usage } from "./arguments.js";
+import { CommandLineError, EXIT } from "./exit-codes.js";
+import { print, writeStderr } from "./output/terminal.js";
+import { addCommands } from "./program.js";
 
 /** Runs a command line. Resolves to the exit code; rejects with an error for `explain`. */
-export async function dispatch(args: readonly string[]): Promise<number> {
-  const [name, ...rest] = args;
-  switch (name) {
-    case undefined:
-      throw usage("", `no command given: use one of ${COMMANDS.map((each) => each.name).join(", ")}`);
-    case "--help":
-    case "-h":
-    case "help":
-      if (name === "help" && rest[0] !== undefined) return runCommand(rest[0], ["--help"]);
-      print(mainHelp());
-      return EXIT.ok.code;
-    case "--version":
-    case "-v":
+export async function dispatch(argv: readonly string[]): Promise<number> {
+  let run = async (): Promise<number> => EXIT.ok.code;
+  const program = new Command("quorum-lock")
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => print(text.trimEnd()),
+      writeErr: writeStderr,
+      outputError: () => undefined,
+    })
+    .option("-v, --version", "show the version")
+    .on("option:version", () => {
       print(version());
-      return EXIT.ok.code;
-    default:
-      return runCommand(name, rest);
-  }
-}
+      throw new CommanderError(EXIT.ok.code, "commander.version", "");
+    });
+  addCommands(program, (load, command) => {
+    // In `run --key k ./job --cron …`, the job would get our option, and every host would run it.
+    if (command.name() === "run" && argv.at(-command.args.length - 1) !== "--")
+      throw usage("run", "put -- between the options and the command");
+    run = async () => (await load())(argumentsIn(command));
+  });
 
-async function runCommand(name: string, argv: readonly string[]): Promise<number> {
-  const spec = COMMANDS.find((each) => each.name === name);
-  if (spec === undefined) throw usage("", unknown(name));
-  const args = parseArguments(spec, argv);
-  if (args.has("help")) {
-    print(helpOf(spec));
-    return EXIT.ok.code;
+  try {
+    program.parse(argv, { from: "user" });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    // After a misspelled option, commander takes the `-h` of `-- df -h` for its own. That must not look like a run.
+    if (error.exitCode === EXIT.ok.code) return argv.includes("--") ? EXIT.usage.code : EXIT.ok.code;
+    if (error.code === "commander.help") return EXIT.usage.code;
+    // Commander quotes the whole of `--password=secret` and `-psecret`.
+    const problem = error.message.replace(/(?<=')(--[\w-]+(?==)|-[a-z]).*'/is, "$1'");
+    throw new CommandLineError(EXIT.usage, problem.replace(/^error: /, "").replace("\n", " "));
   }
-  const run = await spec.load();
-  return run(args);
-}
-
-function unknown(name: string): string {
-  const isOption = name.startsWith("-");
-  const names = isOption ? ["--help", "--version"] : COMMANDS.map((each) => each.name);
-  const near = nearest(name, names) ?? names.find((each) => name.includes(each));
-  return `unknown ${isOption ? "option" : "command"} ${name}${near === undefined ? "" : `; did you mean ${near}?`}`;
+  return run();
 }
 
 function version(): string {

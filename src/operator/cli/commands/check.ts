@@ -1,10 +1,10 @@
 /** `quorum-lock check`: checks backend health and configuration. */
 import type { BackendHealth } from "../../../core/admin/check-health.js";
 import type { ResolvedOptions } from "../../../core/options/locker.js";
+import type { Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { EXIT } from "../exit-codes.js";
 import { withLocker } from "../open-locker.js";
-import type { Arguments } from "../command-spec.js";
 import { print, printJson } from "../output/terminal.js";
 import { tryLock } from "../check/test-lock.js";
 import { diagnose, findingsOf, isNotAMember, type TestLocks } from "../../diagnosis/diagnose.js";

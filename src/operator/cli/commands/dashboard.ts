@@ -3,13 +3,12 @@ import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Locker } from "../../../core/api/locker.js";
-import type { Arguments } from "../command-spec.js";
+import type { Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { createDashboardServer } from "../dashboard/server.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
 import { withLocker } from "../open-locker.js";
 import { print, printErrorIfTerminal } from "../output/terminal.js";
-import { usage } from "../parse-arguments.js";
 import { signalled } from "../signals.js";
 
 const HOST = "127.0.0.1";
@@ -35,8 +34,6 @@ export async function dashboard(args: Arguments): Promise<number> {
 
   if (!isDemo) return withLocker(await readCommonOptions(args), serve);
 
-  const conflicting = ["backend", "config"].find((option) => args.has(option));
-  if (conflicting !== undefined) throw usage("dashboard", `--demo and --${conflicting} cannot be combined`);
   const { startDemo } = await import("../dashboard/demo.js");
   return serve(await startDemo());
 }

@@ -9,8 +9,8 @@ import type { Lease } from "../../../core/locker/lease.js";
 import { createLocker } from "../../../core/api/create-locker.js";
 import type { Locker } from "../../../core/api/locker.js";
 import { faulty } from "../../../testing/faulty-backend.js";
+import type { Arguments } from "../arguments.js";
 import { CommandLineError, EXIT, signalExitCode } from "../exit-codes.js";
-import type { Arguments } from "../command-spec.js";
 import { wrapped } from "../output/layout.js";
 import { coloursOfStdout, print } from "../output/terminal.js";
 

@@ -4,7 +4,7 @@ import type { Locker } from "../../../core/api/locker.js";
 import { QuorumLocker } from "../../../core/api/quorum-locker.js";
 import { startupText } from "../../../core/errors/messages.js";
 import type { RestartGuard } from "../../../core/store/backend.js";
-import type { Arguments } from "../command-spec.js";
+import type { Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";

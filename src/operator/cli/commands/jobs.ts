@@ -2,18 +2,17 @@
 import type { Locker } from "../../../core/api/locker.js";
 import { formatValue } from "../../../core/errors/errors.js";
 import { createJobs } from "../../../jobs/create-jobs.js";
-import type { Arguments } from "../command-spec.js";
+import { usage, type Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { jobDetailText, jobListText } from "../output/job-text.js";
 import { withOperatorLocker } from "../open-locker.js";
-import { usage } from "../parse-arguments.js";
 import { canRedraw, print, printJson } from "../output/terminal.js";
 import { findAllJobs, missingJobsText } from "../../diagnosis/find-jobs.js";
 import { jobRow } from "../../diagnosis/job-summary.js";
 
 export async function jobs(args: Arguments): Promise<number> {
-  const name = args.positional("NAME");
+  const name = args.words[0] ?? "";
   const forgotten = args.one("forget");
   if (forgotten !== undefined && name !== "")
     throw usage("jobs", "specify the job only once: jobs --forget NAME");

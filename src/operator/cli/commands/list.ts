@@ -1,9 +1,9 @@
 /** `quorum-lock list`: lists the locks on all backends. */
+import type { Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { withRemedy } from "../../../core/errors/remedies.js";
 import { withOperatorLocker } from "../open-locker.js";
-import type { Arguments } from "../command-spec.js";
 import { fittedTable, painted, type Column } from "../output/table.js";
 import { canRedraw, print, printError, printJson } from "../output/terminal.js";
 import { isDown } from "../../diagnosis/outage.js";
@@ -29,7 +29,7 @@ const COLUMNS: readonly Column<LockSummary>[] = [
 
 export async function list(args: Arguments): Promise<number> {
   const limit = args.number("limit") ?? 0;
-  const prefix = args.positional("PREFIX");
+  const prefix = args.words[0] ?? "";
   return withOperatorLocker(await readCommonOptions(args), async (locker) => {
     const found = await findLocks(locker, { prefix, limit });
     rejectWrongMembership(found.backends);

@@ -3,6 +3,7 @@ import { nearest } from "../../../config/nearest.js";
 import { formatValue } from "../../../core/errors/errors.js";
 import { marginOf, type Counts } from "../../../core/locker/query/counts.js";
 import { diagnose, type CheckReport } from "../../diagnosis/diagnose.js";
+import { usage, type Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { confirm } from "../confirm.js";
 import { formatMs } from "../../../config/duration.js";
@@ -10,8 +11,6 @@ import { CommandLineError, EXIT } from "../exit-codes.js";
 import { isDown } from "../../diagnosis/outage.js";
 import { withLocker } from "../open-locker.js";
 import { warnOfOutage } from "../quorum-warning.js";
-import type { Arguments } from "../command-spec.js";
-import { usage } from "../parse-arguments.js";
 import { wrapped } from "../output/layout.js";
 import { print } from "../output/terminal.js";
 import { fullName, nameWithoutKind } from "../../../core/errors/backend-name.js";
@@ -24,7 +23,7 @@ export async function quarantine(args: Arguments): Promise<number> {
   }
 
   return withLocker(config, async (locker, { backends, deployment }) => {
-    const name = fullName(backends, args.positional("BACKEND"));
+    const name = fullName(backends, args.words[0] ?? "");
     const names = backends.map((each) => each.name);
     if (!names.includes(name)) {
       const near = nearest(name, [...names, ...backends.map(nameWithoutKind)]);

@@ -1,10 +1,10 @@
 /** `quorum-lock raise-token`: raises the counter of a key, so that guards accept its next holder. */
+import type { Arguments } from "../arguments.js";
 import { readCommonOptions, readKey } from "../common-options.js";
 import { formatList } from "../../../core/errors/format.js";
 import { confirm } from "../confirm.js";
 import { EXIT } from "../exit-codes.js";
 import { withOperatorLocker } from "../open-locker.js";
-import type { Arguments } from "../command-spec.js";
 import { wrapped } from "../output/layout.js";
 import { print, printError } from "../output/terminal.js";
 import { keyText } from "../../diagnosis/text.js";

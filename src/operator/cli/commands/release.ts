@@ -1,11 +1,11 @@
 /** `quorum-lock release --force`: deletes the lock of another process. */
 import type { LockReport } from "../../../core/admin/inspect-lock.js";
+import type { Arguments } from "../arguments.js";
 import { readCommonOptions, readKey } from "../common-options.js";
 import { formatList } from "../../../core/errors/format.js";
 import { confirm } from "../confirm.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { withOperatorLocker } from "../open-locker.js";
-import type { Arguments } from "../command-spec.js";
 import { wrapped } from "../output/layout.js";
 import { print } from "../output/terminal.js";
 import { keyText, printable } from "../../diagnosis/text.js";

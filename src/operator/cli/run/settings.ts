@@ -7,12 +7,11 @@ import { CATCH_UP_MS_DEFAULT } from "../../../jobs/schedule/schedule-options.js"
 import { formatTime } from "../../../jobs/run/warn.js";
 import { checkKey } from "../../../core/options/keys.js";
 import { DEFAULTS, LIMITS } from "../../../core/options/limits.js";
+import { usage, type Arguments } from "../arguments.js";
 import { readCommonOptions } from "../common-options.js";
 import { MIN_RUN_TTL_MS } from "./kill-deadlines.js";
 import { EXIT } from "../exit-codes.js";
 import { hostTimeZone } from "../../diagnosis/host-time-zone.js";
-import type { Arguments } from "../command-spec.js";
-import { usage } from "../parse-arguments.js";
 import { MAX_LOOKBACK_MS } from "../../../jobs/rules/job-retention.js";
 
 export interface RunSettings {
@@ -62,7 +61,7 @@ export async function readRunSettings(args: Arguments): Promise<RunSettings> {
   return {
     config: { ...config, options: { ...config.options, ttlMs } },
     keys: keys.map(checkKey),
-    command: checkedCommand(args.command),
+    command: checkedCommand(args.words),
     ttlMs,
     waitMs: leads ? LIMITS.maxWaitMs : config.options.waitMs,
     permits: args.number("permits"),

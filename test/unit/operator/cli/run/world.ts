@@ -1,10 +1,10 @@
 /** Plays a scenario: the real code of `quorum-lock run` and its watchdog, with a simulated command, host and servers. */
 import { createLocker } from "../../../../../src/core/api/create-locker.js";
-import type { Run } from "../../../../../src/operator/cli/command-spec.js";
-import { COMMANDS } from "../../../../../src/operator/cli/command-table.js";
+import { Command } from "commander";
+import { argumentsIn, type Arguments, type Run } from "../../../../../src/operator/cli/arguments.js";
+import { addCommands } from "../../../../../src/operator/cli/program.js";
 import { signalExitCode } from "../../../../../src/operator/cli/exit-codes.js";
 import { explain } from "../../../../../src/operator/cli/explain.js";
-import { parseArguments } from "../../../../../src/operator/cli/parse-arguments.js";
 import type { LockerOptions } from "../../../../../src/core/options/locker.js";
 import { createVirtualTime } from "../../../../../src/testing/virtual-time.js";
 import { loadProgram } from "./load-program.js";
@@ -52,7 +52,12 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 const startRun = await loadProgram("src/operator/cli/commands/run");
 const startWatchdog = await loadProgram("src/operator/cli/run/watchdog-process");
-const RUN = COMMANDS.filter(({ name }) => name === "run")[0] as (typeof COMMANDS)[number];
+function parseRun(argv: readonly string[]): Arguments {
+  const program = addCommands(new Command().exitOverride(), () => undefined).parse(["run", ...argv], {
+    from: "user",
+  });
+  return argumentsIn(program.commands.find((each) => each.name() === "run") as Command);
+}
 
 const MAJORITY = 2;
 const NODE_STARTUP_MS = 40;
@@ -159,7 +164,7 @@ class World {
 
     const options = optionsOf(this.#scenario);
     this.#note(`quorum-lock run ${options}`);
-    const args = parseArguments(RUN, `--backend redis://unused ${options} -- true`.split(" "));
+    const args = parseRun(`--backend redis://unused ${options} -- true`.split(" "));
     const exit = ({ exitCode, line }: { readonly exitCode: number; readonly line?: string }): void => {
       if (!holder.isAlive) return;
       if (line !== undefined) this.#print(line);

@@ -1,0 +1,214 @@
+/** Every command with its arguments and options. A setting that a file or a variable can hold is declared in `config/schema.ts`. */
+import { Command, InvalidArgumentError, Option } from "commander";
+import { readValue } from "../../config/entry.js";
+import { flagOf, SETTINGS, type SettingName, type ValueType } from "../../config/schema.js";
+import { InvalidConfigError } from "../../core/errors/errors.js";
+import { LIMITS } from "../../core/options/limits.js";
+import { MAX_FENCE } from "../../core/protocol/token.js";
+import { MAX_LOOKBACK_MS } from "../../jobs/rules/job-retention.js";
+import { MAX_RETRIES, MAX_RETRY_DELAY_MS } from "../../jobs/run/run-options.js";
+import type { Run } from "./arguments.js";
+import { EXIT } from "./exit-codes.js";
+
+/** Commands are loaded on demand, because the help doesn't need their code. */
+export type Load = () => Promise<Run>;
+
+const JSON_FLAG = ["--json", "output JSON"] as const;
+const YES = ["--yes", "skip the confirmation prompt"] as const;
+const EXIT_CODES = Object.values(EXIT).map(({ code, brief }) => `  ${String(code).padEnd(5)}${brief}`);
+
+/** Parsing calls `onCommand` with the command that was chosen. */
+export function addCommands(program: Command, onCommand: (load: Load, command: Command) => void): Command {
+  program
+    .description("distributed locks and run-once jobs")
+    .enablePositionalOptions()
+    .configureHelp({ commandDescription: (each) => `${each.summary()}\n\n${each.description()}`.trim() })
+    .addHelpText("afterAll", ["", "Exit codes:", ...EXIT_CODES].join("\n"));
+
+  function command(name: string, load: Load): Command {
+    const added = program.command(name);
+    return added.action(() => onCommand(load, added));
+  }
+
+  function onBackends(name: string, load: Load): Command {
+    const added = command(name, load)
+      .optionsGroup("Common options:")
+      .option("--backend <URL>", "backend address; repeat for each backend", texts)
+      .option("--config <FILE>", "config file (default: ./quorum-lock.yaml)", text);
+    for (const each of ["quorum", "maxValidity", "clockSkew", "restartGuard", "logLevel"] as const)
+      added.addOption(setting(each));
+    return added.optionsGroup("Options:");
+  }
+
+  command("demo", async () => (await import("./commands/demo.js")).demo)
+    .summary("watch a lock survive backend failures and a paused holder")
+    .description(`Runs five in-memory backends; nothing is installed or written. Two of them are
+killed while a lock is held. Then the holder is paused until its lock expires,
+and its late write is rejected.`)
+    .option("--fast", "don't pause between steps; takes about a second");
+
+  onBackends("run", async () => (await import("./commands/run.js")).run)
+    .summary("run a command while holding a lock")
+    .description("Sets QUORUM_LOCK_KEY and QUORUM_LOCK_TOKEN. Kills COMMAND if lock renewals fail.")
+    .argument("<COMMAND...>", "the command and its arguments")
+    .passThroughOptions()
+    .requiredOption("--key <KEY>", "lock name; repeat to hold several locks", texts)
+    .addOption(setting("ttl"))
+    .addOption(setting("wait"))
+    .addOption(setting("label"))
+    .option(
+      "--kill-grace <5s>",
+      "delay from SIGTERM to SIGKILL (default: validity / 5)",
+      duration(0, LIMITS.maxTtlMs),
+    )
+    .option("--timeout <2h>", "terminate the command after this long", duration(1, LIMITS.maxTimeoutMs))
+    .option("--cron <EXPR>", "your crontab or timer schedule; one host runs the job", text)
+    .option("--time-zone <ZONE>", "time zone of --cron (default: the host's)", text)
+    .option(
+      "--once-per <1h>",
+      "skip if it ran in this period, less 10% (max 30m)",
+      duration(1_000, MAX_LOOKBACK_MS),
+    )
+    .option("--scheduled-at <TIME>", "skip if any host ran the job for this scheduled time", text)
+    .option("--kubernetes-job <NAME>", "take the scheduled time from a Kubernetes Job name", text)
+    .option("--retries <N>", "retry a run that fails or loses its host", whole(0, MAX_RETRIES))
+    .option(
+      "--retry-delay <10m>",
+      "wait this long before each retry (default: 2s to 1m)",
+      duration(1, MAX_RETRY_DELAY_MS),
+    )
+    .option("--if-unknown <run>", "run or skip, if the backends lost the last run", text)
+    .option("--skipped-code <0>", "exit code for a skipped run", whole(0, 255))
+    .option("--permits <N>", "allow N concurrent runs across all hosts", whole(1, LIMITS.maxPermits))
+    .option("--leader", "run as leader, restart on re-election");
+
+  onBackends("inspect", async () => (await import("./commands/inspect.js")).inspect)
+    .summary("show who holds a lock, and its state on each backend")
+    .description(`held: one owner has a quorum. contended: the votes are split between owners.
+orphan: a leftover lock without a quorum, which will expire. unknown: too few
+backends can vote. For a semaphore or a read/write lock, it shows the permits
+in use, the readers and the writer. This command is read-only.`)
+    .argument("<KEY>", "the name of the lock")
+    .option(...JSON_FLAG);
+
+  onBackends("list", async () => (await import("./commands/list.js")).list)
+    .summary("list all locks, or those whose key starts with PREFIX")
+    .description(`Problems come first, then the locks with the most waiters, then the oldest. A
+lock that is acquired during the scan may be missing. This command is read-only.`)
+    .argument("[PREFIX]", "only list keys with this prefix")
+    .option("--limit <N>", "maximum number of keys to show", whole(1, 1_000_000), 1_000)
+    .option(...JSON_FLAG);
+
+  onBackends("jobs", async () => (await import("./commands/jobs.js")).jobs)
+    .summary("show scheduled jobs and their runs, or remove a job")
+    .description("A host that still schedules a removed job creates it again.")
+    .argument("[NAME]", "list the runs of this job")
+    .option("--forget <NAME>", "remove a job that was renamed or deleted", text)
+    .option(...JSON_FLAG);
+
+  onBackends("dashboard", async () => (await import("./commands/dashboard.js")).dashboard)
+    .summary("show backends, jobs and locks in a browser")
+    .description(`Prints a URL with a secret token. Any local process that has it can use the
+dashboard. From another host, forward the port: ssh -L 7461:127.0.0.1:7461 HOST`)
+    .option("--port <PORT>", "port on 127.0.0.1 (default: 7461, or any free one)", whole(0, 65_535))
+    .addOption(
+      new Option("--demo", "show sample jobs on in-memory backends").conflicts(["backend", "config"]),
+    );
+
+  onBackends("release", async () => (await import("./commands/release.js")).release)
+    .summary("force-release a lock held by another process")
+    .description(`This does not stop the holder, so two processes may run at the same time. Stop
+the holder first, unless your data is protected by fencing tokens. For a
+semaphore or a read/write lock, it prints the commands that free each holder.`)
+    .argument("<KEY>", "the name of the lock")
+    .requiredOption("--force", "required to release another process's lock")
+    .option(...YES);
+
+  onBackends("raise-token", async () => (await import("./commands/raise-token.js")).raiseToken)
+    .summary("raise a key's next fencing token above a given value")
+    .description(`Use this when a guard rejects every new holder (StaleTokenError) because the
+backends lost their counters. Pass the error's "highest" value. Double-check it:
+the counter can never be lowered.`)
+    .argument("<KEY>", "the name of the lock")
+    .requiredOption(
+      "--at-least <TOKEN>",
+      "the highest token that the resource has seen",
+      whole(1, Number(MAX_FENCE)),
+    )
+    .option(...YES);
+
+  onBackends("change-servers", async () => (await import("./commands/change-servers.js")).changeServers)
+    .summary("change backends without downtime")
+    .description(`To add, replace or rename backends, roll out the new list to all clients first.
+To remove a backend, first run this with --without. If interrupted, rerun it.
+The change may free detached and long locks. The plan lists them.`)
+    .option("--without <NAME>", "remove this backend; repeatable", texts)
+    .option("--dry-run", "show the plan without applying it")
+    .option("--yes", "skip the prompt; assume missing members are gone")
+    .option(...JSON_FLAG);
+
+  onBackends("init", async () => (await import("./commands/init.js")).init)
+    .summary("skip the startup wait of new backends")
+    .description(`Redis and memcached servers that have just started may have lost locks in a
+restart, so the first lock waits for about 32 seconds, or 38 on memcached. If
+they are new, init skips that wait. It asks first if a client is already
+waiting, and changes nothing if any backend shows earlier use.
+
+Use --force when the reachable backends have lost the membership and the rest
+are permanently down, or when a stale client has put retired backends back in
+use. Locking then resumes within one quarantine. --yes doesn't imply --force.`)
+    .option("--force", "recover without members that are permanently gone")
+    .option(...YES);
+
+  onBackends("quarantine", async () => (await import("./commands/quarantine.js")).quarantine)
+    .summary("temporarily stop a backend from voting")
+    .description(`Use this after restoring a backend from a backup, or to overwrite settings that
+other clients stored on it. The quarantine lasts slightly longer than
+--max-validity. Specify all backends with --backend.`)
+    .argument("<BACKEND>", "the backend's name, as shown by check")
+    .option(...YES);
+
+  onBackends("check", async () => (await import("./commands/check.js")).check)
+    .summary("check backend health and configuration")
+    .description(`Checks each backend's connection, settings, clock and permissions, and takes a
+test lock on a temporary key. Like any client, it starts the quarantine of a
+member that has restarted. Use the same options as your clients. Warnings,
+including those about failing jobs, do not affect the exit code.`)
+    .option("--read-only", "skip the test lock, and change nothing")
+    .option(...JSON_FLAG);
+
+  onBackends("config", async () => (await import("./commands/config.js")).config)
+    .summary("show the configuration, with the source of each value")
+    .option(...JSON_FLAG);
+
+  return program;
+}
+
+function setting(name: SettingName): Option {
+  const { placeholder, default: value, about, type } = SETTINGS[name];
+  const option = new Option(`${flagOf(name)} <${placeholder ?? value}>`, about);
+  return type.kind === "word" ? option.choices(type.words) : option.argParser(text);
+}
+
+/** If $KEY is empty in `--key $KEY --leader`, commander takes "--leader" for the key. */
+function text(value: string): string {
+  if (value.startsWith("--")) throw new InvalidArgumentError("The option needs a value.");
+  return value;
+}
+
+function texts(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, text(value)];
+}
+
+const duration = (minMs: number, maxMs: number) => numberOf({ kind: "duration", minMs, maxMs });
+const whole = (min: number, max: number) => numberOf({ kind: "whole", min, max });
+
+function numberOf(type: ValueType): (value: string) => number {
+  return (value) => {
+    try {
+      return Number(readValue({ text: value, place: "" }, type));
+    } catch (error) {
+      throw new InvalidArgumentError(`It must be ${(error as InvalidConfigError).rule}.`);
+    }
+  };
+}
