@@ -206,7 +206,7 @@ const whole = (min: number, max: number) => numberOf({ kind: "whole", min, max }
 function numberOf(type: ValueType): (value: string) => number {
   return (value) => {
     try {
-      return Number(readValue({ text: value, place: "" }, type));
+      return Number(readValue({ text: value, place: { kind: "option", name: "" } }, type));
     } catch (error) {
       throw new InvalidArgumentError(`It must be ${(error as InvalidConfigError).rule}.`);
     }

@@ -3,9 +3,8 @@ import { describeConfig, type DescribedValue } from "../../../config/describe.js
 import { readCommonOptions, requireBackends } from "../common-options.js";
 import { RUN_TTL_MS_DEFAULT } from "../run/settings.js";
 import { EXIT } from "../exit-codes.js";
-import { printJson } from "../output/json.js";
 import type { Arguments } from "../arguments.js";
-import { coloursOfStdout, print, printError } from "../output/terminal.js";
+import { coloursOfStdout, print, printError, printJson } from "../output/terminal.js";
 import { table } from "../output/table.js";
 
 export async function config(args: Arguments): Promise<number> {
