@@ -4,16 +4,14 @@ import { Agent as SecureAgent, request as secureRequest } from "node:https";
 import { text } from "node:stream/consumers";
 import type { ConnectionOptions } from "node:tls";
 import type { DialOptions } from "../connection/dialer.js";
-import { abortedWith, agentOn, connectFaultOf } from "../connection/http-agent.js";
+import { agentOn, connectFaultOf } from "../connection/http-agent.js";
 import type { Link } from "../connection/link.js";
-import type { FetchLike } from "./options.js";
 
 export interface ConnectionSettings {
   readonly name: string;
   readonly url: URL;
   readonly prefix: string;
   readonly token: string | undefined;
-  readonly fetch: FetchLike | undefined;
   readonly tls: ConnectionOptions;
 }
 
@@ -39,31 +37,16 @@ export function dialOptions(settings: ConnectionSettings): DialOptions<Send> {
 
 /** The first reply is a consistent read, which needs the leader like any request. Its status doesn't matter. */
 async function dial(settings: ConnectionSettings, link: Link): Promise<Send> {
-  const { url, prefix, token, fetch } = settings;
+  const { url, prefix, token, tls } = settings;
   const base = url.href.replace(/(?<!\/)\/+$/, "");
   const headers = token === undefined ? {} : { "X-Consul-Token": token };
-  const transport = fetch === undefined ? throughAgent(settings, link) : throughFetch(fetch, link);
-  const send: Send = (path, body) =>
-    transport(
-      base + path,
-      body === undefined ? { method: "GET", headers } : { method: "PUT", headers, body },
-    );
-
-  await send(`/v1/kv/${prefix}/meta?consistent`);
-  return send;
-}
-
-type Transport = (
-  url: string,
-  init: Omit<Parameters<FetchLike>[1], "redirect" | "signal">,
-) => Promise<Answer>;
-
-function throughAgent({ url: { protocol }, tls }: ConnectionSettings, link: Link): Transport {
-  const isSecure = protocol === "https:";
+  const isSecure = url.protocol === "https:";
   const agent = isSecure ? agentOn(link, SecureAgent, tls) : agentOn(link, Agent, {});
-  return async (url, { method, headers, body }) => {
+
+  const send: Send = async (path, body) => {
+    const options = { agent, method: body === undefined ? "GET" : "PUT", headers };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      (isSecure ? secureRequest : request)(url, { agent, method, headers }, resolve)
+      (isSecure ? secureRequest : request)(base + path, options, resolve)
         .on("error", reject)
         .end(body);
     });
@@ -73,13 +56,7 @@ function throughAgent({ url: { protocol }, tls }: ConnectionSettings, link: Link
       text: await text(response),
     };
   };
-}
 
-function throughFetch(fetch: FetchLike, link: Link): Transport {
-  const abortable = abortedWith(link);
-  return (url, init) =>
-    abortable(async (signal) => {
-      const response = await fetch(url, { ...init, redirect: "manual", signal });
-      return { status: response.status, date: response.headers.get("date"), text: await response.text() };
-    });
+  await send(`/v1/kv/${prefix}/meta?consistent`);
+  return send;
 }

@@ -12,9 +12,9 @@ export const consulKind: Kind = {
   pathIs: "nothing",
   packages: [],
   async open({ hosts: [server], fields, tls }) {
-    const { createConsulBackend } = await import("../../backends/consul/create-backend.js");
+    const { consul } = await import("../../backends/consul.js");
     const address = `${tls === undefined ? "http" : "https"}://${hostText(server ?? { host: "localhost", port: 8500 })}`;
     const options = { ...given(fields, "name", "prefix"), token: fields.password };
-    return { backend: createConsulBackend(address, options, tls ?? {}), close: async () => undefined };
+    return { backend: consul(address, { ...options, tls }), close: async () => undefined };
   },
 };

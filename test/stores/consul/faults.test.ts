@@ -6,7 +6,7 @@ import { createServer as createHttpsServer } from "node:https";
 import { readFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
-import { createConsulBackend } from "../../../src/backends/consul/create-backend.js";
+import { consul } from "../../../src/backends/consul.js";
 import { acquire, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
 import { certificate } from "../../tools/servers/certificates.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -194,9 +194,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
       after,
     );
     const peekWith = (tls: object) =>
-      session(
-        createConsulBackend(`https://127.0.0.1:${port}`, {}, { servername: "locks.internal", ...tls }),
-      ).peek();
+      session(consul(`https://127.0.0.1:${port}`, { tls: { servername: "locks.internal", ...tls } })).peek();
 
     expect(await peekWith({ ca })).toEqual({ kind: "unused" });
     await expectFault(peekWith({}), "BACKEND_NOT_CONNECTED", /certificate/);
