@@ -23,8 +23,8 @@ jobs:
         with:
           path: .cache/servers
           key: servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      # Maven fetches the TLA+ model checker, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven zsh
+      # Maven fetches the TLA+ model checker.
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven
       # The tests fetch MongoDB, MySQL and the newest releases of other servers from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -54,8 +54,8 @@ jobs:
         with:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      # Maven fetches the TLA+ model checker, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven zsh
+      # Maven fetches the TLA+ model checker.
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven
       # Go builds Porcupine, the second checker of the chaos tests.
       - uses: actions/setup-go@v5
         with:
@@ -94,8 +94,8 @@ jobs:
         with:
           path: .cache/servers
           key: nightly-servers-${{ runner.arch }}-${{ hashFiles('scripts/servers/**', 'scripts/servers.mjs') }}
-      # Maven fetches the TLA+ model checker, and zsh tests the completions.
-      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven zsh
+      # Maven fetches the TLA+ model checker.
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 maven
       # Go builds Porcupine, the second checker of the chaos tests.
       - uses: actions/setup-go@v5
         with:

@@ -4,7 +4,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "no
 import { join } from "node:path";
 import { expect } from "vitest";
 import { runtime } from "../../scripts/runtimes.mjs";
-import { COMMANDS } from "../../src/operator/cli/command-table.js";
+import { COMMANDS } from "./commands.js";
 import { DEPENDENCIES, linkPackages } from "../docs/package/installed.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { MAIN, test } from "./running-cli.js";
@@ -32,7 +32,7 @@ const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   quarantine: ["a"],
 };
 
-test.concurrent.for(COMMANDS.filter(({ options }) => "backend" in options).map(({ name }) => name))(
+test.concurrent.for(COMMANDS.filter(({ options }) => options.includes("backend")).map(({ name }) => name))(
   "without a backend, %s fails, creates nothing, and shows the URL for a single host",
   async (name, { cli, folder }) => {
     const run = cli([name, ...(REQUIRED_ARGUMENTS[name] ?? [])], { env: envOf(folder), cwd: folder });

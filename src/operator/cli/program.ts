@@ -1,8 +1,11 @@
-/** Every command with its arguments and options. A setting that a file or a variable can hold is declared in `config/schema.ts`. */
-import { Command, InvalidArgumentError, Option } from "commander";
+/**
+ * Every command with its arguments, options and help. A setting that a file or a variable can also hold is
+ * declared in `config/schema.ts`.
+ */
+import { Option, type Command } from "commander";
 import { readValue } from "../../config/entry.js";
 import { flagOf, SETTINGS, type SettingName, type ValueType } from "../../config/schema.js";
-import { InvalidConfigError } from "../../core/errors/errors.js";
+import { DOCS } from "../../core/errors/errors.js";
 import { LIMITS } from "../../core/options/limits.js";
 import { MAX_FENCE } from "../../core/protocol/token.js";
 import { MAX_LOOKBACK_MS } from "../../jobs/rules/job-retention.js";
@@ -15,26 +18,33 @@ export type Load = () => Promise<Run>;
 
 const JSON_FLAG = ["--json", "output JSON"] as const;
 const YES = ["--yes", "skip the confirmation prompt"] as const;
-const EXIT_CODES = Object.values(EXIT).map(({ code, brief }) => `  ${String(code).padEnd(5)}${brief}`);
+const THREE_BACKENDS = "\\\n    --backend redis://a --backend redis://b --backend redis://c";
+const EXIT_CODES = [
+  "\nExit codes:",
+  ...Object.values(EXIT).map(({ code, brief }) => `  ${String(code).padEnd(7)}${brief}`),
+  "  128+n  signal n",
+].join("\n");
 
 /** Parsing calls `onCommand` with the command that was chosen. */
-export function addCommands(program: Command, onCommand: (load: Load, command: Command) => void): Command {
+export function addCommands(program: Command, onCommand?: (load: Load, command: Command) => void): Command {
   program
     .description("distributed locks and run-once jobs")
     .enablePositionalOptions()
     .configureHelp({ commandDescription: (each) => `${each.summary()}\n\n${each.description()}`.trim() })
-    .addHelpText("afterAll", ["", "Exit codes:", ...EXIT_CODES].join("\n"));
+    .addHelpText("after", EXIT_CODES)
+    .addHelpText("after", example("run --backend redis://localhost --key hello -- echo locked"))
+    .addHelpText("after", "\nEach backend type needs its client package (Redis: npm install ioredis).");
 
   function command(name: string, load: Load): Command {
     const added = program.command(name);
-    return added.action(() => onCommand(load, added));
+    return added.action(() => onCommand?.(load, added));
   }
 
   function onBackends(name: string, load: Load): Command {
     const added = command(name, load)
       .optionsGroup("Common options:")
-      .option("--backend <URL>", "backend address; repeat for each backend", texts)
-      .option("--config <FILE>", "config file (default: ./quorum-lock.yaml)", text);
+      .option("--backend <URL>", "backend address; repeat for each backend", collect)
+      .option("--config <FILE>", "config file (default: ./quorum-lock.yaml)");
     for (const each of ["quorum", "maxValidity", "clockSkew", "restartGuard", "logLevel"] as const)
       added.addOption(setting(each));
     return added.optionsGroup("Options:");
@@ -50,37 +60,50 @@ and its late write is rejected.`)
   onBackends("run", async () => (await import("./commands/run.js")).run)
     .summary("run a command while holding a lock")
     .description("Sets QUORUM_LOCK_KEY and QUORUM_LOCK_TOKEN. Kills COMMAND if lock renewals fail.")
-    .argument("<COMMAND...>", "the command and its arguments")
+    .usage("--key <KEY> [options] -- COMMAND [ARG...]")
+    .argument("[COMMAND...]", "the command and its arguments")
     .passThroughOptions()
-    .requiredOption("--key <KEY>", "lock name; repeat to hold several locks", texts)
+    .requiredOption("--key <KEY>", "lock name; repeat to hold several locks", collect)
     .addOption(setting("ttl"))
     .addOption(setting("wait"))
     .addOption(setting("label"))
-    .option(
-      "--kill-grace <5s>",
-      "delay from SIGTERM to SIGKILL (default: validity / 5)",
-      duration(0, LIMITS.maxTtlMs),
+    .addOption(
+      numeric(
+        "--kill-grace <5s>",
+        "delay from SIGTERM to SIGKILL (default: validity / 5)",
+        duration(0, LIMITS.maxTtlMs),
+      ),
     )
-    .option("--timeout <2h>", "terminate the command after this long", duration(1, LIMITS.maxTimeoutMs))
-    .option("--cron <EXPR>", "your crontab or timer schedule; one host runs the job", text)
-    .option("--time-zone <ZONE>", "time zone of --cron (default: the host's)", text)
-    .option(
-      "--once-per <1h>",
-      "skip if it ran in this period, less 10% (max 30m)",
-      duration(1_000, MAX_LOOKBACK_MS),
+    .addOption(
+      numeric("--timeout <2h>", "terminate the command after this long", duration(1, LIMITS.maxTimeoutMs)),
     )
-    .option("--scheduled-at <TIME>", "skip if any host ran the job for this scheduled time", text)
-    .option("--kubernetes-job <NAME>", "take the scheduled time from a Kubernetes Job name", text)
-    .option("--retries <N>", "retry a run that fails or loses its host", whole(0, MAX_RETRIES))
-    .option(
-      "--retry-delay <10m>",
-      "wait this long before each retry (default: 2s to 1m)",
-      duration(1, MAX_RETRY_DELAY_MS),
+    .option("--cron <EXPR>", "your crontab or timer schedule; one host runs the job")
+    .option("--time-zone <ZONE>", "time zone of --cron (default: the host's)")
+    .addOption(
+      numeric(
+        "--once-per <1h>",
+        "skip if it ran in this period, less 10% (max 30m)",
+        duration(1_000, MAX_LOOKBACK_MS),
+      ),
     )
-    .option("--if-unknown <run>", "run or skip, if the backends lost the last run", text)
-    .option("--skipped-code <0>", "exit code for a skipped run", whole(0, 255))
-    .option("--permits <N>", "allow N concurrent runs across all hosts", whole(1, LIMITS.maxPermits))
-    .option("--leader", "run as leader, restart on re-election");
+    .option("--scheduled-at <TIME>", "skip if any host ran the job for this scheduled time")
+    .option("--kubernetes-job <NAME>", "take the scheduled time from a Kubernetes Job name")
+    .addOption(numeric("--retries <N>", "retry a run that fails or loses its host", whole(0, MAX_RETRIES)))
+    .addOption(
+      numeric(
+        "--retry-delay <10m>",
+        "wait this long before each retry (default: 2s to 1m)",
+        duration(1, MAX_RETRY_DELAY_MS),
+      ),
+    )
+    .option("--if-unknown <run>", "run or skip, if the backends lost the last run")
+    .addOption(numeric("--skipped-code <0>", "exit code for a skipped run", whole(0, 255)))
+    .addOption(
+      numeric("--permits <N>", "allow N concurrent runs across all hosts", whole(1, LIMITS.maxPermits)),
+    )
+    .option("--leader", "run as leader, restart on re-election")
+    .addHelpText("after", `${EXIT_CODES}\nOtherwise, it exits with COMMAND's code.`)
+    .addHelpText("after", example('run --key backup --cron "0 3 * * *" -- ./job'));
 
   onBackends("inspect", async () => (await import("./commands/inspect.js")).inspect)
     .summary("show who holds a lock, and its state on each backend")
@@ -89,31 +112,38 @@ orphan: a leftover lock without a quorum, which will expire. unknown: too few
 backends can vote. For a semaphore or a read/write lock, it shows the permits
 in use, the readers and the writer. This command is read-only.`)
     .argument("<KEY>", "the name of the lock")
-    .option(...JSON_FLAG);
+    .option(...JSON_FLAG)
+    .addHelpText("after", example(`inspect nightly ${THREE_BACKENDS}`));
 
   onBackends("list", async () => (await import("./commands/list.js")).list)
     .summary("list all locks, or those whose key starts with PREFIX")
     .description(`Problems come first, then the locks with the most waiters, then the oldest. A
 lock that is acquired during the scan may be missing. This command is read-only.`)
     .argument("[PREFIX]", "only list keys with this prefix")
-    .option("--limit <N>", "maximum number of keys to show", whole(1, 1_000_000), 1_000)
-    .option(...JSON_FLAG);
+    .addOption(numeric("--limit <N>", "maximum number of keys to show", whole(1, 1_000_000)).default(1_000))
+    .option(...JSON_FLAG)
+    .addHelpText("after", example(`list invoice: ${THREE_BACKENDS}`));
 
   onBackends("jobs", async () => (await import("./commands/jobs.js")).jobs)
     .summary("show scheduled jobs and their runs, or remove a job")
-    .description("A host that still schedules a removed job creates it again.")
+    .description(`Exits with 1 if a job is unhealthy, has failed or is unknown. A host that still
+schedules a removed job creates it again.`)
     .argument("[NAME]", "list the runs of this job")
-    .option("--forget <NAME>", "remove a job that was renamed or deleted", text)
-    .option(...JSON_FLAG);
+    .option("--forget <NAME>", "remove a job that was renamed or deleted")
+    .option(...JSON_FLAG)
+    .addHelpText("after", example(`jobs ${THREE_BACKENDS}`));
 
   onBackends("dashboard", async () => (await import("./commands/dashboard.js")).dashboard)
     .summary("show backends, jobs and locks in a browser")
     .description(`Prints a URL with a secret token. Any local process that has it can use the
 dashboard. From another host, forward the port: ssh -L 7461:127.0.0.1:7461 HOST`)
-    .option("--port <PORT>", "port on 127.0.0.1 (default: 7461, or any free one)", whole(0, 65_535))
+    .addOption(
+      numeric("--port <PORT>", "port on 127.0.0.1 (default: 7461, or any free one)", whole(0, 65_535)),
+    )
     .addOption(
       new Option("--demo", "show sample jobs on in-memory backends").conflicts(["backend", "config"]),
-    );
+    )
+    .addHelpText("after", example(`dashboard ${THREE_BACKENDS}`));
 
   onBackends("release", async () => (await import("./commands/release.js")).release)
     .summary("force-release a lock held by another process")
@@ -122,7 +152,8 @@ the holder first, unless your data is protected by fencing tokens. For a
 semaphore or a read/write lock, it prints the commands that free each holder.`)
     .argument("<KEY>", "the name of the lock")
     .requiredOption("--force", "required to release another process's lock")
-    .option(...YES);
+    .option(...YES)
+    .addHelpText("after", example(`release nightly --force ${THREE_BACKENDS}`));
 
   onBackends("raise-token", async () => (await import("./commands/raise-token.js")).raiseToken)
     .summary("raise a key's next fencing token above a given value")
@@ -130,22 +161,26 @@ semaphore or a read/write lock, it prints the commands that free each holder.`)
 backends lost their counters. Pass the error's "highest" value. Double-check it:
 the counter can never be lowered.`)
     .argument("<KEY>", "the name of the lock")
-    .requiredOption(
-      "--at-least <TOKEN>",
-      "the highest token that the resource has seen",
-      whole(1, Number(MAX_FENCE)),
+    .addOption(
+      numeric(
+        "--at-least <TOKEN>",
+        "the highest token that the resource has seen",
+        whole(1, Number(MAX_FENCE)),
+      ).makeOptionMandatory(),
     )
-    .option(...YES);
+    .option(...YES)
+    .addHelpText("after", example(`raise-token nightly --at-least 1763900000000000 ${THREE_BACKENDS}`));
 
   onBackends("change-servers", async () => (await import("./commands/change-servers.js")).changeServers)
     .summary("change backends without downtime")
     .description(`To add, replace or rename backends, roll out the new list to all clients first.
 To remove a backend, first run this with --without. If interrupted, rerun it.
 The change may free detached and long locks. The plan lists them.`)
-    .option("--without <NAME>", "remove this backend; repeatable", texts)
+    .option("--without <NAME>", "remove this backend; repeatable", collect)
     .option("--dry-run", "show the plan without applying it")
     .option("--yes", "skip the prompt; assume missing members are gone")
-    .option(...JSON_FLAG);
+    .option(...JSON_FLAG)
+    .addHelpText("after", example(`change-servers ${THREE_BACKENDS}`));
 
   onBackends("init", async () => (await import("./commands/init.js")).init)
     .summary("skip the startup wait of new backends")
@@ -158,7 +193,8 @@ Use --force when the reachable backends have lost the membership and the rest
 are permanently down, or when a stale client has put retired backends back in
 use. Locking then resumes within one quarantine. --yes doesn't imply --force.`)
     .option("--force", "recover without members that are permanently gone")
-    .option(...YES);
+    .option(...YES)
+    .addHelpText("after", example(`init ${THREE_BACKENDS}`));
 
   onBackends("quarantine", async () => (await import("./commands/quarantine.js")).quarantine)
     .summary("temporarily stop a backend from voting")
@@ -166,49 +202,59 @@ use. Locking then resumes within one quarantine. --yes doesn't imply --force.`)
 other clients stored on it. The quarantine lasts slightly longer than
 --max-validity. Specify all backends with --backend.`)
     .argument("<BACKEND>", "the backend's name, as shown by check")
-    .option(...YES);
+    .option(...YES)
+    .addHelpText("after", example(`quarantine a:6379 ${THREE_BACKENDS}`));
 
   onBackends("check", async () => (await import("./commands/check.js")).check)
     .summary("check backend health and configuration")
     .description(`Checks each backend's connection, settings, clock and permissions, and takes a
 test lock on a temporary key. Like any client, it starts the quarantine of a
-member that has restarted. Use the same options as your clients. Warnings,
-including those about failing jobs, do not affect the exit code.`)
+member that has restarted. Use the same options as your clients. Exits with 1
+for a problem, but not for a warning, such as one about a failing job.`)
     .option("--read-only", "skip the test lock, and change nothing")
-    .option(...JSON_FLAG);
+    .option(...JSON_FLAG)
+    .addHelpText("after", example(`check ${THREE_BACKENDS}`));
 
   onBackends("config", async () => (await import("./commands/config.js")).config)
-    .summary("show the configuration, with the source of each value")
-    .option(...JSON_FLAG);
+    .summary("show the configuration, and the source of each value")
+    .description(`Precedence: flags, QUORUM_LOCK_... variables, file, defaults. Passwords are
+hidden. No backend is contacted; use check for that. The defaults shown for ttl
+and wait are those of the run command. All settings:
+${DOCS}/reference/configuration.md`)
+    .addOption(setting("ttl"))
+    .addOption(setting("wait"))
+    .option(...JSON_FLAG)
+    .addHelpText("after", example("config --backend postgres://app@db/app"));
 
   return program;
 }
 
+function example(line: string): string {
+  return `\nExample:\n  quorum-lock ${line}`;
+}
+
+/** Its value is validated later, together with those of the variables and the file. */
 function setting(name: SettingName): Option {
   const { placeholder, default: value, about, type } = SETTINGS[name];
-  const option = new Option(`${flagOf(name)} <${placeholder ?? value}>`, about);
-  return type.kind === "word" ? option.choices(type.words) : option.argParser(text);
+  const words = type.kind === "word" ? `: ${type.words.join(", ")}` : "";
+  return new Option(`${flagOf(name)} <${placeholder ?? value}>`, about + words);
 }
 
-/** If $KEY is empty in `--key $KEY --leader`, commander takes "--leader" for the key. */
-function text(value: string): string {
-  if (value.startsWith("--")) throw new InvalidArgumentError("The option needs a value.");
-  return value;
+function collect(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value];
 }
 
-function texts(value: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, text(value)];
+/** An invalid value throws an `InvalidConfigError`, as for a setting. */
+function numeric(flags: string, about: string, type: ValueType): Option {
+  const option = new Option(flags, about);
+  const place = { kind: "option", name: `--${option.name()}` } as const;
+  return option.argParser((text) => Number(readValue({ text, place }, type)));
 }
 
-const duration = (minMs: number, maxMs: number) => numberOf({ kind: "duration", minMs, maxMs });
-const whole = (min: number, max: number) => numberOf({ kind: "whole", min, max });
+function duration(minMs: number, maxMs: number): ValueType {
+  return { kind: "duration", minMs, maxMs };
+}
 
-function numberOf(type: ValueType): (value: string) => number {
-  return (value) => {
-    try {
-      return Number(readValue({ text: value, place: { kind: "option", name: "" } }, type));
-    } catch (error) {
-      throw new InvalidArgumentError(`It must be ${(error as InvalidConfigError).rule}.`);
-    }
-  };
+function whole(min: number, max: number): ValueType {
+  return { kind: "whole", min, max };
 }

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { COMMANDS } from "../../../src/operator/cli/command-table.js";
+import { COMMANDS } from "../commands.js";
 import { readCommonOptions } from "../../../src/operator/cli/common-options.js";
-import { parseArguments } from "../../../src/operator/cli/parse-arguments.js";
+import { parse } from "../../../src/operator/cli/dispatch.js";
 import { readRunSettings } from "../../../src/operator/cli/run/settings.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -54,15 +54,15 @@ describe("command lines in the docs", () => {
 
   for (const { where, words } of lines) {
     test(`${where}: quorum-lock ${words.join(" ").slice(0, 60)}`, async () => {
-      const [name, ...args] = words;
+      const [name] = words;
       const spec = COMMANDS.find((each) => each.name === name);
       if (spec === undefined) throw new Error(`there is no command ${name}`);
       // The guides assume that the reader has configured a backend. Nothing connects to it.
       vi.stubEnv("QUORUM_LOCK_BACKENDS", "postgres://app@db.internal/app");
       onTestFinished(() => void vi.unstubAllEnvs());
-      const given = parseArguments(spec, args);
+      const given = parse(words).args;
       if (name === "run") await readRunSettings(given);
-      else if ("backend" in spec.options) await readCommonOptions(given);
+      else if (spec.options.includes("backend")) await readCommonOptions(given);
     });
   }
 
@@ -97,7 +97,9 @@ describe("commands that texts mention", () => {
       const spec = COMMANDS.find((each) => each.name === name);
       const [own = ""] = rest.split(" -- ");
       const options = [...own.matchAll(/--([a-z-]+)/g)].map(([, option = ""]) => option);
-      return spec === undefined || options.some((option) => option !== "help" && !(option in spec.options));
+      return (
+        spec === undefined || options.some((option) => option !== "help" && !spec.options.includes(option))
+      );
     });
     // A placeholder for a command is written in capitals.
     expect(wrong.map(({ file, whole }) => `${file}: ${whole}`)).toEqual([]);

@@ -1,8 +1,7 @@
 /** Plays a scenario: the real code of `quorum-lock run` and its watchdog, with a simulated command, host and servers. */
 import { createLocker } from "../../../../../src/core/api/create-locker.js";
-import { Command } from "commander";
-import { argumentsIn, type Arguments, type Run } from "../../../../../src/operator/cli/arguments.js";
-import { addCommands } from "../../../../../src/operator/cli/program.js";
+import type { Run } from "../../../../../src/operator/cli/arguments.js";
+import { parse } from "../../../../../src/operator/cli/dispatch.js";
 import { signalExitCode } from "../../../../../src/operator/cli/exit-codes.js";
 import { explain } from "../../../../../src/operator/cli/explain.js";
 import type { LockerOptions } from "../../../../../src/core/options/locker.js";
@@ -52,12 +51,6 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 const startRun = await loadProgram("src/operator/cli/commands/run");
 const startWatchdog = await loadProgram("src/operator/cli/run/watchdog-process");
-function parseRun(argv: readonly string[]): Arguments {
-  const program = addCommands(new Command().exitOverride(), () => undefined).parse(["run", ...argv], {
-    from: "user",
-  });
-  return argumentsIn(program.commands.find((each) => each.name() === "run") as Command);
-}
 
 const MAJORITY = 2;
 const NODE_STARTUP_MS = 40;
@@ -164,7 +157,7 @@ class World {
 
     const options = optionsOf(this.#scenario);
     this.#note(`quorum-lock run ${options}`);
-    const args = parseRun(`--backend redis://unused ${options} -- true`.split(" "));
+    const { args } = parse(`run --backend redis://unused ${options} -- true`.split(" "));
     const exit = ({ exitCode, line }: { readonly exitCode: number; readonly line?: string }): void => {
       if (!holder.isAlive) return;
       if (line !== undefined) this.#print(line);
