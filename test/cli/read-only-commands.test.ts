@@ -9,10 +9,7 @@ import { backendsOf, runArgs, test } from "./running-cli.js";
 interface PrintedReport {
   readonly key: string;
   readonly state: string;
-  readonly ownerHash: string | null;
-  readonly token: string | null;
-  readonly remainingMs: number | null;
-  readonly backends: readonly { readonly kind: string; readonly role: string | null }[];
+  readonly backends: readonly { readonly kind: string; readonly role?: string }[];
 }
 
 await describeWithServer("redis-7", "inspect and list", (server) => {
@@ -88,11 +85,11 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     const json = cli(["list", "--json", "list:", ...backends]);
     expect(await json.exited).toBe(0);
     const listed = JSON.parse(json.stdout()) as {
-      readonly keys: readonly PrintedReport[];
+      readonly reports: readonly PrintedReport[];
       readonly complete: boolean;
     };
-    expect([listed.keys.map(({ state }) => state), listed.complete]).toEqual([
-      ["held", "orphan", "held"],
+    expect([listed.reports.map(({ state }) => state), listed.complete]).toEqual([
+      ["orphan", "held", "held"],
       true,
     ]);
     const cut = cli(["list", "list:", "--limit", "2", ...backends]);
@@ -103,86 +100,18 @@ await describeWithServer("redis-7", "inspect and list", (server) => {
     );
   });
 
-  test("inspect --watch prints each change of the votes, and ends with Ctrl-C", async ({ cli }) => {
-    const words = cli(["inspect", "watched", "--watch", ...backends]);
-    const frames = (): readonly string[] => words.stdout().split("\n\n").slice(0, -1);
-    const shows = (what: RegExp): Promise<void> =>
-      waitUntil({ what: `${what}`, timeoutMs: 20_000, detail: words.stdout }, async () =>
-        what.test(frames().at(-1) ?? ""),
-      );
-    await shows(/^\d{4}-\d\d-\d\dT\S+Z\nwatched is free: .*\n {2}a {2}free\n {2}b {2}free\n {2}c {2}free$/);
-    const holder = await hold(cli, "watched", "3s");
-    await shows(/\nwatched is held by [^]*on\s3\sof\s3/);
-    const waiter = cli(["run", ...backends, "--key", "watched", "--wait", "60s", "--", "true"]);
-    await shows(/\n1 process waiting since \S+Z, \S+ ago\.\n/);
-    waiter.signal("SIGINT");
-    await waiter.exited;
-    await shows(/^(?![^]* waiting )/);
-    // An extension is not a change.
-    const count = frames().length;
-    const since = performance.now();
-    await waitUntil(
-      { what: "some extensions", timeoutMs: 5_000 },
-      async () => performance.now() - since > 2_500,
-    );
-    expect(frames().length).toBe(count);
-    holder.signal("SIGTERM");
-    await holder.exited;
-    await shows(/\nwatched is free: /);
-    words.signal("SIGINT");
-    expect([await words.exited, words.stderr()]).toEqual([130, ""]);
-  });
-
-  test("inspect --watch --json prints a line for each change", async ({ cli, redises }) => {
-    // Several servers don't change at the same instant, so a poll during an acquire or a release could find an orphan.
-    const single = await redises(1, { server });
-    await initServers(single);
-    const json = cli(["inspect", "watched", "--watch", "--json", ...backendsOf(single)]);
-    const shows = (state: string): Promise<void> =>
-      waitUntil({ what: `the state ${state}`, timeoutMs: 20_000, detail: json.stdout }, async () =>
-        new RegExp(`"state":"${state}"[^\\n]*\\n$`).test(json.stdout()),
-      );
-    await shows("free");
-    const holder = cli(runArgs(single, "--key watched", ["sleep", "60"]));
-    await shows("held");
-    const waiter = cli(runArgs(single, "--key watched --wait 60s", ["true"]));
-    await waitUntil({ what: "a waiter", timeoutMs: 20_000, detail: json.stdout }, async () =>
-      json.stdout().includes('"waiters":1'),
-    );
-    for (const run of [waiter, holder]) {
-      run.signal("SIGTERM");
-      await run.exited;
-    }
-    await shows("free");
-    json.signal("SIGINT");
-    expect([await json.exited, json.stderr()]).toEqual([130, ""]);
-    const lines = json.stdout().trimEnd().split("\n");
-    const objects = lines.map((line) => JSON.parse(line) as PrintedReport & { readonly at: string });
-    for (const { at, ...report } of objects) {
-      expect(at).toMatch(/^\d{4}-\d\d-\d\dT\S+Z$/);
-    }
-    const states = objects.map(({ state }) => state).filter((state, i, all) => state !== all[i - 1]);
-    expect(states).toEqual(["free", "held", "free"]);
-  });
-
-  test("list --watch shows problems first, then the locks that are waited for, and each dead server", async ({
-    cli,
-  }) => {
+  test("list shows problems first, then the locks that are waited for", async ({ cli }) => {
     await leave("live:orphan", [0]);
     await hold(cli, "live:a-young");
     await hold(cli, "live:busy");
     cli(["run", ...backends, "--key", "live:busy", "--wait", "60s", "--", "true"]);
-    const run = cli(["list", "live:", "--watch", ...backends]);
-    const shows = (what: RegExp): Promise<void> =>
-      waitUntil({ what: `${what}`, timeoutMs: 20_000, detail: run.stdout }, async () =>
-        what.test(run.stdout()),
-      );
-    await shows(
-      /Z\n3 locks, 1 waiting\nKEY .*\nlive:orphan .*\nlive:busy +held +\S+ +\S+ +\S+ +1 +3 of 3 .*\nlive:a-young /,
-    );
-    await servers[2]?.stop();
-    await shows(/\nsome backends were skipped: c: .*\n3 locks/);
-    run.signal("SIGTERM");
-    expect([await run.exited, run.stderr()]).toEqual([143, ""]);
+    let table = "";
+    await waitUntil({ what: "the waiter is listed", timeoutMs: 20_000, detail: () => table }, async () => {
+      const run = cli(["list", "live:", ...backends]);
+      await run.exited;
+      table = run.stdout();
+      return /live:busy +held +\S+ +\S+ +\S+ +1 +3 of 3/.test(table);
+    });
+    expect(table).toMatch(/^KEY .*\nlive:orphan .*\nlive:busy .*\nlive:a-young /);
   });
 });

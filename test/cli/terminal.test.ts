@@ -41,27 +41,7 @@ await describeWithServer("redis-7", "the command line in a terminal", (server) =
     expect(await stored("interrupted")).toBe(1);
   });
 
-  test("--watch redraws in place, without scrolling, and exits on Ctrl-C", async () => {
-    const terminal = cliInTerminal(["inspect", "drawn", "--watch", ...backends]);
-    await terminal.shows(
-      /^\d\d:\d\d:\d\d, press Ctrl-C to stop\ndrawn is free: .*\n {2}a {2}free\n {2}b {2}free\n {2}c {2}free\n/,
-    );
-    await leave("drawn", [0, 1]);
-    await terminal.shows(/drawn is held by /);
-    terminal.type("\u0003");
-    expect(await terminal.exited).toBe(130);
-    // Each update goes up by the number of lines of the last one.
-    // oxlint-disable-next-line no-control-regex -- up, and clear what is below
-    const [first = "", ...others] = terminal.seen().split(/(?=\u001b\[\d+A\u001b\[J)/);
-    let height = first.split("\n").length - 1;
-    expect(others.length).toBeGreaterThan(0);
-    for (const frame of others) {
-      expect(Number(/\[(\d+)A/.exec(frame)?.[1])).toBe(height);
-      height = frame.split("\n").length - 1;
-    }
-  });
-
-  test("has colours, but none with NO_COLOR, and neither colours nor motion with TERM=dumb", async () => {
+  test("has colours, but none with NO_COLOR or TERM=dumb", async () => {
     const coloured = cliInTerminal(["inspect", "k", ...backends]);
     expect(await coloured.exited).toBe(0);
     expect(coloured.seen()).toMatch(COLOUR);

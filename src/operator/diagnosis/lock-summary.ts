@@ -33,8 +33,7 @@ const STATES: Readonly<Record<KeyReport["state"], { readonly tone: Tone; readonl
 };
 const NONE = "-";
 
-export const UNUSED = "never used, or lost its data";
-export const NEW: string = `${UNUSED} (check that your clients use the same address)`;
+export const NEW = "never used, or lost its data (check that your clients use the same address)";
 
 export async function findLocks(locker: Locker, options: ListOptions): Promise<FoundLocks> {
   const listing = locker.admin.list(options);

@@ -7,7 +7,13 @@ import { EXIT } from "../exit-codes.js";
 import { withLocker } from "../open-locker.js";
 import { print, printJson } from "../output/terminal.js";
 import { tryLock } from "../check/test-lock.js";
-import { diagnose, findingsOf, isNotAMember, type TestLocks } from "../../diagnosis/diagnose.js";
+import {
+  diagnose,
+  findingsOf,
+  isNotAMember,
+  type BackendReport,
+  type TestLocks,
+} from "../../diagnosis/diagnose.js";
 import { jobFindings } from "../check/job-findings.js";
 import { checkReportText } from "../check/report.js";
 
@@ -21,10 +27,7 @@ export async function check(args: Arguments): Promise<number> {
     return { ...diagnosis, overall: [...diagnosis.overall, ...(await jobFindings(locker, diagnosis))] };
   });
 
-  const backends = report.backends.map(({ backend, server, state, latencyMs, clock, findings }) => {
-    return { backend, server, state, latencyMs, clockOffsetMs: clock?.offsetMs, findings };
-  });
-  if (args.has("json")) printJson({ ...report, backends });
+  if (args.has("json")) printJson({ ...report, backends: report.backends.map(withoutRawReplies) });
   else print(checkReportText(report));
   const bad = findingsOf(report).some(({ finding }) => finding.level === "problem");
   return bad ? EXIT.problem.code : EXIT.ok.code;
@@ -41,4 +44,8 @@ async function tryAll(
     async (backend) => [backend.name, await tryLock(backend, deployment)] as const,
   );
   return new Map(await Promise.all(results));
+}
+
+function withoutRawReplies({ backend, server, state, latencyMs, clock, findings }: BackendReport): object {
+  return { backend, server, state, latencyMs, clockOffsetMs: clock?.offsetMs, findings };
 }

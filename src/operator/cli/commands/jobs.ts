@@ -7,9 +7,9 @@ import { readCommonOptions } from "../common-options.js";
 import { CommandLineError, EXIT } from "../exit-codes.js";
 import { jobDetailText, jobListText } from "../output/job-text.js";
 import { withOperatorLocker } from "../open-locker.js";
-import { canRedraw, print, printJson } from "../output/terminal.js";
-import { findAllJobs, missingJobsText } from "../../diagnosis/find-jobs.js";
-import { jobRow } from "../../diagnosis/job-summary.js";
+import { isTerminal, print, printJson } from "../output/terminal.js";
+import { findJobs, missingJobsText } from "../../diagnosis/find-jobs.js";
+import { jobRow, type JobRow } from "../../diagnosis/job-summary.js";
 
 export async function jobs(args: Arguments): Promise<number> {
   const name = args.words[0] ?? "";
@@ -32,23 +32,37 @@ async function showJob(locker: Locker, name: string, asJson: boolean): Promise<n
   return job.problems.length > 0 ? EXIT.problem.code : EXIT.ok.code;
 }
 
+/** Keeps no reports, because an application that names its jobs after customers may have a great many. */
 async function showAllJobs(locker: Locker, asJson: boolean): Promise<number> {
-  const { reports, fault } = await findAllJobs(locker);
-  if (asJson) printJson({ jobs: reports, complete: fault === undefined });
-  else if (reports.length > 0) print(jobListText(reports.map(jobRow)));
-  else if (fault === undefined && canRedraw()) print("no jobs");
+  const search = findJobs(locker);
+  const rows: JobRow[] = [];
+  let isEmpty = true;
+  let hasProblems = false;
+  for await (const report of search) {
+    if (asJson) print(`${isEmpty ? '{"jobs":[' : ","}${JSON.stringify(report)}`);
+    else rows.push(jobRow(report));
+    isEmpty = false;
+    hasProblems ||= report.problems.length > 0;
+  }
+
+  const { fault } = search;
+  const complete = fault === undefined;
+  if (!isEmpty) print(asJson ? `],"complete":${complete}}` : jobListText(rows));
+  else if (asJson) printJson({ jobs: [], complete });
+  else if (complete && isTerminal()) print("no jobs");
 
   if (fault !== undefined) {
     // Without any job, the backend's own error explains more, such as a wrong password or the loss of the quorum.
-    throw reports.length === 0 ? fault : new CommandLineError(EXIT.unavailable, missingJobsText(fault));
+    throw isEmpty ? fault : new CommandLineError(EXIT.unavailable, missingJobsText(fault));
   }
-  return reports.some(({ problems }) => problems.length > 0) ? EXIT.problem.code : EXIT.ok.code;
+  return hasProblems ? EXIT.problem.code : EXIT.ok.code;
 }
 
 async function forgetJob(locker: Locker, name: string, asJson: boolean): Promise<number> {
-  if ((await createJobs(locker).forget(name)) === undefined) throw noSuchJob(name);
+  const job = await createJobs(locker).forget(name);
+  if (job === undefined) throw noSuchJob(name);
 
-  if (asJson) printJson({ jobs: [], complete: true });
+  if (asJson) printJson({ jobs: [job], complete: true });
   else print(`job ${formatValue(name)} was removed`);
   return EXIT.ok.code;
 }

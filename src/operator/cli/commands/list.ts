@@ -5,7 +5,7 @@ import { CommandLineError, EXIT } from "../exit-codes.js";
 import { withRemedy } from "../../../core/errors/remedies.js";
 import { withOperatorLocker } from "../open-locker.js";
 import { fittedTable, painted, type Column } from "../output/table.js";
-import { canRedraw, print, printError, printJson } from "../output/terminal.js";
+import { isTerminal, print, printError, printJson } from "../output/terminal.js";
 import { isDown } from "../../diagnosis/outage.js";
 import {
   coverageText,
@@ -35,7 +35,7 @@ export async function list(args: Arguments): Promise<number> {
     rejectWrongMembership(found.backends);
     if (args.has("json")) printJson(found);
     else if (found.reports.length > 0) print(fittedTable(COLUMNS, found.reports.map(summarizeLock)));
-    else if (found.complete && canRedraw()) print("no locks");
+    else if (found.complete && isTerminal()) print("no locks");
 
     if (found.truncated)
       printError(`only the first ${limit} locks are shown; use a higher --limit or a longer PREFIX`);

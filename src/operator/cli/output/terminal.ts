@@ -54,7 +54,7 @@ export function printErrorIfTerminal(line: string): void {
 
 /** Respects https://no-color.org. */
 export function coloursOfStdout(): Colours {
-  const coloured = canRedraw() && (process.env["NO_COLOR"] ?? "") === "";
+  const coloured = isTerminal() && (process.env["NO_COLOR"] ?? "") === "";
   const style =
     ({ open, close }: CSPair) =>
     (text: string): string =>
@@ -69,7 +69,7 @@ export function coloursOfStdout(): Colours {
   };
 }
 
-export function canRedraw(): boolean {
+export function isTerminal(): boolean {
   return isatty(STDOUT) && process.env["TERM"] !== "dumb";
 }
 
