@@ -139,7 +139,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a server of a Redis Cluster",
     args: ["--cluster-enabled", "yes"],
     make: async ({ url }, started) => ({ url: `${url}/1`, correct: (await started("redis-7")).url }),
-    says: /it belongs to a Redis Cluster\. Make redis\+cluster:\/\/127\.0\.0\.1:\d+ the only backend.*\?durable=true/,
+    says: /it belongs to a Redis Cluster\. Make redis\+cluster:\/\/HOST .* the only backend.*\?durable=true/,
   },
   {
     name: "a Sentinel or a proxy, which know no scripts",

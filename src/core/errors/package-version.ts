@@ -7,7 +7,7 @@ import { packageRoot } from "./package-root.js";
 
 /**
  * Older versions lack something that we use, or have never been tried. The package redis isn't listed, because its client
- * always comes from the application, and `backends/redis/refused-clients.ts` recognizes the old ones.
+ * always comes from the application, and `redis()` rejects the old ones.
  */
 export const OLDEST_VERSIONS = {
   "@nestjs/common": "11.0.0",

@@ -85,7 +85,7 @@ export const ALARM_OFF: string = `compact, defragment, then \`etcdctl alarm disa
 
 export const CHECK_DNS = "check this host's name servers";
 export const NO_TLS_THERE = "that port does not use TLS: correct the port, or disable TLS";
-export const MAY_NEED_TLS = "it may require TLS, or another service may be using that port";
+const MAY_NEED_TLS = "it may require TLS, or another service may be using that port";
 export const CREATE_DATABASE = "create it, or correct the address";
 
 /**

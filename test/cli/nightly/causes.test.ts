@@ -115,7 +115,7 @@ const ON_REDIS: readonly Cause<RunningRedis>[] = [
   { name: "a refused connection", says: /ECONNREFUSED/, showsAtLogin: true, make: (redis) => redis.kill() },
   {
     name: "a silent server",
-    says: /timed out|no response|not responded|waiting for the login|the login has not finished/,
+    says: /timed out|no response|not responded|waiting for the handshake|the handshake has not finished/,
     make: (redis) => redis.freeze(),
   },
 ];

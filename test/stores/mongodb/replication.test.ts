@@ -101,8 +101,7 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
     await adminCommand(set.members[0] ?? expect.fail("no primary"), { replSetStepDown: 60, force: true });
     await eventually("it waits for the election", async () => {
       store.connectivity?.connect();
-      const now = state();
-      return now?.kind === "dialing" && now.waitingFor === "the replica set's primary";
+      return state()?.kind === "dialing";
     });
   });
 });

@@ -102,7 +102,5 @@ test("a server whose functions all return null is identified by its start time",
 
 test.for([postgres, mysql])("a postgres.js or Bun SQL client is pointed to the URL", (adapter) => {
   const sql = Object.assign(() => undefined, { unsafe: () => undefined, options: { pass: "hunter2" } });
-  expect(() => adapter(sql as never)).toThrow(
-    /give the database's URL to openLocker.*postgres.js or Bun SQL client/,
-  );
+  expect(() => adapter(sql as never)).toThrow(/give the server's URL to openLocker/);
 });

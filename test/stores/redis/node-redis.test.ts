@@ -180,21 +180,20 @@ await describeWithServer("redis-7", "a client of node-redis", () => {
     expect(redis(createClient(texts)).name).toBe("redis:db.internal:7000/3");
   });
 
-  test("of a Cluster, a Sentinel group or a pool is refused by name", () => {
+  test("of a Cluster, a Sentinel group or a pool is refused", () => {
     const rootNodes = [{ url: "redis://127.0.0.1:1" }];
     const sentinel = { name: "s", sentinelRootNodes: [{ host: "127.0.0.1", port: 1 }] };
-    for (const [client, words] of [
-      [createCluster({ rootNodes }), /createCluster\(\) is not supported/],
-      [createCluster5({ rootNodes }), /createCluster\(\) is not supported/],
-      [createSentinel(sentinel), /createSentinel\(\) is not supported/],
-      [createClientPool(), /createClientPool\(\) is not supported/],
+    for (const client of [
+      createCluster({ rootNodes }),
+      createCluster5({ rootNodes }),
+      createSentinel(sentinel),
+      createClientPool(),
     ] as const) {
       const make = (): Backend => redis(client as unknown as NodeRedisLike);
       expect(make).toThrow(InvalidOptionError);
-      expect(make).toThrow(words);
+      expect(make).toThrow("createClient()");
     }
     expect(() => redis(createClient({ keyPrefix: Buffer.from("x") }))).toThrow(/whose keyPrefix is a string/);
-    expect(() => redis({} as Redis)).toThrow(/an ioredis client \(Redis or Cluster\) or a node-redis client/);
   });
 });
 

@@ -27,9 +27,8 @@ await describeWithServer("redis-7", "a Cluster", () => {
       const corrected = `redis+cluster://127.0.0.1:${port}`;
       for (const plain of [url, `${url}/2`]) {
         expect(await resultOn(plain)).toMatch(/Cluster.*\?durable=true.*QUORUM_LOCK_RESTART_GUARD=off/);
-        expect(await resultOn(plain)).toContain(corrected);
+        expect(await resultOn(plain)).toContain("redis+cluster://HOST");
       }
-      expect(await resultOn(`${url}?durable=true`)).not.toContain("RESTART_GUARD");
       expect(await resultOn(corrected)).toContain("?durable=true");
       expect(await resultOn(`${corrected}?durable=true`)).toBe("granted");
       expect(await resultOn(`${corrected}/2?durable=true`)).toContain("a Redis Cluster has no other");

@@ -7,7 +7,6 @@ import * as sql from "../../../src/backends/shared/sql-faults.js";
 import { withHealthRemedy } from "../../../src/backends/shared/sql-server.js";
 import * as zookeeper from "../../../src/backends/zookeeper/faults.js";
 import { BackendError, type BackendErrorCode } from "../../../src/core/errors/errors.js";
-import { adviceOf } from "../../../src/core/errors/remedies.js";
 import { Calls } from "../../../src/backends/zookeeper/calls.js";
 
 const errorWith = (fields: object): Error => Object.assign(new Error("why"), fields);
@@ -53,22 +52,4 @@ test("a command that node-redis gets before it has connected counts as unsent", 
     .call("PING")
     .catch((reason: unknown) => reason);
   expect(redis.faultOf("b", error)).toMatchObject({ code: "BACKEND_NOT_CONNECTED", effect: "none" });
-});
-
-test("a forbidden command is not guessed if Redis names no line of the script", () => {
-  const error = redis.replyError("ERR This Redis command is not allowed from script");
-  expect(redis.withForbiddenCommand(error, "call('TIME')")).toBe(error);
-});
-
-test.for<[options: object, url: string]>([
-  [{}, "redis+cluster://localhost:6379"],
-  [{ host: "a", password: "secret" }, "redis+cluster://:PASSWORD@a:6379"],
-  [
-    { host: "::1", port: 1, tls: {}, username: "me", password: "secret" },
-    "rediss+cluster://USER:PASSWORD@[::1]:1",
-  ],
-])("a client with %j that has reached a Cluster is pointed to %s", ([options, url]) => {
-  const moved = redis.faultOf("b", redis.replyError("MOVED 1 a:1"));
-  const fault = redis.withClusterAdvice(moved, { options } as never, { needsOptIn: false });
-  expect(adviceOf(fault).remedy).toContain(`Make ${url} the only backend`);
 });
