@@ -7,7 +7,7 @@ import { diagnose } from "../dist/operator/diagnosis/diagnose.js";
 import { checkReportText } from "../dist/operator/cli/check/report.js";
 import { jobListText } from "../dist/operator/cli/output/job-text.js";
 import { jobRow } from "../dist/operator/diagnosis/job-summary.js";
-import { aclProbes, health } from "../dist/backends/redis/health-check.js";
+import { health } from "../dist/backends/redis/health-check.js";
 import { resolveOptions } from "../dist/core/options/locker.js";
 import { memory } from "../dist/backends/memory.js";
 
@@ -18,20 +18,7 @@ const fence = (text) => `\`\`\`\n${text}\n\`\`\``;
 function redis(policy) {
   const memory = `maxmemory:${policy === "noeviction" ? 0 : 10_485_760}\nmaxmemory_policy:${policy}`;
   const info = `redis_version:7.0.15\nrole:master\naof_enabled:0\n${memory}`;
-  const stored = { prefix: "ql", keyPrefix: "" };
-  // The user passes every permission check.
-  const permissions = "1".repeat(aclProbes(stored).length);
-  return health({
-    info,
-    serverMs: 0,
-    ...stored,
-    user: "locks",
-    permissions,
-    rules: [],
-    appendfsync: "no",
-    durable: false,
-    needsInfo: true,
-  });
+  return health({ info, serverMs: 0, appendfsync: "no", durable: false, needsInfo: true });
 }
 
 function examined(backend, { offsetMs = 1, policy = "noeviction" }) {

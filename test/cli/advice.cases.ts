@@ -20,22 +20,26 @@ interface Obstacle {
   readonly search?: string;
   readonly level: "problem" | "warning";
   readonly says: RegExp;
+  /** Picks the part of the remedy that applies, and fills in its placeholders. */
+  readonly adapt?: (remedy: string) => string;
 }
 
 const ON_REDIS: readonly Obstacle[] = [
   {
     name: "a server that several teams share, each with keys of its own",
-    before: "ACL SETUSER billing on >secret ~billing:* &billing:* +@all",
+    before: "ACL SETUSER billing on >secret ~team:* &team:* +@all",
     user: "billing:secret",
     level: "problem",
-    says: /lacks permission for these commands on the lock's keys/,
+    says: /permission denied by its ACL/,
+    adapt: (remedy) => remedy.replace(/.*set the prefix option to "(\w+)".*/, "append ?prefix=$1 to its URL"),
   },
   {
     name: "a user without some of the commands",
     before: "ACL SETUSER app on >secret ~* &* +@all -set -pttl",
     user: "app:secret",
     level: "problem",
-    says: /lacks permission for these commands on the lock's keys/,
+    says: /permission denied by its ACL/,
+    adapt: (remedy) => remedy.replace(/.*ACL SETUSER NAME/, "ACL SETUSER app"),
   },
   {
     name: "a server that evicts keys",
@@ -166,11 +170,11 @@ export async function describeAdvice(server: keyof typeof SERVERS): Promise<void
 interface PrintedFinding {
   readonly level: string;
   readonly text: string;
-  readonly remedy: string | null;
+  readonly remedy?: string;
 }
 
 async function overcome(
-  { before, after, user, search = "", level, says }: Obstacle,
+  { before, after, user, search = "", level, says, adapt = String }: Obstacle,
   { cli, url, query }: { readonly cli: Cli; readonly url: string; readonly query: Query },
 ): Promise<void> {
   const address = new URL(user === undefined ? url : url.replace(/\/\/([^@]*@)?/, `//${user}@`));
@@ -196,7 +200,7 @@ async function overcome(
   const finding = await found();
   expect(finding).toBeDefined();
   const [, statement = "", urlEnd = ""] =
-    /^(.*?)(?:(?:; then )?append (\?\S+) .*|, and set it in .*)?$/.exec(finding?.remedy ?? "") ?? [];
+    /^(.*?)(?:(?:; then )?append (\?\S+) .*|, and set it in .*)?$/.exec(adapt(finding?.remedy ?? "")) ?? [];
   if (statement !== "") await query(url, statement);
   address.search = urlEnd || search;
   expect(await found(), "the finding is gone").toBeUndefined();

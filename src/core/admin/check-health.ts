@@ -20,8 +20,6 @@ export interface BackendHealth {
   readonly status: Answer<PeekReply>;
   /** The round-trip time on an open connection, in milliseconds. Undefined if the backend didn't respond. */
   readonly latencyMs: number | undefined;
-  /** How long the last connection took to open, and may take. Undefined if there is none, or the backend needs none. */
-  readonly connect: { readonly tookMs: number; readonly timeoutMs: number } | undefined;
   readonly health: Answer<HealthCheck>;
   /** Set if the server answers reads but has rejected a write, for example because it is full or this user may only read. */
   readonly writeDenial?: BackendError | undefined;
@@ -169,13 +167,7 @@ async function checkHealth(
   // The first request may have to prepare statements or send scripts, so it isn't used to measure latency.
   const first = await ask();
   if (first.kind === "fault" && ABSENT.has(first.error.code)) {
-    const absent = {
-      status: first,
-      health: first,
-      latencyMs: undefined,
-      connect: undefined,
-      clock: undefined,
-    };
+    const absent = { status: first, health: first, latencyMs: undefined, clock: undefined };
     return { backend, kind, capabilities, ...absent };
   }
 
@@ -198,20 +190,13 @@ async function checkHealth(
 
   const isInUse = status.kind === "reply" && status.reply.kind !== "unused";
   const writeDenial = isInUse ? await writeDenialOf(core, endpoint) : undefined;
-  const connect = connectTimesOf(endpoint);
-  return { backend, kind, capabilities, status, latencyMs, connect, health, writeDenial, clock };
+  return { backend, kind, capabilities, status, latencyMs, health, writeDenial, clock };
 }
 
 /** A slow write is not a rejected one, and the status has already shown whether the server responds. */
 async function writeDenialOf(core: LockerCore, endpoint: Endpoint): Promise<BackendError | undefined> {
   const answer = await query(core, endpoint, async (session) => session.probeWrite?.());
   return answer.kind === "fault" && !isUnreachable(answer.error.code) ? answer.error : undefined;
-}
-
-function connectTimesOf(endpoint: Endpoint): BackendHealth["connect"] {
-  const connection = endpoint.connection();
-  if (connection?.kind !== "open") return undefined;
-  return { tookMs: connection.connectMs, timeoutMs: connection.connectTimeoutMs };
 }
 
 /** An error reply also measures the round trip. */

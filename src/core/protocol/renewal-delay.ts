@@ -45,6 +45,6 @@ export function renewalDelayMs(state: RenewalState, random: number): number {
 }
 
 /** Whether a lease that is extended as often as is reasonable survives a failover, whenever that begins. */
-export function canOutlastFailover(validityMs: number, failoverMs: number): boolean {
+function canOutlastFailover(validityMs: number, failoverMs: number): boolean {
   return failoverMs <= (1 - MIN_EXTEND_AFTER) * validityMs;
 }

@@ -87,7 +87,7 @@ export interface Capabilities {
    * same host doesn't qualify. Default false.
    */
   readonly inProcess?: boolean | undefined;
-  /** The number of round trips needed to acquire a free key on a warm connection. Only used to estimate latency. */
+  /** The number of round trips needed to acquire a free key on a warm connection. Informational. */
   readonly acquireRoundTrips: number;
 }
 

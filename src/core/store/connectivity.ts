@@ -24,9 +24,6 @@ export type ConnectionState =
       readonly kind: "open";
       /** The time since the backend last had no connection. */
       readonly forMs: number;
-      /** How long the latest connection took to open. */
-      readonly connectMs: number;
-      readonly connectTimeoutMs: number;
       /**
        * How long the quickest of the last few requests took, from when it was sent. Default 0. The locker takes a long
        * delay for overload.

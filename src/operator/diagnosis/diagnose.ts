@@ -98,7 +98,7 @@ interface Overview extends Counts {
 
 /** Only one write is timed, and it may have to wait for a checkpoint. */
 const SLOW_WRITE_MS = 1_000;
-const CHECK_COMMITS = "check its disk, and any replica that its commits wait for";
+const CHECK_COMMITS = "check the network, its disk, and any replica that its commits wait for";
 
 export function diagnose(
   examined: readonly BackendHealth[],

@@ -68,8 +68,6 @@ await describeWithServer("consul", "what Consul refuses", () => {
     expect(known.identity.serverId).not.toBe(known.identity.incarnation);
     const health = await wide.checkHealth();
     expect(health.server).toMatch(/^Consul 1\./);
-    // Three heartbeat timeouts and two election timeouts of a second each, by the settings of this server.
-    expect(health.failoverMs).toBe(5_000);
     expect(health.findings.map(({ level }) => level)).toEqual(health.findings.map(() => "good"));
   });
 });

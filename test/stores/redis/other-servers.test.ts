@@ -40,33 +40,10 @@ await describeWithServer("redis-7", "a Cluster", () => {
 });
 
 await describeWithServers(["redis-6", "redis-7"], "a provider that removes a command", (name) => {
-  test("gets an error that names it, and so does check", async ({ server, client, session }) => {
+  test("is reported as unsupported", async ({ server, client, session }) => {
     const clocks = name === "redis-6" ? "TIME" : "TIME PEXPIRETIME";
-    const [noTime, noZadd] = await Promise.all(
-      [clocks, "ZADD"].map((commands) => server({ server: name, args: without(commands) })),
-    );
-    const status = session(redis(client(noTime!))).status();
-    await expectFault(status, "BACKEND_UNSUPPORTED", /forbids a command.*the command is TIME/);
-
-    const { findings } = await session(redis(client(noZadd!))).checkHealth();
-    expect(findings.at(-1)).toMatchObject({ level: "good", text: expect.stringContaining("poll instead") });
-  });
-
-  test("check finds the permissions that a user lacks, and writes nothing", async ({
-    server,
-    client,
-    session,
-  }) => {
-    const running = await server({
-      server: name,
-      aclLines: ["user locks on >secret ~* &* +@all -pexpire -del"],
-    });
-    const opened = session(redis(client(running, { username: "locks", password: "secret" })));
-    expect((await opened.checkHealth()).findings.at(-1)).toMatchObject({
-      level: "problem",
-      text: expect.stringMatching(/keys: del, pexpire$/),
-    });
-    expect(await running.cli("INFO", "persistence")).toContain("rdb_changes_since_last_save:0");
+    const running = await server({ server: name, args: without(clocks) });
+    await expectFault(session(redis(client(running))).status(), "BACKEND_UNSUPPORTED", /forbids a command/);
   });
 });
 
@@ -92,19 +69,11 @@ await describeWithServer("redis-7", "a provider that forbids TIME in scripts", (
   });
 });
 
-await describeWithServers(["redis-6", "redis-7"], "a server that counters have filled", (name) => {
-  test("says in errors and in check how much is ours", async ({ server, inService }) => {
+await describeWithServers(["redis-6", "redis-7"], "a full server", (name) => {
+  test("points to tokenRetention, in errors and in check", async ({ server, inService }) => {
     const running = await server({ server: name });
     const session = await inService(running);
-    const usedBytes = async (): Promise<number> =>
-      Number(/used_memory:(\d+)/.exec(String(await running.cli("INFO")))?.[1]);
-    const fill =
-      "for i = 1, 20000 do redis.call('SET', ARGV[1] .. redis.sha1hex(i) .. '}:f', '1798318389597000', 'PX', 600000) end";
-    await running.cli("EVAL", fill, 0, "{another:");
-    const before = await usedBytes();
-    await running.cli("EVAL", fill, 0, "ql:{:");
-    const oursMb = ((await usedBytes()) - before) / 1024 ** 2;
-    await running.cli("CONFIG", "SET", "maxmemory", before);
+    await running.cli("CONFIG", "SET", "maxmemory", 1);
 
     // The first is sent alone, and the last ones as a batch.
     const keys = ["a", "b", "c", "d", "e"];
@@ -114,11 +83,6 @@ await describeWithServers(["redis-6", "redis-7"], "a server that counters have f
     const storage = (await session.checkHealth()).findings.find(({ topic }) => topic === "storage");
     expect(storage).toMatchObject({ level: "problem", remedy: expect.stringContaining("tokenRetention") });
     expect(remedyFor(errors)).toContain("tokenRetention");
-    for (const text of [...errors.map(({ message }) => message), storage?.text]) {
-      const [, megabytes, counters] = /about ([\d.]+) MB for (\d+) counters/.exec(text ?? "") ?? [];
-      expect(Math.abs(Number(megabytes) / oursMb - 1)).toBeLessThan(0.3);
-      expect(Math.abs(Number(counters) / 20_000 - 1)).toBeLessThan(0.2);
-    }
   });
 });
 
@@ -158,8 +122,7 @@ await describeWithServer("redis-7", "an unusual server", () => {
 });
 
 function findingsOf(info: string, durable = false): ReturnType<typeof health>["findings"] {
-  const rest = { prefix: "ql", keyPrefix: "", user: "default", permissions: "", rules: [] };
-  const observed: Observed = { info, serverMs: 0, appendfsync: undefined, durable, needsInfo: true, ...rest };
+  const observed: Observed = { info, serverMs: 0, appendfsync: undefined, durable, needsInfo: true };
   return health(observed).findings;
 }
 

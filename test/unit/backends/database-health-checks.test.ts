@@ -1,6 +1,6 @@
 /** What the health checks make of a server's answers, for settings that would each need a server of their own. */
 import { expect, test } from "vitest";
-import { consul } from "../../../src/backends/consul.js";
+import { checkHealth as checkConsul } from "../../../src/backends/consul/health-check.js";
 import { checkHealth as checkMongodb } from "../../../src/backends/mongodb/health-check.js";
 import { health as mysqlHealth } from "../../../src/backends/mysql/health-check.js";
 import { sideEffects, type Neighbors, type TableState } from "../../../src/backends/postgres/side-effects.js";
@@ -58,30 +58,28 @@ test.for<[columns: object, complaint: RegExp]>([
   expect(complaintsIn(mysqlHealth(Object.values({ ...MYSQL_ROW, ...columns }), facts))).toMatch(complaint);
 });
 
-test.for<[fields: object, complaint: RegExp, failoverMs?: number]>([
+test.for<[fields: object, complaint: RegExp]>([
   [{ msg: "isdbgrid" }, NONE],
-  [{ readOnly: true }, /^problem: a standalone server that rejects writes/, 0],
+  [{ readOnly: true }, /^problem: a standalone server that rejects writes/],
   [{ setName: "rs0", isWritablePrimary: false }, /^problem: a member of the replica set rs0 that rejects/],
   [{ setName: "rs0", arbiters: [] }, NONE],
   [{ setName: "rs0", arbiters: ["c:1"] }, /^warning: .*has an arbiter \(c:1\)/],
-  [{ storageEngine: { persistent: false } }, /^warning: keeps nothing on disk/, 0],
-])("MongoDB with %j, and no version or clock, gets %s", async ([fields, complaint, failoverMs]) => {
+  [{ storageEngine: { persistent: false } }, /^warning: keeps nothing on disk/],
+])("MongoDB with %j, and no version or clock, gets %s", async ([fields, complaint]) => {
   const health = await checkMongodb(async () => ({ isWritablePrimary: true, ...fields }));
   expect(complaintsIn(health)).toMatch(complaint);
-  expect([health.server, health.wallMs, health.failoverMs]).toEqual(["MongoDB", undefined, failoverMs]);
+  expect([health.server, health.wallMs]).toEqual(["MongoDB", undefined]);
 });
 
-test.for<[leader: string, settings: object, complaint: RegExp, failoverMs?: number]>([
+test.for<[leader: string, settings: object, complaint: RegExp]>([
   ["", {}, /^problem: its cluster has no leader/],
   ["a:8300", { DevMode: true }, /^warning: runs in -dev mode/],
-  ["a:8300", { ConsulRaftHeartbeatTimeout: "50ms", ConsulRaftElectionTimeout: "1m0s" }, NONE, 120_150],
-])("Consul with the leader %j and %j gets %s", async ([leader, DebugConfig, complaint, failoverMs]) => {
-  const headers = { date: new Date().toUTCString() };
-  const fetch = async (url: string) =>
-    Response.json(url.endsWith("leader") ? leader : { Config: { Server: true }, DebugConfig }, { headers });
-  const store = consul("http://a", { fetch }).open({} as never);
-
-  const health = await store.checkHealth().finally(() => store.close());
+  ["a:8300", {}, NONE],
+])("Consul with the leader %j and %j gets %s", async ([leader, DebugConfig, complaint]) => {
+  const read = async (path: string) => ({
+    body: path.endsWith("leader") ? leader : { DebugConfig },
+    now: {},
+  });
+  const health = await checkConsul({ read } as never);
   expect(complaintsIn(health)).toMatch(complaint);
-  expect(health.failoverMs).toBe(failoverMs);
 });

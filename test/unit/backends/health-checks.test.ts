@@ -15,14 +15,9 @@ function linesOf({ findings }: HealthCheck): string {
 }
 
 const LRU = "maxmemory_policy:allkeys-lru";
-const denying = (command: string): string =>
-  redis
-    .aclProbes({ prefix: "ql", keyPrefix: "" })
-    .map((probe) => (probe.startsWith(command) ? 0 : 1))
-    .join("");
 
 test.for<[info: string, more: Partial<redis.Observed>, line: RegExp]>([
-  ["", {}, /^warning: maxmemory-policy can't be read.*\ngood: permissions OK/],
+  ["", {}, /^warning: maxmemory-policy can't be read/],
   ["redis_version:7.2.4 valkey_version:8.1.0", {}, /good: Valkey 8.1.0/],
   ["role:slave master_host:a master_port:1", {}, /problem: replica of a:1,/],
   ["role:slave", {}, /problem: replica of \?:\?,/],
@@ -31,42 +26,14 @@ test.for<[info: string, more: Partial<redis.Observed>, line: RegExp]>([
   [LRU, { needsInfo: true }, /problem: .*under memory pressure ->/],
   [LRU, { durable: true }, /problem: .*two holders/],
   [LRU, {}, /warning: .*two holders/],
-  [
-    "maxmemory_policy:noeviction maxmemory:100 used_memory:100",
-    {},
-    /problem: nearly .*in use; .* is unknown/,
-  ],
+  ["maxmemory_policy:noeviction maxmemory:100 used_memory:100", {}, /problem: nearly .*in use/],
   [`${LRU} maxmemory:100 used_memory:101`, {}, /warning: .*in use/],
   ["maxmemory_policy:noeviction maxmemory:100 used_memory:101", {}, /problem: out of memory/],
-  ["maxmemory:0", { usage: { counters: 9, jobs: 0, bytes: 100_000 } }, /good: .*0.1 MB for 9 counters/],
   ["aof_enabled:1", { durable: true }, /warning: .*appendfsync could not be read/],
   ["aof_enabled:1", { durable: true, appendfsync: "everysec" }, /problem: .*appendfsync is everysec/],
-  ["", { permissions: denying("set"), rules: ["~team:*"] }, /problem: .*: set -> .*prefix=team/],
-  ["", { permissions: denying("set"), rules: ["~ql:*"] }, /problem: .*: set -> ACL SETUSER/],
-  ["", { permissions: denying("scan") }, /warning: .* -> ACL SETUSER me \+scan/],
 ])("Redis with '%s' and %j gets %s", ([info, more, line]) => {
-  const user = { prefix: "ql", keyPrefix: "", user: "me", permissions: "", rules: [] };
   const server = { serverMs: 0, appendfsync: undefined, durable: false, needsInfo: false };
-  expect(linesOf(redis.health({ info: info.replaceAll(" ", "\r\n"), ...user, ...server, ...more }))).toMatch(
-    line,
-  );
-});
-
-test("Redis only mentions jobs if it has job records", () => {
-  const user = { prefix: "ql", keyPrefix: "", user: "me", permissions: denying("zscan"), rules: [] };
-  const server = {
-    info: "maxmemory:0",
-    serverMs: 0,
-    appendfsync: undefined,
-    durable: false,
-    needsInfo: false,
-  };
-  const linesWith = (jobs: number): string =>
-    linesOf(redis.health({ ...user, ...server, usage: { counters: 9, jobs, bytes: 100_000 } }));
-
-  expect(linesWith(0)).not.toMatch(/job/);
-  expect(linesWith(2)).toContain("2 job records");
-  expect(linesWith(2)).toContain("scheduled jobs need +zadd +zrem +zrange +zscan +persist");
+  expect(linesOf(redis.health({ info: info.replaceAll(" ", "\r\n"), ...server, ...more }))).toMatch(line);
 });
 
 test.for<[reply: object, line: RegExp, quotaBytes?: number]>([

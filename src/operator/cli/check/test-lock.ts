@@ -10,12 +10,13 @@ export const TEST_LOCK_PREFIX = "quorum-lock-check-";
 
 /** The TTL of the test lock, and the time for the whole test. A connection waits for a stalled commit without a limit. */
 const LOCK_MS = 15_000;
+const EXTENSION_MS = 1_000;
 /** A connection's patience starts at one second, and reaches its limit after two timeouts. */
 const MAX_TRIES = 3;
 
 /**
- * Writes, reads back and deletes a lock record under a random key. This needs no metadata record, so an unused
- * backend stays unused.
+ * Writes, reads back, extends and deletes a lock record under a random key. This needs no metadata record, so
+ * an unused backend stays unused.
  */
 export async function tryLock(backend: Backend, deployment: Deployment): Promise<TestLock> {
   const store = backend.open(deployment);
@@ -64,13 +65,19 @@ async function tryOnce(store: Store<unknown>, backend: string): Promise<TestLock
   // The table doesn't exist yet.
   if (written === "conflict") return {};
 
-  const found = await store.read(key, { mayLockForMs: undefined, readOnly });
+  const found = await store.read(key, { mayLockForMs: LOCK_MS + EXTENSION_MS, readOnly });
   if (found.key?.value.lock?.owner !== lock.owner) {
     const detail = "a record that was just written could not be read back";
     throw new BackendError("BACKEND_REFUSED", { backend, detail });
   }
 
-  const gone = { lock: undefined, counter: 0n, retainUntil: found.now.atLeastMs };
-  await store.swap(key, gone, { seen: found, underMetadata: false });
+  // An extension may need a permission of its own, such as Redis's PEXPIRE. Without it, every lease is lost.
+  const later = end + EXTENSION_MS;
+  const extended = { lock: { ...lock, expiresAt: later }, counter: 1n, retainUntil: later };
+  await store.swap(key, extended, { seen: found, underMetadata: false });
+
+  const last = await store.read(key, { mayLockForMs: undefined, readOnly });
+  const gone = { lock: undefined, counter: 0n, retainUntil: last.now.atLeastMs };
+  await store.swap(key, gone, { seen: last, underMetadata: false });
   return { writeMs };
 }

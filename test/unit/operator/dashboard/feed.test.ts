@@ -1,6 +1,4 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { BackendHealth } from "../../../../src/core/admin/check-health.js";
-import { RoundTrips } from "../../../../src/operator/dashboard/round-trips.js";
 import { Feed, type Reading } from "../../../../src/operator/dashboard/feed.js";
 import { BackendError } from "../../../../src/core/errors/errors.js";
 
@@ -58,12 +56,4 @@ test("after a failed read the old value is stale, until a read succeeds", async 
     isStale: false,
     failure: undefined,
   });
-});
-
-test("a few slow round trips don't count against a server, but lasting ones do", () => {
-  const trips = new RoundTrips();
-  const shown = [1, ...Array<number>(10).fill(300)].map(
-    (latencyMs) => trips.smoothed({ backend: "a", latencyMs } as BackendHealth).latencyMs,
-  );
-  expect(shown).toEqual([...Array<number>(10).fill(1), 300]);
 });

@@ -423,8 +423,6 @@ describe("a restarted server whose reply trails the quorum", () => {
         withoutConnection ?? {
           kind: "open",
           forMs: system.now() - openedAt,
-          connectMs: 1,
-          connectTimeoutMs: 10_000,
         },
     };
     const [link, ...others] = links as [FaultyBackend, ...FaultyBackend[]];

@@ -37,7 +37,7 @@ function slowToConnect({ time }: Stage, backend: Backend, connectMs: number): Ba
     if (connectMs === NEVER) {
       return { kind: "dialing", forMs: 0, waitingFor: "the login", isPresumedDown: true, ended: redialed };
     }
-    return { kind: "open", forMs: forMs - connectMs, connectMs, connectTimeoutMs: CONNECT_TIMEOUT_MS };
+    return { kind: "open", forMs: forMs - connectMs };
   };
   const connectivity = { state, connect: () => undefined };
   return { ...link, open: (deployment) => ({ ...link.open(deployment), connectivity }) };
@@ -99,7 +99,7 @@ test("the retry for a late connection doesn't run into the lock of the first att
   const openAtMs = time.trueMs() + 500;
   const state = (): ConnectionState => {
     const forMs = Math.max(0, time.trueMs() - openAtMs);
-    return { kind: "open", forMs, connectMs: 500, connectTimeoutMs: CONNECT_TIMEOUT_MS };
+    return { kind: "open", forMs };
   };
 
   // The first grant arrives after the deadline, so its lock is still there when the attempt is lost.
@@ -156,7 +156,7 @@ test.for([
   const openAtMs = time.trueMs() + opensInMs;
   const state = (): ConnectionState => {
     const forMs = Math.max(0, time.trueMs() - openAtMs);
-    return { kind: "open", forMs, connectMs: 500, connectTimeoutMs: CONNECT_TIMEOUT_MS };
+    return { kind: "open", forMs };
   };
   const connectivity = { state, connect: () => undefined };
   const backends: Backend[] = [
