@@ -1,4 +1,4 @@
-/** Consul through fetch, one server. */
+/** Consul, one server. */
 import type * as Adapter from "../../../src/backends/consul.js";
 import type { Kind } from "../kind.js";
 import { library } from "../library.js";
