@@ -73,7 +73,7 @@ const ON_REDIS: readonly Mistake[] = [
       const web = createServer((_, response) => response.end());
       return { url: `redis://127.0.0.1:${await listening(web)}` };
     },
-    says: /this address belongs to an HTTP server, not Redis/,
+    says: /another service may be using that port/,
   },
   {
     name: "TLS on a port without it",
@@ -139,7 +139,7 @@ const ON_REDIS: readonly Mistake[] = [
     name: "a server of a Redis Cluster",
     args: ["--cluster-enabled", "yes"],
     make: async ({ url }, started) => ({ url: `${url}/1`, correct: (await started("redis-7")).url }),
-    says: /it belongs to a Redis Cluster\. Make redis\+cluster:\/\/HOST .* the only backend.*\?durable=true/,
+    says: /it belongs to a Redis Cluster .*\. Make redis\+cluster:\/\/HOST .* the only backend.*\?durable=true/,
   },
   {
     name: "a Sentinel or a proxy, which know no scripts",
@@ -155,7 +155,7 @@ const ON_REDIS: readonly Mistake[] = [
       await allow("-@scripting")();
       return { url: server.url.replace("//", "//app:pw@"), fix: allow("+@scripting") };
     },
-    says: /no permissions to run the 'eval(sha)?' command\); grant the user the required permissions: \S+$/,
+    says: /no permissions to run the 'eval(sha)?' command\)\. .*ACL SETUSER NAME \+eval \+evalsha /,
   },
   {
     name: "a full disk",

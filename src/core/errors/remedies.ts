@@ -113,7 +113,7 @@ const FOREIGN_MESSAGES: readonly (readonly [words: RegExp, remedy: string])[] = 
     /needs the server's RSA public key/,
     `${appendToUrl("tls=true")} or, on a network that you trust, ?allowPublicKeyRetrieval=true`,
   ],
-  [/Last error: (Failed to connect|Protocol error)/, MAY_NEED_TLS],
+  [/Last error: (Failed to connect|Protocol error)|Unknown RESP type|as reply type byte/, MAY_NEED_TLS],
   [
     /E(NET|HOST)UNREACH [0-9a-f]*:/,
     "if this host has no IPv6, use an IPv4 address, such as your provider's pooler",
