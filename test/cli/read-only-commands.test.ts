@@ -1,10 +1,9 @@
 // inspect and list on real servers.
 import { expect } from "vitest";
-import { initServers } from "../tools/init-servers.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { waitUntil } from "../tools/servers/wait-until.js";
 import { OTHER, useDeployment } from "./deployment.js";
-import { backendsOf, runArgs, test } from "./running-cli.js";
+import { test } from "./running-cli.js";
 
 interface PrintedReport {
   readonly key: string;

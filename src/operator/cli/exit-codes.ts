@@ -1,7 +1,7 @@
 /** The CLI's exit codes. The help and the docs are generated from this table. */
 import { constants } from "node:os";
 
-interface ExitCode {
+export interface ExitCode {
   readonly code: number;
   readonly brief: string;
   readonly meaning: string;

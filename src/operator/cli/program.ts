@@ -30,7 +30,10 @@ export function addCommands(program: Command, onCommand?: (load: Load, command: 
   program
     .description("distributed locks and run-once jobs")
     .enablePositionalOptions()
-    .configureHelp({ commandDescription: (each) => `${each.summary()}\n\n${each.description()}`.trim() })
+    .configureHelp({
+      subcommandTerm: (each) => each.name(),
+      commandDescription: (each) => `${each.summary()}\n\n${each.description()}`.trim(),
+    })
     .addHelpText("after", EXIT_CODES)
     .addHelpText("after", example("run --backend redis://localhost --key hello -- echo locked"))
     .addHelpText("after", "\nEach backend type needs its client package (Redis: npm install ioredis).");

@@ -1,6 +1,5 @@
 /** Clients of node-redis (5 and 6): what breaks, what comes back, and what becomes of the user's own client. */
 import { connect, createServer } from "node:net";
-import type { Redis } from "ioredis";
 import { createClient, createClientPool, createCluster, createSentinel } from "redis";
 import { createClient as createClient5, createCluster as createCluster5 } from "redis-5";
 import { expect } from "vitest";

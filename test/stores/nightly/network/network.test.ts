@@ -107,7 +107,8 @@ describe.skipIf(!hasLab).concurrent("behind a real network", async () => {
         expect(await errorOf()).toContain(`waiting for the DNS lookup of ${NAME}`);
         await lab.set({ unreachable: [SERVER] });
         const error = await errorOf();
-        expect(error).toContain("waiting for the TCP connection");
+        // MongoDB's driver only shows us a socket once it is connected.
+        expect(error).toContain(`waiting for the ${name === "mongodb-8" ? "handshake" : "TCP connection"}`);
         expect(error).not.toContain("may still execute");
       });
     });

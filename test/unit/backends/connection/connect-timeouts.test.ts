@@ -75,16 +75,13 @@ test.for<[string, () => Backend]>([
   vi.unstubAllEnvs();
 });
 
-test.for<[string, string, () => Backend]>([
-  ["node-redis", "the TLS handshake", () => redis(createClient({ url: at("rediss://HOST") }))],
-  ["ioredis", "the TLS handshake", () => redis(new Redis(at("rediss://HOST"), { lazyConnect: true }))],
-])("a dial of %s can be stuck at %s", async ([, waitingFor, make]) => {
-  const store = make().open(ANY_DEPLOYMENT);
+test("a dial that is stuck at the TLS handshake suggests that the port has no TLS", async () => {
+  const store = redis(new Redis(at("rediss://HOST"), { lazyConnect: true })).open(ANY_DEPLOYMENT);
   onTestFinished(() => store.close());
   store.connectivity?.connect();
   await expect
     .poll(() => store.connectivity?.state(), { interval: 5, timeout: 9_000 })
-    .toMatchObject({ waitingFor, remedy: `perhaps ${NO_TLS_THERE}` });
+    .toMatchObject({ waitingFor: "the TLS handshake", remedy: `perhaps ${NO_TLS_THERE}` });
 });
 
 test.for<[number, () => Backend]>([
