@@ -23,7 +23,7 @@ export function cliInTerminal(args: readonly string[], options: TerminalOptions 
 }
 
 /** Runs any command in a terminal of 80 columns, and ends it with the test. */
-export function inTerminal(argv: readonly string[], options: TerminalOptions = {}): InTerminal {
+function inTerminal(argv: readonly string[], options: TerminalOptions = {}): InTerminal {
   const command = ["stty", "cols", "80", "rows", "24", "&&", "exec", ...argv.map(quoted)].join(" ");
   const child = spawn("script", ["-q", "-e", "-f", "-c", command, "/dev/null"], {
     stdio: ["pipe", "pipe", "pipe"],
