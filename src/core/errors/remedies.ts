@@ -85,7 +85,7 @@ export const ALARM_OFF: string = `compact, defragment, then \`etcdctl alarm disa
 
 export const CHECK_DNS = "check this host's name servers";
 export const NO_TLS_THERE = "that port does not use TLS: correct the port, or disable TLS";
-export const MAY_NEED_TLS = "it may require TLS, or another service may be using that port";
+const MAY_NEED_TLS = "it may require TLS, or another service may be using that port";
 export const CREATE_DATABASE = "create it, or correct the address";
 
 /**
@@ -113,7 +113,7 @@ const FOREIGN_MESSAGES: readonly (readonly [words: RegExp, remedy: string])[] = 
     /needs the server's RSA public key/,
     `${appendToUrl("tls=true")} or, on a network that you trust, ?allowPublicKeyRetrieval=true`,
   ],
-  [/Last error: (Failed to connect|Protocol error)/, MAY_NEED_TLS],
+  [/Last error: (Failed to connect|Protocol error)|Unknown RESP type|as reply type byte/, MAY_NEED_TLS],
   [
     /E(NET|HOST)UNREACH [0-9a-f]*:/,
     "if this host has no IPv6, use an IPv4 address, such as your provider's pooler",

@@ -1,49 +1,99 @@
+/** Runs a command line. Commander parses it, and the guards below reject what it would misread. */
 import { readFileSync } from "node:fs";
-import { nearest } from "../../config/nearest.js";
-import { COMMANDS } from "./command-table.js";
-import { EXIT } from "./exit-codes.js";
-import { helpOf, mainHelp } from "./help.js";
-import { parseArguments, usage } from "./parse-arguments.js";
-import { print } from "./output/terminal.js";
+import { Command, CommanderError } from "commander";
+import { argumentsIn, usage, type Arguments } from "./arguments.js";
+import { CommandLineError, EXIT } from "./exit-codes.js";
+import { print, writeStderr } from "./output/terminal.js";
+import { addCommands, type Load } from "./program.js";
 
-/** Runs a command line. Resolves to the exit code; rejects with an error for `explain`. */
-export async function dispatch(args: readonly string[]): Promise<number> {
-  const [name, ...rest] = args;
-  switch (name) {
-    case undefined:
-      throw usage("", `no command given: use one of ${COMMANDS.map((each) => each.name).join(", ")}`);
-    case "--help":
-    case "-h":
-    case "help":
-      if (name === "help" && rest[0] !== undefined) return runCommand(rest[0], ["--help"]);
-      print(mainHelp());
-      return EXIT.ok.code;
-    case "--version":
-    case "-v":
+interface Parsed {
+  readonly load: Load;
+  readonly args: Arguments;
+}
+
+/** Resolves to the exit code; rejects with an error for `explain`. */
+export async function dispatch(argv: readonly string[]): Promise<number> {
+  try {
+    const { load, args } = parse(argv);
+    const run = await load();
+    return await run(args);
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.exitCode === EXIT.ok.code) return EXIT.ok.code;
+    // There was no command, so the help went to stderr.
+    if (error.code === "commander.help") return EXIT.usage.code;
+    throw new CommandLineError(EXIT.usage, withoutValue(error.message.replace(/^error: /, "")));
+  }
+}
+
+/** Also throws a `CommanderError` after printing the help or the version. */
+export function parse(argv: readonly string[]): Parsed {
+  const program = new Command("quorum-lock")
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => print(text.trimEnd()),
+      writeErr: writeStderr,
+      outputError: () => undefined,
+    })
+    .option("-v, --version", "show the version")
+    .on("option:version", () => {
       print(version());
-      return EXIT.ok.code;
-    default:
-      return runCommand(name, rest);
+      throw new CommanderError(EXIT.ok.code, "commander.version", "");
+    })
+    .on("beforeAllHelp", rejectAccidentalHelp)
+    .hook("preSubcommand", (_, command) => {
+      rejectMangledByYarn(argv);
+      rejectOptionAsValue(command, argv);
+    });
+
+  let parsed: Parsed | undefined;
+  addCommands(program, (load, command) => {
+    if (command.name() === "run") requireDashes(command, argv);
+    parsed = { load, args: argumentsIn(command) };
+  }).parse(argv, { from: "user" });
+  return parsed ?? program.help({ error: true });
+}
+
+/** Commander quotes the whole of `--password=secret` and `-psecret`. */
+function withoutValue(message: string): string {
+  return message.replace(/^(unknown option '(?:--[^=]*=|-[^-])).+'/s, "$1…'");
+}
+
+/** If $KEY is empty in `--key $KEY --leader`, commander takes "--leader" for the key. */
+function rejectOptionAsValue(command: Command, argv: readonly string[]): void {
+  for (const [i, arg] of argv.entries()) {
+    if (arg === "--") return;
+    const takesValue = command.options.some(({ long, required }) => required && long === arg);
+    if (takesValue && isOption(argv[i + 1] ?? ""))
+      throw usage(command.name(), `option ${arg} needs a value; write ${arg}=-… if it begins with a dash`);
   }
 }
 
-async function runCommand(name: string, argv: readonly string[]): Promise<number> {
-  const spec = COMMANDS.find((each) => each.name === name);
-  if (spec === undefined) throw usage("", unknown(name));
-  const args = parseArguments(spec, argv);
-  if (args.has("help")) {
-    print(helpOf(spec));
-    return EXIT.ok.code;
-  }
-  const run = await spec.load();
-  return run(args);
+/** In `run --key k ./job --cron …`, the job would get our option, and every host would run it. */
+function requireDashes({ args }: Command, argv: readonly string[]): void {
+  if (args.length > 0 && argv.at(-args.length - 1) !== "--")
+    throw usage("run", "put -- between the options and the command");
 }
 
-function unknown(name: string): string {
-  const isOption = name.startsWith("-");
-  const names = isOption ? ["--help", "--version"] : COMMANDS.map((each) => each.name);
-  const near = nearest(name, names) ?? names.find((each) => name.includes(each));
-  return `unknown ${isOption ? "option" : "command"} ${name}${near === undefined ? "" : `; did you mean ${near}?`}`;
+/**
+ * After an unknown option, commander looks for `-h` everywhere. So `run --tll 5s -- df -h` would print the
+ * help and exit with 0, as if the job had run.
+ */
+function rejectAccidentalHelp({ command }: { readonly command: Command }): void {
+  const first = command.args.find(isOption);
+  if (first !== undefined && first !== "-h" && first !== "--help") command.error(`unknown option '${first}'`);
+}
+
+/** Yarn 1 turns `yarn quorum-lock run --key k -- ls` into `run ls`, so we would ask for a key that was given. */
+function rejectMangledByYarn([name, first]: readonly string[]): void {
+  const isYarn1 = process.env["npm_config_user_agent"]?.startsWith("yarn/1.") === true;
+  if (!isYarn1 || name !== "run" || first === undefined || isOption(first)) return;
+  const remedy = 'type "yarn quorum-lock -- run OPTIONS -- COMMAND", or use node_modules/.bin/quorum-lock';
+  throw usage("run", `Yarn 1 drops the first -- and the options before it: ${remedy}`);
+}
+
+function isOption(arg: string): boolean {
+  return arg.length > 1 && arg.startsWith("-");
 }
 
 function version(): string {

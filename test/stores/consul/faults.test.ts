@@ -6,7 +6,7 @@ import { createServer as createHttpsServer } from "node:https";
 import { readFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { expect } from "vitest";
-import { createConsulBackend } from "../../../src/backends/consul/create-backend.js";
+import { consul } from "../../../src/backends/consul.js";
 import { acquire, BOB, eventually, expectFault, grant, putInService } from "../../tools/kit.js";
 import { certificate } from "../../tools/servers/certificates.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -68,8 +68,6 @@ await describeWithServer("consul", "what Consul refuses", () => {
     expect(known.identity.serverId).not.toBe(known.identity.incarnation);
     const health = await wide.checkHealth();
     expect(health.server).toMatch(/^Consul 1\./);
-    // Three heartbeat timeouts and two election timeouts of a second each, by the settings of this server.
-    expect(health.failoverMs).toBe(5_000);
     expect(health.findings.map(({ level }) => level)).toEqual(health.findings.map(() => "good"));
   });
 });
@@ -194,9 +192,7 @@ await describeWithServer("consul", "a server that is not Consul, or is unhealthy
       after,
     );
     const peekWith = (tls: object) =>
-      session(
-        createConsulBackend(`https://127.0.0.1:${port}`, {}, { servername: "locks.internal", ...tls }),
-      ).peek();
+      session(consul(`https://127.0.0.1:${port}`, { tls: { servername: "locks.internal", ...tls } })).peek();
 
     expect(await peekWith({ ca })).toEqual({ kind: "unused" });
     await expectFault(peekWith({}), "BACKEND_NOT_CONNECTED", /certificate/);

@@ -35,6 +35,11 @@ export function print(text: string): void {
   process.exit(EXIT.internal.code);
 }
 
+/** `--json` prints the reports of the library, so their types are its documentation. */
+export function printJson(report: object): void {
+  print(JSON.stringify(report, undefined, 2));
+}
+
 export function printError(line: string): void {
   const text = `quorum-lock: ${printable(sentenceWithoutPasswords(line))}`;
   // Logs and scripts get a single line. On a terminal it is wrapped, which would otherwise happen mid-word.
@@ -49,7 +54,7 @@ export function printErrorIfTerminal(line: string): void {
 
 /** Respects https://no-color.org. */
 export function coloursOfStdout(): Colours {
-  const coloured = canRedraw() && (process.env["NO_COLOR"] ?? "") === "";
+  const coloured = isTerminal() && (process.env["NO_COLOR"] ?? "") === "";
   const style =
     ({ open, close }: CSPair) =>
     (text: string): string =>
@@ -64,7 +69,7 @@ export function coloursOfStdout(): Colours {
   };
 }
 
-export function canRedraw(): boolean {
+export function isTerminal(): boolean {
   return isatty(STDOUT) && process.env["TERM"] !== "dumb";
 }
 
@@ -84,10 +89,6 @@ export function canAsk(): boolean {
 
 export function writeStderr(text: string): void {
   write(STDERR, text);
-}
-
-export function writeStdout(text: string): void {
-  write(STDOUT, text);
 }
 
 /** Writes the whole text, or returns the code of the error that stopped it. */
