@@ -20,7 +20,7 @@ export function jobArgv(beats: string, ...words: readonly string[]): string[] {
 }
 
 /** A run prints these after a second without a lock, which can happen during startup on a busy host. */
-const WAITING_LINES = /^quorum-lock: (still waiting for the first lock: .*|.*trying for another \S+ ms)\n/gm;
+const WAITING_LINES = /^quorum-lock: still waiting: .*\n/gm;
 
 export interface RunningCli {
   readonly pid: number;

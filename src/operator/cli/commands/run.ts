@@ -1,18 +1,21 @@
 /** `quorum-lock run`: runs a command while holding a lock. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { VoteReport } from "../../../core/errors/details.js";
 import {
   AbortedError,
+  formatValue,
+  LASTING_FAULTS,
   LeaseLostError,
   LockHeldError,
   NoQuorumError,
   ShutdownError,
   TimeoutError,
-  formatValue,
 } from "../../../core/errors/errors.js";
 import type { HeldLease } from "../../../core/locker/hold/held-lease.js";
-import type { WarningCode } from "../../../core/locker/report/warning.js";
+import type { Warning, WarningCode } from "../../../core/locker/report/warning.js";
 import type { Lease } from "../../../core/locker/lease.js";
 import type { Locker } from "../../../core/api/locker.js";
+import { isEnough } from "../../../core/protocol/quorum.js";
 import type { PermitLease } from "../../../core/recipes/semaphore.js";
 import { jobContextOf } from "../../../jobs/create-jobs.js";
 import { isJobName } from "../../../jobs/records/job-store.js";
@@ -31,7 +34,6 @@ import { explain, noFreePermit } from "../explain.js";
 import { checkCommand } from "../find-command.js";
 import { startGated, type Command } from "../run/gate.js";
 import { isAlwaysPrinted, withLocker } from "../open-locker.js";
-import { Redundancy } from "../run/redundancy.js";
 import { readRunSettings, type OnceSettings, type RunSettings } from "../run/settings.js";
 import { internalsOf } from "../../../core/locker/hold/internals.js";
 import { runUnder } from "../../../core/locker/hold/run-under.js";
@@ -41,12 +43,12 @@ import { ENDING_SIGNALS, GROUP_SIGNALS, LEADER_SIGNALS, PAUSE_REFUSED, PAUSE_SIG
 import { keysText, Supervisor, type Outcome } from "../run/supervise.js";
 import { pastText, printError, printErrorIfTerminal } from "../output/terminal.js";
 import { Watchdog } from "../run/watchdog.js";
-import { whyNoQuorum } from "../../diagnosis/outage.js";
+import { conditionsOf, quorumRuleOf, whyNoQuorum } from "../../diagnosis/outage.js";
 import { notRunText } from "../../../jobs/run/warn.js";
 
 /**
  * The warnings that `run` doesn't print. Under cron, these would be mailed after every run, so they are left to
- * `quorum-lock check`. `run` explains a lost lock, backend or quorum itself.
+ * `quorum-lock check`. For outages, see `isNewOutage`.
  */
 const QUIET_WARNINGS: ReadonlySet<WarningCode> = new Set<WarningCode>([
   "BACKEND_NOT_VOTING",
@@ -56,6 +58,8 @@ const QUIET_WARNINGS: ReadonlySet<WarningCode> = new Set<WarningCode>([
   "WRONG_CLOCK",
   "EVENT_LOOP_BLOCKED",
 ]);
+
+const HOPELESS_POLL_MS = 600;
 
 const UNSUPPORTED_ON_WINDOWS =
   "run is not supported on Windows, where it cannot stop the command if the lock is lost. " +
@@ -70,12 +74,10 @@ export async function run(args: Arguments): Promise<number> {
   checkCommand(settings.command[0]);
   return withLocker(settings.config, async (locker, options) => {
     const times = endingTimes(settings, options.clockBounds);
-    const redundancy = new Redundancy(locker, settings.keys[0] ?? "");
     const plan = {
       settings,
       onceWaitMs: outageWaitMs(options.deployment),
       times,
-      redundancy,
       interruption: new Interruption(),
     };
     locker.on("warning", (warning) => {
@@ -93,7 +95,6 @@ export async function run(args: Arguments): Promise<number> {
 interface Plan {
   readonly settings: RunSettings;
   readonly times: EndingTimes;
-  readonly redundancy: Redundancy;
   readonly interruption: Interruption;
   /** The default wait of a run-once job. */
   readonly onceWaitMs: number;
@@ -143,10 +144,11 @@ class Interruption {
 /** Resolves to the exit code, or to undefined if leadership was lost and the command must wait for re-election. */
 async function runLocked(
   locker: Locker,
-  { settings, onceWaitMs, times, redundancy, interruption }: Plan,
+  { settings, onceWaitMs, times, interruption }: Plan,
 ): Promise<number | undefined> {
   // It starts while the command waits for its lock.
   let watchdog = new Watchdog();
+  const hopeless = abortIfHopeless(locker, settings.keys[0] ?? "");
   let attempts = 0;
   let outcome: Outcome | undefined;
   let held: readonly string[] = [];
@@ -160,7 +162,11 @@ async function runLocked(
 
   const job = async (lease: JoinedLease, kind: RunKind): Promise<void> => {
     if (++attempts > 1) watchdog = new Watchdog();
-    redundancy.start();
+    clearInterval(hopeless.timer);
+    const stopWarning = locker.on(
+      "warning",
+      (warning) => isNewOutage(locker, warning) && printError(warning.message),
+    );
     held = lease.keys;
     // Zombies don't pile up in a scheduled job, because its container exits soon.
     if (process.pid === 1 && settings.once === undefined) printError(NEEDS_INIT);
@@ -171,7 +177,7 @@ async function runLocked(
       interruption.passTo(supervisor);
       outcome = await supervisor.outcome;
     } finally {
-      redundancy.stop();
+      stopWarning();
       await watchdog.stop();
     }
     if (!outcome.allGone) leaveLocked(lease, settings);
@@ -198,7 +204,7 @@ async function runLocked(
   };
 
   try {
-    const signal = AbortSignal.any([interruption.signal, redundancy.hopeless()]);
+    const signal = AbortSignal.any([interruption.signal, hopeless.signal]);
     return await runJob(locker, { settings, onceWaitMs, signal, job });
   } catch (error) {
     // The command ran, so its outcome wins over the error. The supervisor has already reported a lost lease.
@@ -216,9 +222,31 @@ async function runLocked(
     throw error;
   } finally {
     stopListening();
-    redundancy.stop();
+    clearInterval(hopeless.timer);
     await watchdog.stop();
   }
+}
+
+/** A backend that has never responded is left to `check`. Otherwise cron would mail it after every run. */
+function isNewOutage(locker: Locker, { code, backend }: Warning): boolean {
+  const status = locker.status().backends.find((each) => each.backend === backend);
+  return code === "QUORUM_LOST" || (code === "BACKEND_NOT_VOTING" && status?.latencyMs !== undefined);
+}
+
+/** The signal aborts when persistent faults, such as a wrong password, rule out a quorum. */
+function abortIfHopeless(locker: Locker, key: string) {
+  const hopeless = new AbortController();
+  const startedMs = performance.now();
+  // The locker itself rejects with DEPLOYMENT_MISMATCH for mismatched settings.
+  const mayAnswer = ({ code }: VoteReport): boolean =>
+    code === undefined || !LASTING_FAULTS.has(code) || code === "BACKEND_METADATA_MISMATCH";
+  const timer = setInterval(() => {
+    const votes = conditionsOf(locker);
+    if (isEnough(quorumRuleOf(locker), votes, mayAnswer)) return;
+    const waitedMs = performance.now() - startedMs;
+    hopeless.abort(new NoQuorumError({ key, votes, attempts: 1, waitedMs, retryAfterMs: undefined }));
+  }, HOPELESS_POLL_MS).unref();
+  return { signal: hopeless.signal, timer };
 }
 
 /** Returns the exit code. */
