@@ -21,7 +21,7 @@ const MAX_PAUSE_MS = 7_000;
 /** Together, the calls that are waiting for the backends to return make about one attempt in this time. */
 const RETRY_GAP_MS = 0.5;
 /** While calls are giving up, the oldest gets one turn in this many. */
-const TURNS_PER_ROUND = 5;
+const TURNS_PER_ROUND = 6;
 
 interface Waiter {
   readonly place: number;
