@@ -141,7 +141,7 @@ const RULES = [
     may: [
       "core/errors/",
       "core/protocol/(metadata|owner|time|token)",
-      "core/store/(batches|session|session-metadata|stores-jobs)",
+      "core/store/(batches|records|session|session-metadata)",
       "jobs/(records/replica|rules/job-record|rules/job-limits)",
     ],
     types: [BACKEND, "core/store/store"],

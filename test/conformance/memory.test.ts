@@ -14,7 +14,7 @@ for (const style of BATCH_STYLES) {
       const backend = memory({ clock, newIncarnation });
       const open: typeof backend.open = (deployment) => {
         const store = backend.open(deployment);
-        return changed(store, { fast: undefined, wakeUps: undefined, batches: localBatches(store, style) });
+        return changed(store, { fast: undefined, wakeUps: undefined, ...localBatches(store, style) });
       };
       return sessionsOf({ ...backend, open, capabilities: { ...backend.capabilities, wakes: false } }, clock);
     }),

@@ -3,7 +3,8 @@ import { expect, test } from "vitest";
 import type { Backend } from "../../src/core/store/backend.js";
 import { memory } from "../../src/backends/memory.js";
 import { openSession } from "../../src/core/store/session.js";
-import type { Store } from "../../src/core/store/store.js";
+import type { LockWrite, Store } from "../../src/core/store/store.js";
+import { readKey } from "../../src/testing/conformance/one-record.js";
 import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import { conformanceCases } from "../../src/testing/conformance.js";
 import { sessionsOf, virtualSetup, type MakeBackend } from "./virtual-context.js";
@@ -25,18 +26,20 @@ function countingBackend({ versionsStartOver, keepsVersion, sessionClockStandsSt
       return {
         ...store,
         fast: undefined,
-        async read(key, intent) {
-          const read = await store.read(key, intent);
-          return { ...read, key: read.key && { value: read.key.value, version: versions.get(key ?? "") } };
+        async read(kind, keys, intent) {
+          const read = await store.read(kind, keys, intent);
+          const version = versions.get(keys[0] ?? "");
+          return { ...read, found: read.found.map((each) => each && { ...each, version }) };
         },
-        async swap(key, next, { seen, underMetadata }) {
-          const { key: record } = await store.read(key, { mayLockForMs: undefined });
-          if ((record && versions.get(key)) !== seen.key?.version) return "conflict";
-          const swapped = await store.swap(key, next, { seen: { ...seen, key: record }, underMetadata });
-          if (swapped === "conflict") return swapped;
+        async write([write], condition) {
+          const { name: key, value: next, version } = write as LockWrite<unknown>;
+          const { key: record } = await readKey(store, key, { mayLockForMs: undefined });
+          if ((record && versions.get(key)) !== version) return ["conflict"];
+          const [outcome] = await store.write([{ ...write, version: record?.version }], condition);
+          if (outcome === "conflict") return [outcome];
           const isKept = record !== undefined && keepsVersion?.(record.value, next) === true;
           if (!isKept) versions.set(key, (versions.get(key) ?? 0) + 1);
-          return { version: versions.get(key) };
+          return [{ version: versions.get(key) }];
         },
       };
     };

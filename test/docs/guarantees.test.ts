@@ -327,7 +327,7 @@ async function createWorld(url: string, count: number, options: Partial<LockerOp
     for (const server of servers.slice(0, affected)) {
       if (how === "restarted" && server.capabilities.durable) continue;
       const store = server.open(ANY_DEPLOYMENT);
-      const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
+      const { metadata } = await store.read("lock", [], { mayLockForMs: undefined });
       if (how === "promoted") server.switchOver();
       else if (how === "flushed") server.flush();
       else if (how !== "intact") server.restart("lost");
@@ -353,8 +353,8 @@ function withUncertainClock<Server extends Backend>(server: Server): Server {
     const store = server.open(deployment);
     return {
       ...store,
-      async read(key, intent) {
-        const { now, ...rest } = await store.read(key, intent);
+      async read(...args) {
+        const { now, ...rest } = await store.read(...args);
         return { ...rest, now: { ...now, atMostMs: now.atMostMs + GRAIN_MS } };
       },
     };

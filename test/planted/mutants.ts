@@ -77,8 +77,8 @@ const NO_CLAMP: readonly Edit[] = [
 /** As on a store whose versions repeat, so that the remembered one fits whatever record is there. */
 const REMEMBERED_VERSION_ALWAYS_FITS: Edit = {
   file: SESSION,
-  find: "this.#batched.swap(key, next, { seen, underMetadata: false, mayBeLost, ticket })",
-  put: "this.#store.swap(key, next, { seen: await this.#read(key, READ_ONLY), underMetadata: false })",
+  find: "this.#batched.write(lockWrite(key, next, seen), condition)",
+  put: 'this.#batched.write(lockWrite(key, next, await this.#read("lock", key, READ_ONLY)), condition)',
 };
 
 /** Most have one edit. */
@@ -442,9 +442,9 @@ const PLANTED: readonly Planted[] = [
       { file: HELD_LOCKS, find: "this.#monotonicMs() < held.liveUntilMs ? held : undefined", put: "held" },
       {
         file: SESSION,
-        find: "this.#batched.swap(key, next, { seen, underMetadata: false, mayBeLost, ticket })",
-        put: `this.#read(key, READ_ONLY).then((fresh) =>
-          this.#store.swap(key, next, { seen: fresh.now.atLeastMs < now.atMostMs ? seen : fresh, underMetadata: false }))`,
+        find: "this.#batched.write(lockWrite(key, next, seen), condition)",
+        put: `this.#read("lock", key, READ_ONLY).then((fresh) =>
+          this.#batched.write(lockWrite(key, next, fresh.now.atLeastMs < now.atMostMs ? seen : fresh), condition))`,
       },
     ],
     profile: "stale",
@@ -475,8 +475,8 @@ const PLANTED: readonly Planted[] = [
     edits: [
       {
         file: BATCHES,
-        find: "many: batches.swapMany.bind(batches)",
-        put: "many: (all) => batches.swapMany(all.map((one) => ({ ...one, condition: { ...one.condition, underMetadata: false } })))",
+        find: "...first.condition, caller",
+        put: "...first.condition, caller, underMetadata: false",
       },
     ],
     seenBy: ["exclusion"],

@@ -6,11 +6,9 @@ import { sharePool } from "../../src/backends/connection/pool.js";
 import { notConnectedFault } from "../../src/core/store/backend-errors.js";
 import type { Backend } from "../../src/core/store/backend.js";
 import { createBatcher } from "../../src/core/store/batcher.js";
-import { callerOfAll, RENEWALS, type Caller } from "../../src/core/store/caller.js";
+import { RENEWALS, type Caller } from "../../src/core/store/caller.js";
 import type { FastPath, Store } from "../../src/core/store/store.js";
 import type { LimitedServer, ServerConnection, Statement } from "./limited-server.js";
-import type { StoreWithJobs } from "../../src/core/store/stores-jobs.js";
-import { withJobs } from "../tools/with-jobs.js";
 
 export const STORE_KINDS = {
   redis: { isDurable: false, hasFastPath: true, connects: "in order" },
@@ -33,13 +31,13 @@ export function backendOn(server: LimitedServer, kind: StoreKind, clock: Clock):
   return {
     ...backend,
     capabilities: { ...backend.capabilities, ...capabilities, acquireRoundTrips: 1 },
-    open: (deployment) => storeOn(server, withJobs(backend.open(deployment)), { kind, clock }),
+    open: (deployment) => storeOn(server, backend.open(deployment), { kind, clock }),
   };
 }
 
 function storeOn(
   server: LimitedServer,
-  remote: StoreWithJobs<unknown>,
+  remote: Store<unknown>,
   { kind, clock }: { readonly kind: StoreKind; readonly clock: Clock },
 ): Store<unknown> {
   const { isDurable, hasFastPath, connects } = STORE_KINDS[kind];
@@ -62,35 +60,29 @@ function storeOn(
   const kept = shareConnection({}, options);
   const use: Use = pool?.use ?? ((work) => kept.use(({ client }) => work(client)));
 
-  const send =
-    (commits: boolean) =>
-    <T>(caller: Caller | undefined, run: () => Promise<T>): Promise<T> =>
-      use((connection) => connection.request({ keys: 1, commits, run }), caller);
-  const sendAll =
-    (commits: boolean) =>
-    <Op, T>(caller: Caller | undefined, ops: readonly Op[], run: (op: Op) => Promise<T>): Promise<T[]> =>
-      use(
-        (connection) =>
-          connection.request({ keys: ops.length, commits, run: () => Promise.all(ops.map(run)) }),
-        caller,
-      );
-  const [read, write, readAll, writeAll] = [send(false), send(true), sendAll(false), sendAll(true)];
+  const send = <T>(statement: Statement<T>, caller?: Caller): Promise<T> =>
+    use((connection) => connection.request(statement), caller);
 
   return {
     ...remote,
     wakeUps: kind === "postgres" ? remote.wakeUps : undefined,
     connectivity: pool ?? kept,
     close: () => (pool ?? kept).leave(),
-    read: (key, intent) => read(intent.caller, () => remote.read(key, intent)),
-    swap(key, next, condition) {
-      const run = () => remote.swap(key, next, condition);
-      if (kind !== "postgres") return write(condition.caller, run);
-      const statement = { keys: 1, commits: condition.mayBeLost !== true, rows: [key], run };
-      return use((connection) => connection.request(statement), condition.caller);
+    read(recordKind, names, intent) {
+      const run = () => remote.read(recordKind, names, intent);
+      return send({ keys: Math.max(1, names.length), commits: false, run }, intent.caller);
     },
-    swapMetadata: (text, seen, origin) => write(undefined, () => remote.swapMetadata(text, seen, origin)),
-    readJob: (job, intent) => read(intent.caller, () => remote.readJob(job, intent)),
-    swapJob: (job, text, seen, until, caller) => write(caller, () => remote.swapJob(job, text, seen, until)),
+    write(writes, condition) {
+      const statement = { keys: writes.length, commits: true, run: () => remote.write(writes, condition) };
+      const isLoneLock = writes.length === 1 && writes[0].kind === "lock";
+      if (kind !== "postgres" || !isLoneLock) return send(statement, condition.caller);
+      return send(
+        { ...statement, commits: condition.mayBeLost !== true, rows: [writes[0].name] },
+        condition.caller,
+      );
+    },
+    swapMetadata: (text, seen, origin) =>
+      send({ keys: 1, commits: true, run: () => remote.swapMetadata(text, seen, origin) }),
     fast: hasFastPath
       ? fastPathOn(remote.fast as FastPath, { server, use, isBatched: pool !== undefined })
       : undefined,
@@ -100,18 +92,6 @@ function storeOn(
         : {
             maxKeys: MAX_KEYS,
             ...(pool && { connections: pool.limit, maxJobs: MAX_KEYS }),
-            readMany: (keys, intent) => readAll(intent.caller, keys, (key) => remote.read(key, intent)),
-            readJobs: (jobs, intent) => readAll(intent.caller, jobs, (job) => remote.readJob(job, intent)),
-            swapMany: (swaps) =>
-              writeAll(
-                callerOfAll(swaps.map(({ condition }) => condition)),
-                swaps,
-                ({ key, next, condition }) => remote.swap(key, next, condition),
-              ),
-            swapJobs: (swaps) =>
-              writeAll(callerOfAll(swaps), swaps, ({ name: job, text, seen }) =>
-                remote.swapJob(job, text, seen),
-              ),
           },
   };
 }

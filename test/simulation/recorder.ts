@@ -9,7 +9,7 @@ import type {
   RefusalRecord,
   WriteRecord,
 } from "./history.js";
-import type { AcquireRequest, LockRecord } from "../../src/core/protocol/lock-record.js";
+import type { AcquireRequest } from "../../src/core/protocol/lock-record.js";
 import type { Instant } from "../../src/core/protocol/time.js";
 import type { Kernel } from "./kernel.js";
 import type { SimProcess } from "./process.js";
@@ -132,7 +132,6 @@ export function createRecorder(kernel: Kernel): Recorder {
   return {
     sent(process: SimProcess, operation: string, args: readonly unknown[]): void {
       if (operation === "acquire") noteOwner((args[0] as AcquireRequest).owner);
-      if (operation === "swap") noteOwner((args[1] as LockRecord).lock?.owner ?? "");
       if (operation !== "raise" && operation !== "extend") return;
       const { owner } = args[0] as { readonly owner: string };
       if (operation === "raise") raised.add(owner);

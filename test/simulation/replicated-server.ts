@@ -1,9 +1,8 @@
 /** A durable primary and its synchronous standby behind one address, modeled on PostgreSQL with `losslessFailover`. */
 import { DURABLE_BY_WALL_CLOCK, SQL_MAINTENANCE_MS } from "../../src/backends/shared/capabilities.js";
 import { BackendError } from "../../src/core/errors/errors.js";
-import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import type { Backend } from "../../src/core/store/backend.js";
-import type { Read, Store, Stored, Swapped } from "../../src/core/store/store.js";
+import type { RecordKind, Records, Store, Stored, Swapped } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 import { addressOf } from "../../src/core/store/address.js";
 
@@ -46,13 +45,11 @@ export class ReplicatedServer {
   backend(): Backend {
     const nothing = async () => ({ keys: [], next: undefined });
     const store: Store<object> = {
-      read: async (key) => this.#read(key),
-      readJob: async (name) => this.#read(name),
-      swap: async (key, next, { seen, underMetadata }) =>
+      read: async (kind, names) => this.#read(kind, names),
+      write: async ([{ kind, name, value, version }], { seen, underMetadata }) =>
         underMetadata && seen.metadata?.version !== this.#visible.get(METADATA)?.version
-          ? "conflict"
-          : this.#write(`lock ${key}`, next, seen.key?.version, seen.origin),
-      swapJob: async (name, text, seen) => this.#write(`job ${name}`, text, seen.job?.version, seen.origin),
+          ? ["conflict"]
+          : [await this.#write(`${kind} ${name}`, value, version, seen.origin)],
       swapMetadata: async (text, seen, origin) => this.#write(METADATA, text, seen, origin),
       list: nothing,
       listJobs: nothing,
@@ -75,7 +72,7 @@ export class ReplicatedServer {
     };
   }
 
-  #read(name = ""): Read<object> {
+  #read(kind: RecordKind, names: readonly string[]): Records<object> {
     const origin = this.#route();
     const rows = origin === "standby" ? this.confirmed : this.#visible;
     const nowMs = Number(this.#clock.wallMicros()) / 1000;
@@ -87,8 +84,7 @@ export class ReplicatedServer {
       predecessor: origin === "standby" ? undefined : this.#predecessor,
       serverId: origin,
       metadata: rows.get(METADATA) as Stored<string, object> | undefined,
-      key: rows.get(`lock ${name}`) as Stored<LockRecord, object> | undefined,
-      job: rows.get(`job ${name}`) as Stored<string, object> | undefined,
+      found: names.map((name) => rows.get(`${kind} ${name}`)) as Records<object>["found"],
     };
   }
 

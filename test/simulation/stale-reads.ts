@@ -6,7 +6,7 @@ import type { MemoryBackend } from "../../src/backends/memory.js";
 import { withoutExpired, type LockRecord } from "../../src/core/protocol/lock-record.js";
 import type { Deployment } from "../../src/core/store/backend.js";
 import type { Read, Store } from "../../src/core/store/store.js";
-import { withJobs } from "../tools/with-jobs.js";
+import { readJob } from "../../src/testing/conformance/one-record.js";
 
 export interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;
@@ -18,14 +18,15 @@ const READ = { mayLockForMs: undefined } as const;
 
 export function snapshotOf(backend: MemoryBackend, deployment: Deployment): Snapshot {
   const store = backend.open(deployment);
-  const reading = store.read(undefined, READ);
-  const jobOf = async (name: string) => [name, (await store.readJob(name, READ)).job] as const;
+  const reading = store.read("lock", [], READ);
+  const listJobs = store.listJobs as NonNullable<typeof store.listJobs>;
+  const jobOf = async (name: string) => [name, (await readJob(store, name, READ)).job] as const;
   return {
     records: new Map(backend.client as Snapshot["records"]),
     metadata: reading.then(({ metadata }) => metadata),
-    jobs: store
-      .listJobs({ cursor: undefined, pageSize: Infinity })
-      .then(async ({ keys }) => new Map(await Promise.all(keys.map(jobOf)))),
+    jobs: listJobs({ cursor: undefined, pageSize: Infinity }).then(
+      async ({ keys }) => new Map(await Promise.all(keys.map(jobOf))),
+    ),
   };
 }
 
@@ -44,28 +45,25 @@ export function withStaleReads(store: Store<unknown>, currentLag: () => Lag | un
 
   return {
     ...store,
-    read(key, intent) {
-      const reading = store.read(key, intent);
+    read(kind, names, intent) {
+      const reading = store.read(kind, names, intent);
       const snapshot = staleSnapshot();
       if (snapshot === undefined) return reading;
 
-      const value = key === undefined ? undefined : snapshot.records.get(key);
-      // The memory store's version of a record is the record itself.
-      const stored = value && { value, version: value };
-      return reading.then(async (read) => ({ ...read, metadata: await snapshot.metadata, key: stored }));
-    },
-    readJob(name, intent) {
-      const reading = withJobs(store).readJob(name, intent);
-      const snapshot = staleSnapshot();
-      return snapshot === undefined
-        ? reading
-        : reading.then(async (read) => ({ ...read, job: (await snapshot.jobs).get(name) }));
+      return reading.then(async (read) => {
+        const [metadata, jobs] = await Promise.all([snapshot.metadata, snapshot.jobs]);
+        if (kind === "job") return { ...read, found: names.map((name) => jobs.get(name)) };
+
+        // The memory store's version of a record is the record itself.
+        const values = names.map((key) => snapshot.records.get(key));
+        return { ...read, metadata, found: values.map((value) => value && { value, version: value }) };
+      });
     },
     list(request) {
       const snapshot = staleSnapshot();
       if (snapshot === undefined) return store.list(request);
 
-      return store.read(undefined, READ).then(({ now }) => {
+      return store.read("lock", [], READ).then(({ now }) => {
         const locked = [...snapshot.records].filter(
           ([key, record]) => key.startsWith(request.prefix) && withoutExpired(record, now).lock !== undefined,
         );

@@ -4,10 +4,9 @@ import { BackendError } from "../../src/core/errors/errors.js";
 import type { LockRecord } from "../../src/core/protocol/lock-record.js";
 import { parseMetadata } from "../../src/core/protocol/metadata.js";
 import type { Backend } from "../../src/core/store/backend.js";
-import type { Read, Store } from "../../src/core/store/store.js";
+import type { Records, Store } from "../../src/core/store/store.js";
 import type { VirtualTime } from "../../src/testing/index.js";
 import { ANY_DEPLOYMENT } from "../unit/core/locker/stage.js";
-import type { StoreWithJobs } from "../../src/core/store/stores-jobs.js";
 
 export interface Snapshot {
   readonly records: ReadonlyMap<string, LockRecord>;
@@ -51,7 +50,7 @@ export class VolatileServer {
   }
 
   async snapshot(): Promise<Snapshot> {
-    const { metadata } = await this.#direct.read(undefined, { mayLockForMs: undefined });
+    const { metadata } = await this.#direct.read("lock", [], { mayLockForMs: undefined });
     return { records: new Map(this.#records), metadata: metadata?.value };
   }
 
@@ -77,8 +76,8 @@ export class VolatileServer {
   }
 
   /** The fast path of the memory adapter wouldn't notice an eviction. */
-  #reporting(store: StoreWithJobs<unknown>): Store<unknown> {
-    const completed = (read: Read<unknown>): Read<unknown> => ({
+  #reporting(store: Store<unknown>): Store<unknown> {
+    const completed = (read: Records<unknown>): Records<unknown> => ({
       ...read,
       uptimeMs: this.#time.trueMs() - this.#startedAtMs,
       losses: this.#evictions,
@@ -88,8 +87,7 @@ export class VolatileServer {
       ...store,
       fast: undefined,
       wakeUps: undefined,
-      read: (key, intent) => store.read(key, intent).then(completed),
-      readJob: (job, intent) => store.readJob(job, intent).then(completed),
+      read: (...args) => store.read(...args).then(completed),
       swapMetadata: async (text, ...rest) => {
         if (!this.#failsBootstrap || parseMetadata(text)?.membership === undefined)
           return store.swapMetadata(text, ...rest);

@@ -6,12 +6,12 @@ import type { Locker } from "../../src/index.js";
 import { redis } from "../../src/backends/redis.js";
 import { createMetricsExporter } from "../../src/integrations/prometheus.js";
 import { createJobs } from "../../src/jobs/index.js";
+import { readJob, swapJob } from "../../src/testing/conformance/one-record.js";
 import { test } from "../cli/with-servers.js";
 import { DEPLOYMENT, eventually, test as withKit } from "../tools/kit.js";
 import { describeWithServer } from "../tools/servers/needs.js";
 import { respCall } from "../tools/servers/resp-call.js";
 import { textCall } from "../tools/servers/text-call.js";
-import { withJobs } from "../tools/with-jobs.js";
 
 interface Cache {
   readonly server: ServerName;
@@ -146,11 +146,11 @@ await describeWithServer("redis-7", "a Redis that evicts keys with an expiry", (
     "has its expired job records deleted by later writes",
     async ({ server, client, after }) => {
       const running = await server({ args });
-      const store = withJobs(redis(client(running, { keyPrefix: "app:" })).open(DEPLOYMENT));
+      const store = redis(client(running, { keyPrefix: "app:" })).open(DEPLOYMENT);
       after(() => store.close());
       const write = async (name: string, ms: number | undefined): Promise<unknown> => {
-        const seen = await store.readJob(name, { mayLockForMs: undefined });
-        return store.swapJob(name, "text", seen, ms && seen.now.atMostMs + ms);
+        const seen = await readJob(store, name, { mayLockForMs: undefined });
+        return swapJob(store, name, "text", seen, ms && seen.now.atMostMs + ms);
       };
       await write("paused later", 500);
       await write("paused later", undefined);

@@ -1,6 +1,6 @@
-/** What the items of locks and job records have in common: versions, expirations and the limits on keys. */
+/** An item's version, its expiration and the limits on its key. */
 import type { ClockReading } from "../../core/protocol/time.js";
-import type { Read, Written } from "../../core/store/store.js";
+import type { Read } from "../../core/store/store.js";
 import type { Connection } from "./connection.js";
 import { expirationIn, OPCODES, type MemcachedRequest } from "./protocol.js";
 
@@ -21,8 +21,6 @@ export interface ProcessInfo {
 export interface MemcachedRead extends Read<Cas> {
   readonly process?: ProcessInfo;
 }
-
-export type Outcome = "conflict" | Written<Cas>;
 
 export const MAX_KEY_BYTES = 250;
 export const PRINTABLE: RegExp = /^[\x21-\x7e]+$/;

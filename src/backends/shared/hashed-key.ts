@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import { isExpired, withoutExpired } from "../../core/protocol/lock-record.js";
 import type { ClockReading } from "../../core/protocol/time.js";
-import { recordIn } from "./record-text.js";
+import { recordIn } from "../../core/store/record-text.js";
 import type { ListPage, ListRequest } from "../../core/store/replies.js";
 
 const FOLDERS_AT_ONCE = 8;

@@ -95,7 +95,7 @@ export function notALockRecord(backend: string, key: string): BackendError {
 
 export function onlyStoresLocks(backend: string): BackendError {
   const detail = "its adapter only implements locks, so it can't store job records";
-  const remedy = "Use other backends for jobs, or add readJob, swapJob and listJobs to the adapter";
+  const remedy = "Use other backends for jobs, or add job records and listJobs to the adapter";
   return new BackendError("BACKEND_UNSUPPORTED", { backend, detail, remedy });
 }
 

@@ -7,7 +7,7 @@
  */
 import type { Caller } from "./caller.js";
 import type { Connectivity } from "./connectivity.js";
-import type { Intent, JobStore, Read, Store } from "./store.js";
+import type { Intent, Read, Store, Swapped, Written } from "./store.js";
 import type { InstallOptions, MembershipUpdateResult, MembershipUpdate } from "../protocol/metadata.js";
 import type { ClockReading } from "../protocol/time.js";
 import type {
@@ -135,7 +135,7 @@ export interface Quarantined {
   readonly deploymentBefore?: string | undefined;
   /** A client bootstrapped the backend and left its quarantine running, because a server may have just restarted. */
   readonly isStartup?: true | undefined;
-  /** See `Read.uptimeMs`. */
+  /** See `StoreState.uptimeMs`. */
   readonly uptimeMs?: number | undefined;
   /** In reply to a peek: no client has used the backend since its data loss, so `remainingMs` isn't running down yet. */
   readonly hasNotStarted?: true | undefined;
@@ -281,7 +281,14 @@ export interface JobTexts<Version = unknown> {
   readonly backend: string;
   readonly monotonicMs: () => number;
   read(name: string, intent: Intent): Promise<Read<Version>>;
-  readonly swap: JobStore<Version>["swapJob"];
+  /** Writes a record if it is unchanged since `seen`. For `keepUntil`, see `RecordWrite`. */
+  swap(
+    name: string,
+    text: string,
+    seen: Read<Version>,
+    keepUntil?: number,
+    caller?: Caller,
+  ): Promise<Swapped | Written<Version>>;
   /** Lists the names of all records. Rejects with `BACKEND_UNSUPPORTED` if the store can't list them. */
   list(request: PageRequest): Promise<ListPage>;
   /** The store's wall clock at a read, or this host's if the store has none. */

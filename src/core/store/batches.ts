@@ -1,18 +1,27 @@
 /**
- * Puts the operations of a session into batches, for a store that has {@link Store.batches}. Each kind of operation
- * has its own lane (`lane.ts`). An operation that is alone goes to the store's ordinary method.
+ * Puts the operations of a session into batches, for a store that has {@link Store.batches}. Reads have one
+ * lane (`lane.ts`), and writes another.
  */
 import { BackendError } from "../errors/errors.js";
 import { callerOfAll } from "./caller.js";
 import { createLane, createTurns, createWriteLane, type Lane, type LaneOptions } from "./lane.js";
-import type { BatchOutcome, Batches, Intent, JobSwap, Read, Store, Swap, Swapped } from "./store.js";
-import { jobStoreOf, storesJobs, type StoreWithJobs } from "./stores-jobs.js";
+import type {
+  Batches,
+  Condition,
+  Intent,
+  Read,
+  RecordKind,
+  Store,
+  Swapped,
+  Write,
+  Written,
+} from "./store.js";
+import { decoded, readOne, writeOne, type FinalOutcome, type RecordRead } from "./records.js";
 
-/** The store's methods, with the same results. */
-export interface Batched<Version> extends Pick<
-  StoreWithJobs<Version>,
-  "read" | "swap" | "readJob" | "swapJob" | "swapMetadata"
-> {
+/** A store's methods, for one record at a time. */
+export interface Batched<Version> extends Pick<Store<Version>, "swapMetadata"> {
+  read(kind: RecordKind, name: string, intent: Intent): Promise<Read<Version>>;
+  write(write: Write<Version>, condition: Condition<Version>): Promise<Swapped | Written<Version>>;
   /** Sends the waiting operations. Call it before closing the store. */
   flush(): void;
 }
@@ -21,11 +30,10 @@ type Context = Pick<
   LaneOptions<never, never>,
   "backend" | "turns" | "lockedRecords" | "monotonicMs" | "turn"
 >;
-type Outcome<Version> = Exclude<BatchOutcome<Version>, "skipped" | BackendError>;
 
-interface NamedRead {
-  readonly name: string;
-  readonly intent: Intent;
+interface ConditionalWrite<Version> {
+  readonly write: Write<Version>;
+  readonly condition: Condition<Version>;
 }
 
 /** A job record has up to 14 kB in base64, and Consul accepts 512 kB in a transaction. */
@@ -40,136 +48,101 @@ export function batched<Version>(
   const turns = batches?.connections === undefined ? undefined : createTurns(batches.connections);
   const context = { ...session, turns, lockedRecords: batches?.lockedRecords };
   const reads = batches && readLane(store, batches, context);
-  const swaps = batches && swapLane(store, batches, context);
-  const jobReads = batches && storesJobs(store) ? jobReadLane(store, batches, context) : undefined;
-  const jobSwaps = batches && storesJobs(store) ? jobSwapLane(store, batches, context) : undefined;
+  const writes = batches && batches.combinesWrites !== true ? writeLane(store, batches, context) : undefined;
   const swapMetadata: Store<Version>["swapMetadata"] = (text, seen, origin, caller) =>
     store.swapMetadata(text, seen, origin, caller);
 
-  const knownOutcome = (outcome: Outcome<Version>): Exclude<Outcome<Version>, "unknown"> => {
-    if (outcome !== "unknown") return outcome;
-    // It must not be repeated: a second forced release could remove the lock of the next holder.
-    const detail = "a batch of writes took effect in part, and it is unknown whether this write did";
-    throw new BackendError("BACKEND_REFUSED", { backend, detail });
-  };
-
   return {
-    read: (key, intent) =>
-      reads === undefined || key === undefined
-        ? store.read(key, intent)
-        : reads.add({ name: key, intent }, intent.caller),
-    swap: (key, next, condition) =>
-      swaps?.add({ key, next, condition }, condition.caller).then(knownOutcome) ??
-      store.swap(key, next, condition),
-    readJob: (name, intent) =>
-      jobReads?.add({ name, intent }, intent.caller) ?? jobStoreOf(store, backend).readJob(name, intent),
-    swapJob: (name, text, seen, retainUntil, caller) =>
-      jobSwaps?.add({ name, text, seen, retainUntil, caller }, caller).then(conflictIfUnknown) ??
-      jobStoreOf(store, backend).swapJob(name, text, seen, retainUntil, caller),
+    read(kind, name, intent) {
+      const read = { kind, name, intent };
+      return reads?.add(read, intent.caller) ?? readOne(store, read, backend);
+    },
+    async write(write, condition) {
+      const outcome = await (writes?.add({ write, condition }, condition.caller) ??
+        writeOne(store, write, condition));
+      if (outcome !== "unknown") return outcome;
+
+      // Merging a job record twice does no harm, but a second forced release could free the next holder's lock.
+      if (write.kind === "job") return "conflict";
+      const detail = "a batch of writes took effect in part, and it is unknown whether this write did";
+      throw new BackendError("BACKEND_REFUSED", { backend, detail });
+    },
     swapMetadata: batches === undefined ? swapMetadata : onePerVersion(swapMetadata),
     flush() {
-      for (const lane of [reads, swaps, jobReads, jobSwaps]) lane?.flush();
+      reads?.flush();
+      writes?.flush();
     },
   };
 }
 
 function readLane<Version>(
   store: Store<Version>,
-  batches: Batches<Version>,
+  batches: Batches,
   context: Context,
-): Lane<NamedRead, Read<Version>> {
-  return createLane({
+): Lane<RecordRead, Read<Version>> {
+  return createLane<RecordRead, Read<Version>>({
     ...context,
-    max: batches.maxKeys,
+    max: ({ kind }) => maxOf(kind, batches),
     onlyReads: true,
-    fits: haveSamePurpose,
-    one: ({ name, intent }) => store.read(name, intent),
-    many: (reads) => batches.readMany(namesOf(reads), intentOf(reads)),
+    fits: (one, other) => one.kind === other.kind && haveSamePurpose(one.intent, other.intent),
+    one: (read) => readOne(store, read, context.backend),
+    async many(reads) {
+      const names = reads.map(({ name }) => name);
+      const { found, ...state } = await store.read(reads[0].kind, names, intentOf(reads));
+      return reads.map((read, i) => ({ ...state, ...decoded(found[i], read, context.backend) }));
+    },
   });
 }
 
-function swapLane<Version>(
+function writeLane<Version>(
   store: Store<Version>,
-  batches: Batches<Version>,
+  batches: Batches,
   context: Context,
-): Lane<Swap<Version>, Outcome<Version>> | undefined {
-  if (batches.swapMany === undefined) return undefined;
-  return createWriteLane<Swap<Version>, Outcome<Version>>(
+): Lane<ConditionalWrite<Version>, FinalOutcome<Version>> {
+  return createWriteLane<ConditionalWrite<Version>, FinalOutcome<Version>>(
     {
       ...context,
-      max: batches.maxKeys,
-      fits: haveSameCondition,
-      one: ({ key, next, condition }) => store.swap(key, next, condition),
-      many: batches.swapMany.bind(batches),
+      max: ({ write }) => maxOf(write.kind, batches),
+      fits: (one, other) =>
+        areAlike(one.write, other.write) && haveSameCondition(one.condition, other.condition),
+      one: ({ write, condition }) => writeOne(store, write, condition),
+      many(all) {
+        const [first, ...rest] = all;
+        const caller = callerOfAll(all.map(({ condition }) => condition));
+        return store.write([first.write, ...rest.map(({ write }) => write)], { ...first.condition, caller });
+      },
     },
-    ({ key }) => key,
+    ({ write }) => `${write.kind} ${write.name}`,
   );
 }
 
-function jobReadLane<Version>(
-  store: StoreWithJobs<Version>,
-  batches: Batches<Version>,
-  context: Context,
-): Lane<NamedRead, Read<Version>> | undefined {
-  const readJobs = batches.readJobs?.bind(batches);
-  if (readJobs === undefined) return undefined;
-  return createLane({
-    ...context,
-    max: batches.maxJobs ?? Math.min(batches.maxKeys, MAX_JOBS),
-    onlyReads: true,
-    fits: haveSamePurpose,
-    one: ({ name, intent }) => store.readJob(name, intent),
-    many: (reads) => readJobs(namesOf(reads), intentOf(reads)),
-  });
+function maxOf(kind: RecordKind, { maxKeys, maxJobs = Math.min(maxKeys, MAX_JOBS) }: Batches): number {
+  return kind === "job" ? maxJobs : maxKeys;
 }
 
-function jobSwapLane<Version>(
-  store: StoreWithJobs<Version>,
-  batches: Batches<Version>,
-  context: Context,
-): Lane<JobSwap<Version>, Outcome<Version>> | undefined {
-  if (batches.swapJobs === undefined) return undefined;
-  return createWriteLane<JobSwap<Version>, Outcome<Version>>(
-    {
-      ...context,
-      max: batches.maxJobs ?? Math.min(batches.maxKeys, MAX_JOBS),
-      fits: ({ seen: one }, { seen: other }) =>
-        (one.job === undefined) === (other.job === undefined) && hasNoDataLossBetween(one, other),
-      one: ({ name, text, seen, retainUntil, caller }) =>
-        store.swapJob(name, text, seen, retainUntil, caller),
-      many: batches.swapJobs.bind(batches),
-    },
-    ({ name }) => name,
-  );
-}
-
-function namesOf(reads: readonly NamedRead[]): readonly string[] {
-  return reads.map(({ name }) => name);
-}
-
-function haveSamePurpose({ intent: one }: NamedRead, { intent: other }: NamedRead): boolean {
+function haveSamePurpose(one: Intent, other: Intent): boolean {
   const mayBothLock = (one.mayLockForMs === undefined) === (other.mayLockForMs === undefined);
   return mayBothLock && one.readOnly === other.readOnly;
 }
 
 /** The intent with the longest TTL. */
-function intentOf(reads: readonly NamedRead[]): Intent {
+function intentOf(reads: readonly RecordRead[]): Intent {
   const intents = reads.map(({ intent }) => intent);
   const longest = intents.reduce((one, each) =>
     (each.mayLockForMs ?? 0) > (one.mayLockForMs ?? 0) ? each : one,
   );
-  return { ...longest, caller: callerOfAll(intents) };
+  return { ...longest, forOwner: undefined, caller: callerOfAll(intents) };
+}
+
+function areAlike(one: Write<unknown>, other: Write<unknown>): boolean {
+  return one.kind === other.kind && (one.version === undefined) === (other.version === undefined);
 }
 
 /** A store checks the condition of a batch's first write on behalf of all, except for each record's own version. */
-function haveSameCondition<Version>(
-  { condition: one }: Swap<Version>,
-  { condition: other }: Swap<Version>,
-): boolean {
+function haveSameCondition(one: Condition<unknown>, other: Condition<unknown>): boolean {
   return (
     one.underMetadata === other.underMetadata &&
     one.mayBeLost === other.mayBeLost &&
-    (one.seen.key === undefined) === (other.seen.key === undefined) &&
     hasNoDataLossBetween(one.seen, other.seen)
   );
 }
@@ -186,11 +159,6 @@ function hasNoDataLossBetween(one: Read<unknown>, other: Read<unknown>): boolean
     one.origin === other.origin &&
     one.losses === other.losses
   );
-}
-
-/** Merging a job record twice does no harm, so the session can read it and write again. */
-function conflictIfUnknown<Version>(outcome: Outcome<Version>): Exclude<Outcome<Version>, "unknown"> {
-  return outcome === "unknown" ? "conflict" : outcome;
 }
 
 /**

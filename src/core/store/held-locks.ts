@@ -20,7 +20,7 @@ export interface HeldLock<Version> {
 }
 
 /** A successful write by an acquire or an extension. */
-export interface LockWrite<Version> {
+export interface WrittenLock<Version> {
   readonly owner: string;
   readonly seen: Read<Version>;
   /** This process's clock before `seen` was requested. */
@@ -44,7 +44,7 @@ export class HeldLocks<Version> {
     return this.#byKey.size;
   }
 
-  remember(key: string, { owner, seen, askedAtMs, written }: LockWrite<Version>): void {
+  remember(key: string, { owner, seen, askedAtMs, written }: WrittenLock<Version>): void {
     const { lock, queue } = written.value;
     // A refused acquire may write another owner's record. And reserving the key for a waiter needs the store's clock.
     if (lock?.owner !== owner || queue !== undefined) return;

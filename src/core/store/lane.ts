@@ -31,7 +31,7 @@ export interface LaneOptions<Op, Result> extends Pick<BatcherOptions<Op, void>, 
   readonly lockedRecords?: LockedRecords | undefined;
   readonly one: (op: Op) => Promise<Result>;
   /** Resolves to a result or an error for each operation, in order. A "skipped" one had no effect, and is sent again. */
-  readonly many: (ops: readonly Op[]) => Promise<readonly (Result | "skipped" | BackendError)[]>;
+  readonly many: (ops: readonly [Op, ...Op[]]) => Promise<readonly (Result | "skipped" | BackendError)[]>;
 }
 
 /** Decides when a batch is closed and sent. */
@@ -143,7 +143,7 @@ function batcherFor<Op, Result>(options: LaneOptions<Op, Result>, use: Limiter, 
     let results: Awaited<ReturnType<typeof many>> = [];
     try {
       if (isAlone) return first.resolve(await one(first.op));
-      results = await many(queued.map(({ op }) => op));
+      results = await many([first.op, ...queued.slice(1).map(({ op }) => op)]);
     } catch (error) {
       // A caller gave up while the batch was waiting for a connection.
       if (hasCode(error, "BACKEND_NOT_SENT") && callerOfAll(queued).hasGivenUp())

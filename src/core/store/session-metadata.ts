@@ -19,7 +19,7 @@ import {
   type Metadata,
   type MembershipUpdate,
 } from "../protocol/metadata.js";
-import type { Store, Intent, Read } from "./store.js";
+import type { Intent, Read, Store, StoreState } from "./store.js";
 import { throwIfGivenUp, type Caller } from "./caller.js";
 import { nextOrRewrite } from "./next-or-rewrite.js";
 import { MetadataReader, type MetadataReaderOptions } from "./metadata-reader.js";
@@ -30,6 +30,10 @@ export interface KnownMetadata {
   readonly identity: BackendIdentity;
   /** False during a quarantine. */
   readonly votes: boolean;
+}
+
+interface MetadataStore<Version> extends Pick<Store<Version>, "swapMetadata"> {
+  readState(intent: Intent): Promise<StoreState<Version>>;
 }
 
 interface Found<Version> {
@@ -61,12 +65,12 @@ export class SessionMetadata<Version> {
   /** The fast path sends this along as its condition, because another client may have replaced the record since. */
   known: KnownMetadata | undefined;
   readonly reader: MetadataReader;
-  readonly #store: Pick<Store<Version>, "read" | "swapMetadata">;
+  readonly #store: MetadataStore<Version>;
   protected readonly name: string;
   protected readonly deployment: Deployment;
   #refreshing: Promise<StatusReply> | undefined;
 
-  constructor(store: Pick<Store<Version>, "read" | "swapMetadata">, options: MetadataReaderOptions) {
+  constructor(store: MetadataStore<Version>, options: MetadataReaderOptions) {
     this.#store = store;
     this.name = options.name;
     this.deployment = options.deployment;
@@ -106,7 +110,7 @@ export class SessionMetadata<Version> {
    * read its clock before the record. If a quarantine began while we were paused in between, we would cut it short.
    */
   async #correctTimes(earlier: Read<Version>): Promise<undefined> {
-    const seen = await this.#store.read(undefined, MAY_CREATE);
+    const seen = await this.#store.readState(MAY_CREATE);
     const { metadata, isStored } = this.reader.read(seen);
     if (isStored || seen.metadata?.value !== earlier.metadata?.value) return;
     await this.#store.swapMetadata(formatMetadata(metadata), seen.metadata?.version, seen.origin);
@@ -122,7 +126,7 @@ export class SessionMetadata<Version> {
 
   status(caller?: Caller): Promise<StatusReply> {
     return retryOnConflict(this.name, async () => {
-      const seen = await this.#store.read(undefined, { ...MAY_CREATE, caller });
+      const seen = await this.#store.readState({ ...MAY_CREATE, caller });
       const metadata = await this.ensureMetadata(seen, { willWrite: false });
       return metadata && this.reader.statusOf(metadata, seen);
     });
@@ -135,7 +139,7 @@ export class SessionMetadata<Version> {
   }
 
   async peek(caller?: Caller): Promise<PeekReply> {
-    const seen = await this.#store.read(undefined, { ...READ_ONLY, caller });
+    const seen = await this.#store.readState({ ...READ_ONLY, caller });
     if (seen.metadata === undefined) return { kind: "unused", uptimeMs: seen.uptimeMs };
 
     const { metadata, isStored } = this.reader.read(seen);
@@ -183,7 +187,7 @@ export class SessionMetadata<Version> {
         throw new BackendError("BACKEND_UNSUPPORTED", { backend: this.name, detail });
       }
 
-      const seen = await this.#store.read(undefined, MAY_CREATE);
+      const seen = await this.#store.readState(MAY_CREATE);
       const metadata = this.reader.quarantined(seen);
       throwIfGivenUp(this.name, caller);
       const written = await this.#store.swapMetadata(
@@ -213,7 +217,7 @@ export class SessionMetadata<Version> {
     caller?: Caller,
   ): Promise<Reply> {
     return retryOnConflict(this.name, async () => {
-      const seen = await this.#store.read(undefined, MAY_CREATE);
+      const seen = await this.#store.readState(MAY_CREATE);
       const metadata = await this.ensureMetadata(seen);
       if (metadata === undefined) return undefined;
 

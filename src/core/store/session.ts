@@ -5,7 +5,7 @@
  * operation takes the slow path: it reads the key's record, decides with the pure functions in
  * `protocol/lock-record.ts` and `protocol/metadata.ts`, and writes the result with a compare-and-swap. After a
  * conflict it starts over. A release skips the read if the session remembers the record (`held-locks.ts`).
- * Concurrent reads and swaps share requests (`batches.ts`).
+ * Concurrent reads and writes share requests (`batches.ts`).
  */
 import type {
   AcquireReply,
@@ -50,10 +50,10 @@ import { batched, type Batched } from "./batches.js";
 import { throwIfGivenUp, type Caller } from "./caller.js";
 import { nextOrRewrite } from "./next-or-rewrite.js";
 import { HeldLocks, type HeldLock } from "./held-locks.js";
-import { counterCorrupt } from "./backend-errors.js";
+import { counterCorrupt, onlyStoresLocks } from "./backend-errors.js";
 import { READ_ONLY, SessionMetadata, retryOnConflict } from "./session-metadata.js";
 import { realTime } from "../runtime/real-time.js";
-import { jobStoreOf, storesJobs } from "./stores-jobs.js";
+import { jobWrite, lockWrite } from "./records.js";
 
 /** Options for {@link openSession}. */
 export interface SessionOptions {
@@ -120,7 +120,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   readonly jobTexts: JobTexts<Version>;
   readonly #store: Store<Version>;
   readonly #batched: Batched<Version>;
-  readonly #read: Store<Version>["read"];
+  readonly #read: Batched<Version>["read"];
   readonly #skewMicros: bigint;
   readonly #longerMs: number;
   readonly #monotonicMs: () => number;
@@ -151,25 +151,28 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
       this.reader.checkFormat(seen);
       return seen;
     };
-    const read: Store<Version>["read"] = (key, intent) => checkedRead(() => records.read(key, intent));
+    const readState = (intent: Intent) => checkedRead(() => store.read("lock", [], intent));
     super(
-      { read, swapMetadata: records.swapMetadata },
+      { readState, swapMetadata: records.swapMetadata },
       { name, durable, deployment, location, wallMs, ...(newId && { newId }) },
     );
     this.#store = store;
     this.#batched = records;
-    this.#read = read;
+    this.#read = (kind, key, intent) => checkedRead(() => records.read(kind, key, intent));
     this.#skewMicros = skewMicros(deployment.clockSkewMs);
     this.#longerMs = longerMs;
     this.#monotonicMs = monotonicMs;
     this.#held = new HeldLocks(monotonicMs);
-    this.storesJobs = storesJobs(store);
+    this.storesJobs = store.listJobs !== undefined;
+    const refuseJobs = (): Promise<never> => Promise.reject(onlyStoresLocks(name));
     this.jobTexts = {
       backend: name,
       monotonicMs,
-      read: (job, intent) => checkedRead(() => records.readJob(job, intent)),
-      swap: records.swapJob,
-      list: (request) => jobStoreOf(store, name).listJobs(request),
+      // Every write is based on a read, so a store without jobs gets neither.
+      read: this.storesJobs ? (job, intent) => this.#read("job", job, intent) : refuseJobs,
+      swap: (job, text, seen, keepUntil, caller) =>
+        records.write(jobWrite(job, text, seen, keepUntil), { seen, underMetadata: false, caller }),
+      list: (request) => store.listJobs?.(request) ?? refuseJobs(),
       wallOf: (seen) => this.reader.wallOf(seen),
       intactForMs: async (seen) => {
         const metadata = await this.ensureMetadata(seen);
@@ -388,7 +391,8 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
 
     // If a crash lost the release of a long lock, the lock would come back without a holder for up to a day.
     const mayBeLost = isLongLock(owner) ? undefined : true;
-    const swapped = await this.#batched.swap(key, next, { seen, underMetadata: false, mayBeLost, ticket });
+    const condition = { seen, underMetadata: false, mayBeLost, ticket } as const;
+    const swapped = await this.#batched.write(lockWrite(key, next, seen), condition);
     if (swapped === "conflict") return "stale";
     this.#purgePeriodically(seen);
     return "released";
@@ -406,7 +410,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
   }
 
   async inspect(key: string, caller?: Caller): Promise<KeyRecord> {
-    return this.#recordIn(await this.#read(key, { ...READ_ONLY, caller }));
+    return this.#recordIn(await this.#read("lock", key, { ...READ_ONLY, caller }));
   }
 
   #recordIn({ now, wall, key: found }: Read<Version>): KeyRecord {
@@ -490,7 +494,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
     const store = this.#store;
     const { answer } = await retryOnConflict(this.name, async (tries) => {
       const askedAtMs = this.#monotonicMs();
-      const seen = await this.#read(key, {
+      const seen = await this.#read("lock", key, {
         mayLockForMs: locking?.ttlMs,
         forOwner,
         acquire: locking?.acquire,
@@ -512,7 +516,7 @@ class StoreSession<Version> extends SessionMetadata<Version> implements BackendS
       // A store may keep the record locked while it flushes. If tickets were flushed, twenty waiters on a slow disk would
       // leave the holder no gap in which to renew.
       const isBestEffort = step.isBestEffort === true;
-      const write = this.#batched.swap(key, step.next, {
+      const write = this.#batched.write(lockWrite(key, step.next, seen), {
         seen,
         underMetadata: locking !== undefined,
         caller,

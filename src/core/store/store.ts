@@ -1,9 +1,9 @@
 /**
- * The interface that an adapter implements. A store only reads records and swaps them. All decisions are made by
+ * The interface that an adapter implements. A store only reads and writes records. All decisions are made by
  * the session (`session.ts`), so every store follows the same rules.
  *
  * A record has two independent lifetimes: its lock lasts until `lock.expiresAt`, and its counter until
- * `retainUntil`. A store must keep both as they were written. A swap may move either one to an earlier time, so a
+ * `retainUntil`. A store must keep both as they were written. A write may move either one to an earlier time, so a
  * store must be able to shorten a lock.
  */
 import type {
@@ -30,7 +30,7 @@ export interface Stored<Value, Version> {
 }
 
 /** The state of a store at the time of a read. */
-export interface Read<Version> {
+export interface StoreState<Version> {
   /** The clock that expires locks and quarantines. Read it on every call; never cache it. */
   readonly now: ClockReading;
   /** The store's wall clock, to which proposals are clamped. Undefined if the store exposes none. */
@@ -71,9 +71,22 @@ export interface Read<Version> {
    * id.
    */
   readonly serverId: string;
-  /** The key's record. Undefined if there is none, or if no key was requested. */
+}
+
+/** Each kind has its own namespace, so a job's record never collides with that of a lock. */
+export type RecordKind = "lock" | "job";
+
+/** The result of {@link Store.read}. */
+export interface Records<Version> extends StoreState<Version> {
+  /** For each name, its record if it has one: the `value` that was written, or its `recordText`. */
+  readonly found: readonly (Stored<LockRecord | string, Version> | undefined)[];
+}
+
+/** One operation's share of a read. It keeps any fields that the store has added to the state. */
+export interface Read<Version> extends StoreState<Version> {
+  /** The record, if that of a lock was found. */
   readonly key?: Stored<LockRecord, Version> | undefined;
-  /** The text of a job record, from {@link JobStore.readJob}; undefined if there is none. */
+  /** The record, if that of a job was found. */
   readonly job?: Stored<string, Version> | undefined;
 }
 
@@ -82,12 +95,12 @@ export interface Intent {
   /** The TTL of the lock that the session may write next, or undefined if it will write none. */
   readonly mayLockForMs: number | undefined;
   /**
-   * The read must not create anything, such as a table. If a key is given, only its record and the clock are needed.
+   * The read must not create anything, such as a table. For locks, only their records and the clock are needed.
    */
   readonly readOnly?: true | undefined;
   /**
    * The owner that wants to lock or release the key. For anyone else's lock, `read` may estimate the expiry, as long as it doesn't
-   * show a live lock as expired. `readMany` must ignore this.
+   * show a live lock as expired. Never given for a batch.
    */
   readonly forOwner?: string | undefined;
   /** Given if the read is for an acquire. Only a store that {@link WakeUps.keepsTickets} needs it. */
@@ -96,12 +109,9 @@ export interface Intent {
   readonly caller?: Caller | undefined;
 }
 
-/** What must be unchanged for a swap to succeed. */
+/** What the writes of one request have in common. */
 export interface Condition<Version> {
-  /**
-   * The read that the write is based on. After a swap that returned {@link Written}, this may be a shallow copy of that
-   * swap's read, with `key` set to the record that was written.
-   */
+  /** The first write's read. The others saw the same origin, losses and metadata record. */
   readonly seen: Read<Version>;
   /** True if the metadata record must also be unchanged since that read. */
   readonly underMetadata: boolean;
@@ -117,38 +127,49 @@ export interface Condition<Version> {
   readonly ticket?: Ticket | undefined;
 }
 
-/** The arguments of {@link Store.swap}. */
-export interface Swap<Version> {
-  readonly key: string;
-  readonly next: LockRecord;
-  readonly condition: Condition<Version>;
-}
-
-/** The arguments of {@link JobStore.swapJob}. */
-export interface JobSwap<Version> {
+/** Replaces or creates one record. */
+export interface RecordWrite<Kind extends RecordKind, Value, Version> {
+  readonly kind: Kind;
   readonly name: string;
-  readonly text: string;
+  readonly value: Value;
+  /** The version that the record must still have, or undefined if the record must not exist. */
+  readonly version: Version | undefined;
+  /**
+   * The store should delete the record after this time on {@link StoreState.now}, and must not do so earlier.
+   * If undefined, it must keep the record, even if an earlier write had a limit. A record that is deleted and
+   * created again must not get a version that it had with another value.
+   */
+  readonly keepUntil: number | undefined;
+  /**
+   * The read that the write is based on. After a write that returned {@link Written}, this may be a shallow
+   * copy of that write's read, with the record that was written.
+   */
   readonly seen: Read<Version>;
-  readonly retainUntil: number | undefined;
-  readonly caller?: Caller | undefined;
 }
 
-/**
- * - "skipped": the write had no effect, possibly because of another write in its batch. The session sends it again.
- * - "unknown": the store can't tell whether the write took effect.
- * - An error: the write has failed, as if `swap` had rejected with it.
- */
-export type BatchOutcome<Version> = Swapped | Written<Version> | "skipped" | "unknown" | BackendError;
+/** The write of a lock's record. */
+export type LockWrite<Version> = RecordWrite<"lock", LockRecord, Version>;
+/** A job's record has at most 10,600 ASCII characters, and its name at most 500 bytes. */
+export type JobWrite<Version> = RecordWrite<"job", string, Version>;
+/** A write of either kind. */
+export type Write<Version> = LockWrite<Version> | JobWrite<Version>;
+/** They are of one kind, and have different names. Either all of them create a record, or none does. */
+export type Writes<Version> = readonly [Write<Version>, ...Write<Version>[]];
 
 /**
- * Handles several records with one request. The session calls these methods for two or more concurrent operations,
- * and the store's ordinary methods for a single one.
- *
- * Each method returns one result per operation, in order. If it rejects with `BACKEND_NO_PERMISSION`
- * or `BACKEND_WRONG_TYPE`, it must have changed nothing. The session then repeats each
- * operation separately, so that only the key that caused the error fails.
+ * - "skipped": the write had no effect, possibly because of another write in its batch. The session tries again.
+ * - "unknown": the store can't tell whether the write took effect.
+ * - An error: only this write has failed.
  */
-export interface Batches<Version> {
+export type WriteOutcome<Version> = Swapped | Written<Version> | "skipped" | "unknown" | BackendError;
+
+/**
+ * How concurrent operations may share a read or a write.
+ *
+ * A call that rejects with `BACKEND_NO_PERMISSION` or `BACKEND_WRONG_TYPE` must have changed nothing. The
+ * session then repeats each operation separately, so that only the key that caused the error fails.
+ */
+export interface Batches {
   /** The largest number of operations in one call. */
   readonly maxKeys: number;
   /** The same for job records, which have up to 14 kB each. Default: 32, or `maxKeys` if that is less. */
@@ -157,22 +178,8 @@ export interface Batches<Version> {
   readonly lockedRecords?: LockedRecords;
   /** How many connections the store may use, if each of them only carries one request at a time. At least 1. */
   readonly connections?: number;
-  /**
-   * Like {@link Store.read} for each key. A key may occur twice. The results may share one clock reading and one
-   * metadata record, both taken during this call. No key's record may come from a later incarnation than the metadata
-   * record, so read everything atomically, or read the metadata record last.
-   */
-  readMany(keys: readonly string[], intent: Intent): Promise<readonly Read<Version>[]>;
-  /**
-   * Like {@link Store.swap} for each write. The writes have different keys and the same flags, and their reads saw the
-   * same origin, losses and metadata record. Either all of them create a record or none does. Omit it if `swap`
-   * combines writes itself.
-   */
-  swapMany?(swaps: readonly Swap<Version>[]): Promise<readonly BatchOutcome<Version>[]>;
-  /** Like {@link Batches.readMany}, for {@link JobStore.readJob}. Omit it if 128 concurrent requests are no burden. */
-  readJobs?(names: readonly string[], intent: Intent): Promise<readonly Read<Version>[]>;
-  /** Like {@link Batches.swapMany}, for {@link JobStore.swapJob}. */
-  swapJobs?(swaps: readonly JobSwap<Version>[]): Promise<readonly BatchOutcome<Version>[]>;
+  /** True if the store combines concurrent writes itself. It then gets each write alone, and at once. */
+  readonly combinesWrites?: boolean;
 }
 
 /** Lets the session repeat a request that has met a locked record, while other requests use the connection in between. */
@@ -189,7 +196,7 @@ export type Swapped = "written" | "conflict";
 /**
  * Like "written", with the record's new version, so that the session can release the lock without reading it first.
  *
- * The session keeps the version for as long as the lock lasts. A swap that is conditional on this version must
+ * The session keeps the version for as long as the lock lasts. A write that is conditional on this version must
  * therefore fail after any other write, and even after a restart, a wipe, or the deletion of the record. Otherwise, if
  * versions were reused, client A's release could free a lock that client B has since acquired. A store that can't
  * guarantee this returns "written".
@@ -207,23 +214,28 @@ export interface MetadataLocation {
 }
 
 /**
- * A store with compare-and-swap. Six methods are required, and jobs need those of {@link JobStore} too.
+ * A store with compare-and-swap. Six methods are required.
  *
  * Methods may be called concurrently. Each must settle in bounded time, and may only reject with a `BackendError`.
  * The effect of a rejected call is unknown, unless the error code says otherwise.
  */
-export interface Store<Version> extends Partial<JobStore<Version>> {
+export interface Store<Version> {
   /**
-   * Reads the clock, the metadata record and, if a key is given, its record. The key's record must not come from a
-   * later incarnation than the metadata record.
+   * Reads the clock, the metadata record and the named records, if any. A name may occur twice.
+   *
+   * No record may come from a later incarnation than the metadata record, so read everything atomically, or
+   * read the metadata record last. Otherwise, a wipe in between would pair a missing job record with a
+   * metadata record that says that nothing was lost, and the job would run twice.
    */
-  read(key: string | undefined, intent: Intent): Promise<Read<Version>>;
+  read(kind: RecordKind, names: readonly string[], intent: Intent): Promise<Records<Version>>;
   /**
-   * Replaces a key's record if it is unchanged since `seen`. With `underMetadata`, the metadata record must be
-   * unchanged too. Check that in the same atomic step, or read the metadata record before and after the write on
-   * one connection. Otherwise a server that was wiped after the read would grant a lock without a quarantine.
+   * Writes each record that still has its `version`, and returns one outcome per write, in order.
+   *
+   * With `underMetadata`, the metadata record must be unchanged too. Check that in the same atomic step, or
+   * read the metadata record before and after the write on one connection. Otherwise a server that was wiped
+   * after the read would grant a lock without a quarantine. If a wipe resets versions, always check it.
    */
-  swap(key: string, next: LockRecord, condition: Condition<Version>): Promise<Swapped | Written<Version>>;
+  write(writes: Writes<Version>, condition: Condition<Version>): Promise<readonly WriteOutcome<Version>[]>;
   /**
    * Replaces the metadata record if it still has the version `seen`. If `seen` is undefined, there must be no
    * record.
@@ -240,6 +252,11 @@ export interface Store<Version> extends Partial<JobStore<Version>> {
   /** Closes what the adapter opened itself; never the caller's client. */
   close(): Promise<void>;
 
+  /**
+   * Lists the names of all job records, or rejects with `BACKEND_UNSUPPORTED` if the store can't. A store
+   * without this method only has locks: jobs refuse it, and it never sees the kind "job".
+   */
+  listJobs?(request: PageRequest): Promise<ListPage>;
   /** For error messages about the metadata record. */
   readonly metadataLocation?: MetadataLocation | undefined;
   /** Called when no write will follow a read, so that the store can drop whatever it prepared for one. */
@@ -269,42 +286,13 @@ export interface Store<Version> extends Partial<JobStore<Version>> {
   /** For a store that can notify waiters. Without it, waiters poll. */
   readonly wakeUps?: WakeUps | undefined;
   readonly fast?: FastPath | undefined;
-  /** For a store that can handle several records with one request. Without it, each operation has its own. */
-  readonly batches?: Batches<Version> | undefined;
-}
-
-/** The methods for job records. Locks work without them, and jobs refuse a backend that lacks any of the three. */
-export interface JobStore<Version> {
-  /**
-   * Reads the clock, the metadata record and the record of a job. Read the job record before the metadata record, or
-   * read both atomically. Otherwise, a wipe between the two reads would pair a missing job record with a metadata
-   * record that says that nothing was lost, and the job would run twice.
-   */
-  readJob(name: string, intent: Intent): Promise<Read<Version>>;
-  /**
-   * Replaces a job's record if it is unchanged since `seen`, or creates it if it was missing then and still is. The
-   * text is at most 10,600 ASCII characters, and the name at most 500 bytes. Job records must not
-   * collide with the record of any lock key. If versions are reset by a wipe, the swap must also check the metadata
-   * record. Returning the new version lets the session write the record again without reading it first.
-   *
-   * The store should delete the record some time after `retainUntil`, which is on the clock of {@link Read.now}, and must
-   * not do so earlier. Without `retainUntil` it must keep the record, even if an earlier write had one. A record that is
-   * deleted and created again must not get a version that it had with another text.
-   */
-  swapJob(
-    name: string,
-    text: string,
-    seen: Read<Version>,
-    retainUntil?: number,
-    caller?: Caller,
-  ): Promise<Swapped | Written<Version>>;
-  /** Lists the names of all job records. Rejects with `BACKEND_UNSUPPORTED` if the store can't list them. */
-  listJobs(request: PageRequest): Promise<ListPage>;
+  /** Without it, `read` and `write` never get more than one record. */
+  readonly batches?: Batches | undefined;
 }
 
 /**
  * Runs the common cases in a single request, for a store that can decide them server-side. Without a fast path,
- * each operation takes a read and a swap.
+ * each operation takes a read and a write.
  *
  * 1. Resolving to undefined means that nothing was done, and hands the operation back to the session. Any other
  *    result is final, and so is an error: the session never repeats an operation whose effect is unknown.
@@ -339,7 +327,7 @@ export interface WakeUps {
   close(): void;
   /**
    * True if the store keeps tickets apart from the key's record, so that the session writes none. `read` then shows a free
-   * key as reserved while it is another waiter's turn, and the swap that follows an acquire's read deletes its ticket. Such a
+   * key as reserved while it is another waiter's turn, and the write that follows an acquire's read deletes its ticket. Such a
    * store can't have {@link Store.batches}.
    */
   readonly keepsTickets?: boolean;

@@ -1,13 +1,12 @@
-/**
- * Conformance: operations that are issued together. They reach `Store.batches` if the store has it, in the way that a
- * session would send them, and the ordinary methods otherwise.
- */
+/** Conformance: operations that are issued together, and batched as a session would batch them. */
 import { batched, type Batched } from "../../core/store/batches.js";
 import type { Intent, Read } from "../../core/store/store.js";
+import { jobWrite, lockWrite, type FinalOutcome } from "../../core/store/records.js";
+import { readJob, swapJob } from "./one-record.js";
 import type { ConformanceCase, ConformanceContext } from "./case.js";
 import { check, checkSame } from "./check.js";
 import { ALICE, answer, BOB, ownerOf, stageWith, wipedBackend, type Stage } from "./stage.js";
-import { casesOnJobStore, casesOnStore, lockedBy, type Store } from "./store-cases.js";
+import { casesOnStore, lockedBy, type Store } from "./store-cases.js";
 
 /** Keys that a careless comparison or a careless quotation would confuse. */
 const SUFFIXES = ["a", "A", "a ", "ä", "🔒", "'; --", "$k"];
@@ -17,7 +16,7 @@ const KEY_STATES = ["new", "used"] as const;
 /** The reads of several keys, and a function that locks them all for Alice on the basis of those reads. */
 interface Prepared {
   readonly keys: readonly string[];
-  readonly lockAll: () => Promise<readonly Awaited<ReturnType<Store["swap"]>>[]>;
+  readonly lockAll: () => Promise<readonly FinalOutcome<unknown>[]>;
 }
 
 export const batchCases: readonly ConformanceCase[] = [
@@ -77,20 +76,22 @@ export const batchCases: readonly ConformanceCase[] = [
       for (const round of [1, 2]) await Promise.all(keys.map((key) => race(key, round)));
     },
   }),
-  ...casesOnJobStore(["jobs", "store"], {
+  ...casesOnStore(["jobs", "store"], {
     async "of concurrent job swaps, only those whose record has changed conflict"({ store, key }, context) {
       const together = batchedOn(store, context);
       const names = SUFFIXES.map((suffix) => key + suffix);
-      const readAll = () => Promise.all(names.map((name) => together.readJob(name, INSPECT)));
+      const readAll = () => Promise.all(names.map((name) => together.read("job", name, INSPECT)));
       // A store may answer "conflict" once, while it creates the place for job records.
-      await store.swapJob(key, "first", await store.readJob(key, INSPECT));
+      await swapJob(store, key, "first", await readJob(store, key, INSPECT));
 
       let reads = await readAll();
       for (const round of ["creates", "replaces", "uses the returned versions"]) {
         const [, taken = ""] = names;
-        await store.swapJob(taken, `rival ${round}`, await store.readJob(taken, INSPECT));
+        await swapJob(store, taken, `rival ${round}`, await readJob(store, taken, INSPECT));
         const outcomes = await Promise.all(
-          names.map((name, i) => together.swapJob(name, `${i} ${round}`, reads[i] as Read<unknown>)),
+          reads.map((seen, i) =>
+            together.write(jobWrite(names[i] ?? "", `${i} ${round}`, seen), { seen, underMetadata: false }),
+          ),
         );
         checkSame(
           `the conflicts in the round that ${round}`,
@@ -129,7 +130,9 @@ function ownersOf(
   together: Batched<unknown>,
   keys: readonly string[],
 ): Promise<readonly (string | undefined)[]> {
-  return Promise.all(keys.map(async (key) => (await together.read(key, INSPECT)).key?.value.lock?.owner));
+  return Promise.all(
+    keys.map(async (key) => (await together.read("lock", key, INSPECT)).key?.value.lock?.owner),
+  );
 }
 
 async function prepare(
@@ -147,9 +150,12 @@ async function prepare(
   if (state === "used") await Promise.all(keys.map(use));
 
   const together = batchedOn(store, context);
-  const reads = await Promise.all(keys.map((key) => together.read(key, { mayLockForMs: longMs })));
+  const reads = await Promise.all(keys.map((key) => together.read("lock", key, { mayLockForMs: longMs })));
   const lock = (seen: Read<unknown>, i: number) =>
-    together.swap(keys[i] ?? "", lockedBy(ALICE, seen, longMs), { seen, underMetadata: true });
+    together.write(lockWrite(keys[i] ?? "", lockedBy(ALICE, seen, longMs), seen), {
+      seen,
+      underMetadata: true,
+    });
   return { keys, lockAll: () => Promise.all(reads.map(lock)) };
 }
 

@@ -25,7 +25,7 @@ export const delayedExtensionCases: readonly ConformanceCase[] = casesOnStage(["
     _,
     context,
   ) {
-    const trials = (["read", "swap"] as const).flatMap((method) =>
+    const trials = (["read", "write"] as const).flatMap((method) =>
       EXTENSION_TTLS_MS.map(async (ttlMs) => {
         const { session, delay } = sessionWithDelay(context, method);
         await checkDelayedExtension(context, { session, ttlMs, delay }).finally(() => session.close());
@@ -74,10 +74,10 @@ export async function checkDelayedExtension(
   }
 }
 
-/** A session that only uses `read` and `swap`. After `delay()`, the next call of `method` starts late. */
+/** A session that only uses `read` and `write`. After `delay()`, the next call of `method` starts late. */
 function sessionWithDelay(
   context: ConformanceContext,
-  method: "read" | "swap",
+  method: "read" | "write",
 ): Omit<DelayedExtension, "ttlMs"> {
   const backend = context.backend as Backend;
   const store = backend.open(context.deployment);

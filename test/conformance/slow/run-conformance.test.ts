@@ -8,9 +8,12 @@ import { changed } from "../../tools/vitest/changed.js";
 
 const only = "of several swaps on one read";
 
-function withSwap(swap: () => Promise<"written">): Backend {
+function withWrite(outcome: () => Promise<"written">): Backend {
   const backend = memory();
-  return { ...backend, open: (deployment) => changed(backend.open(deployment), { swap }) };
+  return {
+    ...backend,
+    open: (deployment) => changed(backend.open(deployment), { write: async () => [await outcome()] }),
+  };
 }
 
 test("passes every case for a correct backend, and closes each one", { timeout: 120_000 }, async () => {
@@ -32,13 +35,13 @@ test("passes every case for a correct backend, and closes each one", { timeout: 
 });
 
 test("rejects with the cases that a backend fails", async () => {
-  await expect(runConformance(() => withSwap(async () => "written"), { only })).rejects.toThrow(
+  await expect(runConformance(() => withWrite(async () => "written"), { only })).rejects.toThrow(
     /^1 of 1 conformance cases failed:\n {2}of several swaps.*: 8 of 8 swaps/,
   );
 });
 
 test("fails a case that hangs", async () => {
-  const hanging = (): Backend => withSwap(() => new Promise(() => undefined));
+  const hanging = (): Backend => withWrite(() => new Promise(() => undefined));
   await expect(runConformance(hanging, { only, timeoutMs: 50 })).rejects.toThrow("did not finish in 50 ms");
 });
 

@@ -3,18 +3,19 @@ import { BackendError, type Backend } from "quorum-lock";
 import {
   addressOf,
   formatRecord,
-  parseRecord,
+  recordText,
   serverAt,
+  type RecordKind,
   type Store,
-  type Read,
+  type StoreState,
   type Swapped,
 } from "quorum-lock/adapter";
 
 const DEADLINE_MS = 10_000;
 
 export function objectStore(bucket: string, { name = bucket }: { readonly name?: string } = {}): Backend {
-  const pathOf = (key: string): string => `keys/${Buffer.from(key).toString("base64url")}`;
-  const jobPathOf = (job: string): string => `jobs/${Buffer.from(job).toString("base64url")}`;
+  const pathOf = (kind: RecordKind, key: string): string =>
+    `${kind}s/${Buffer.from(key).toString("base64url")}`;
   const fault = (
     code: "BACKEND_TIMEOUT" | "BACKEND_REFUSED",
     detail: string,
@@ -41,14 +42,14 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
     return { nowMs, object: { value: await response.text(), version: response.headers.get("etag") ?? "" } };
   }
 
-  async function write(path: string, text: string, seen: string | undefined): Promise<Swapped> {
+  async function put(path: string, text: string, seen: string | undefined): Promise<Swapped> {
     const condition: Record<string, string> =
       seen === undefined ? { "If-None-Match": "*" } : { "If-Match": seen };
     const { ok } = await send(path, { method: "PUT", body: text, headers: condition });
     return ok ? "written" : "conflict";
   }
 
-  async function readMetadata(): Promise<Read<string>> {
+  async function readMetadata(): Promise<StoreState<string>> {
     const { object, nowMs } = await get("meta");
     // The clock shows whole seconds.
     const now = { atLeastMs: nowMs, atMostMs: nowMs + 1_000 };
@@ -56,33 +57,26 @@ export function objectStore(bucket: string, { name = bucket }: { readonly name?:
   }
 
   const store: Store<string> = {
-    async read(key) {
-      if (key === undefined) return readMetadata();
-      // Read the record first, so it can never belong to a later incarnation than the metadata record.
-      const { object } = await get(pathOf(key));
-      const record = object && { ...object, value: parseRecord(object.value, { backend: name, key }) };
-      return { ...(await readMetadata()), key: record };
+    async read(kind, names) {
+      // Read the records first, so they can never belong to a later incarnation than the metadata record.
+      const found = await Promise.all(names.map(async (key) => (await get(pathOf(kind, key))).object));
+      return { ...(await readMetadata()), found };
     },
-    async swap(key, next, { seen, underMetadata }) {
-      const text = formatRecord(key, next);
-      const written = await write(pathOf(key), text, seen.key?.version);
-      if (written === "conflict" || !underMetadata) return written;
-      if ((await readMetadata()).metadata?.version === seen.metadata?.version) return "written";
+    async write([write], { seen, underMetadata }) {
+      const [path, text] = [pathOf(write.kind, write.name), recordText(write)];
+      const outcome = await put(path, text, write.version);
+      if (outcome === "conflict" || write.kind === "job" || !underMetadata) return [outcome];
+      if ((await readMetadata()).metadata?.version === seen.metadata?.version) return ["written"];
       // "conflict" promises that nothing was written, so the previous lock is restored.
-      const { object } = await get(pathOf(key));
-      const before = formatRecord(key, seen.key?.value ?? { ...next, lock: undefined });
-      if (object?.value === text) await write(pathOf(key), before, object.version);
-      return "conflict";
+      const { object } = await get(path);
+      const before = formatRecord(write.name, seen.key?.value ?? { ...write.value, lock: undefined });
+      if (object?.value === text) await put(path, before, object.version);
+      return ["conflict"];
     },
-    swapMetadata: (text, seen) => write("meta", text, seen),
+    swapMetadata: (text, seen) => put("meta", text, seen),
     async list() {
       throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, detail: "it can't list keys" });
     },
-    async readJob(job) {
-      const { object } = await get(jobPathOf(job));
-      return { ...(await readMetadata()), job: object };
-    },
-    swapJob: (job, text, seen) => write(jobPathOf(job), text, seen.job?.version),
     async listJobs() {
       throw new BackendError("BACKEND_UNSUPPORTED", { backend: name, detail: "it can't list jobs" });
     },

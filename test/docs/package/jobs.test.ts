@@ -82,8 +82,9 @@ test("both builds share a locker's jobs, which follow a fake clock and show in t
 test("a backend that denies the other build its job records stays healthy", async () => {
   const printed = await runMixed(`
     const backend = memory({ name: "a" });
-    const readJob = () => Promise.reject(new BackendError("BACKEND_NO_PERMISSION", { backend: "a", detail: "denied" }));
-    const locker = createLocker({ backends: [{ ...backend, open: (deployment) => ({ ...backend.open(deployment), readJob }) }] });
+    const deny = () => Promise.reject(new BackendError("BACKEND_NO_PERMISSION", { backend: "a", detail: "denied" }));
+    const denying = (store) => ({ ...store, read: (kind, ...rest) => (kind === "job" ? deny() : store.read(kind, ...rest)) });
+    const locker = createLocker({ backends: [{ ...backend, open: (deployment) => denying(backend.open(deployment)) }] });
     await locker.withLock("ready", () => undefined);
     await createJobs(locker).get("report").catch(() => console.log(locker.status().backends[0].state));
   `);

@@ -1,10 +1,10 @@
 /** A data loss between a request's read and its write, and the stored data. */
 import { expect } from "vitest";
 import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
+import { readJob, readKey, swapJob, swapKey } from "../../../src/testing/conformance/one-record.js";
 import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { ask, backendOn, keysOn, test } from "./kit.js";
-import { withJobs } from "../../tools/with-jobs.js";
 
 await describeWithServer("consul", "what is stored in Consul", () => {
   test("foreign values are refused and not changed", async ({ place, session }) => {
@@ -34,16 +34,16 @@ await describeWithServer("consul", "what is stored in Consul", () => {
   }) => {
     const opened = session(backendOn(place));
     await putInService(opened);
-    const store = withJobs(backendOn(place).open(DEPLOYMENT));
+    const store = backendOn(place).open(DEPLOYMENT);
     after(() => store.close());
-    const read = () => store.readJob("report", { mayLockForMs: undefined });
+    const read = () => readJob(store, "report", { mayLockForMs: undefined });
     const { metadata } = await read();
 
     await opened.quarantine();
-    await store.swapJob("report", "rival", await read());
+    await swapJob(store, "report", "rival", await read());
 
     // Consul's own writes take indexes too, so no test can make one repeat. This read has the result.
-    expect(await store.swapJob("report", "stale", { ...(await read()), metadata })).toBe("conflict");
+    expect(await swapJob(store, "report", "stale", { ...(await read()), metadata })).toBe("conflict");
   });
 
   test("nor is a lock released that has its old index again", async ({ place, session, after }) => {
@@ -51,7 +51,7 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     await putInService(opened);
     const store = backendOn(place).open(DEPLOYMENT);
     after(() => store.close());
-    const read = () => store.read("k", { mayLockForMs: undefined });
+    const read = () => readKey(store, "k", { mayLockForMs: undefined });
     const { metadata } = await read();
 
     await opened.quarantine();
@@ -59,7 +59,7 @@ await describeWithServer("consul", "what is stored in Consul", () => {
     await grant(opened, "k");
 
     const condition = { seen: { ...(await read()), metadata }, underMetadata: false };
-    expect(await store.swap("k", EMPTY_RECORD, condition)).toBe("conflict");
+    expect(await swapKey(store, "k", EMPTY_RECORD, condition)).toBe("conflict");
   });
 
   test("keys of the application are neither read nor changed", async ({ place, session }) => {

@@ -4,6 +4,7 @@ import { expect, vi } from "vitest";
 import { etcd } from "../../../src/backends/etcd.js";
 import { LockLeases } from "../../../src/backends/etcd/lock-leases.js";
 import { parseMetadata } from "../../../src/core/protocol/metadata.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import { acquire, ALICE, expectFault, grant, placeOn, proposal, putInService } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startEtcd } from "../../tools/servers/start-etcd.js";
@@ -154,7 +155,7 @@ await describeWithServer("etcd-3.5", "on one etcd", () => {
     "a quarantine without a lease never ends by itself",
     async ({ world: { prefix, admin, store } }) => {
       await admin.put(`${prefix}/quarantine`).value("");
-      const { metadata } = await store.read(undefined, READ);
+      const { metadata } = await store.read("lock", [], READ);
       expect(parseMetadata(metadata?.value ?? "")?.quarantinedUntil).toBe(Number.MAX_SAFE_INTEGER);
     },
   );
@@ -162,16 +163,16 @@ await describeWithServer("etcd-3.5", "on one etcd", () => {
   worldTest(
     "a metadata record of an unknown format is kept as it is, and refused",
     async ({ world: { store, opened } }) => {
-      const { metadata, origin } = await store.read(undefined, READ);
+      const { metadata, origin } = await store.read("lock", [], READ);
       await store.swapMetadata("foreign data", metadata?.version, origin);
       await expectFault(opened.status(), "BACKEND_METADATA_MISMATCH", /unknown format: .foreign data/);
     },
   );
 
   worldTest("a batch whose reply is malformed is not sent again", async ({ world: { store } }) => {
-    await store.read(undefined, READ);
+    await store.read("lock", [], READ);
     const txn = vi.spyOn(adaptersClient().kv, "txn").mockResolvedValue({} as never);
-    const reads = await Promise.allSettled(["a", "b"].map((key) => store.read(key, READ)));
+    const reads = await Promise.allSettled(["a", "b"].map((key) => readKey(store, key, READ)));
     expect(reads).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
     expect(txn).toHaveBeenCalledOnce();
   });
@@ -182,7 +183,10 @@ await describeWithServer("etcd-3.5", "on one etcd", () => {
       const lasting = vi.spyOn(LockLeases.prototype, "lasting").mockResolvedValue("1");
       after(() => lasting.mockRestore());
       const refuse = async (key: string) =>
-        store.discard?.(await store.read(key, { mayLockForMs: TTL_MS, acquire: { ticket: undefined } }), key);
+        store.discard?.(
+          await readKey(store, key, { mayLockForMs: TTL_MS, acquire: { ticket: undefined } }),
+          key,
+        );
       await refuse("first");
       await Promise.all(Array.from({ length: 1_024 }, (_, i) => refuse(`k${i}`)));
       lasting.mockClear();

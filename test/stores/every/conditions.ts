@@ -7,7 +7,10 @@
 import { describe, expect, type TestAPI } from "vitest";
 import type { LockRecord } from "../../../src/core/protocol/lock-record.js";
 import type { BackendSession } from "../../../src/core/store/backend.js";
-import type { JobSwap, Read, Store as Adapter, Swap } from "../../../src/core/store/store.js";
+import type { LockWrite, Read, Store as Adapter, Write, Writes } from "../../../src/core/store/store.js";
+import { jobWrite, lockWrite, writeOne } from "../../../src/core/store/records.js";
+import { batched } from "../../../src/core/store/batches.js";
+import { readJob, readKey, swapJob, swapKey } from "../../../src/testing/conformance/one-record.js";
 import {
   ALICE,
   BOB,
@@ -19,8 +22,6 @@ import {
   type Kit,
 } from "../../tools/kit.js";
 import { freshPlace, type Running, type StoreOfKind } from "./store.js";
-import type { StoreWithJobs } from "../../../src/core/store/stores-jobs.js";
-import { withJobs } from "../../tools/with-jobs.js";
 
 const TTL_MS = 10_000;
 const RETENTION_MS = 600_000;
@@ -35,7 +36,7 @@ type Change = (record: LockRecord) => LockRecord;
 /** A namespace in service. */
 interface Scene {
   readonly place: string;
-  readonly store: StoreWithJobs<unknown>;
+  readonly store: Adapter<unknown>;
   readonly session: BackendSession;
 }
 
@@ -48,7 +49,7 @@ export function itChecksConditions(kind: StoreOfKind, server: () => Running): vo
     scene: async ({ after, session: open }, use) => {
       const { port, dir } = server();
       const backend = kind.connect({ host: "127.0.0.1", port, dir, place }, after);
-      const [store, session] = [withJobs(backend.open(DEPLOYMENT)), open(backend)];
+      const [store, session] = [backend.open(DEPLOYMENT), open(backend)];
       after(() => store.close());
       await putInService(session);
       await use({ place, store, session });
@@ -60,7 +61,7 @@ export function itChecksConditions(kind: StoreOfKind, server: () => Running): vo
     if (kind.wipe === undefined || mustRestart) await server().restart("lost");
     else await kind.wipe(server(), place);
     await eventually("in service", () => putInService(session));
-    await eventually("connected", () => store.read(undefined, TO_INSPECT));
+    await eventually("connected", () => store.read("lock", [], TO_INSPECT));
   }
 
   describe.for(Object.entries(FORMS))("%s,", ([, count]) => {
@@ -72,14 +73,14 @@ export function itChecksConditions(kind: StoreOfKind, server: () => Running): vo
   itChecksPurges(test, kind, server);
 
   test("the metadata record is only replaced as it was read", async ({ scene: { store, session } }) => {
-    const { metadata: old, origin } = await store.read(undefined, TO_INSPECT);
+    const { metadata: old, origin } = await store.read("lock", [], TO_INSPECT);
     await session.updateMembership({ ballot: BigInt(Date.now()) });
-    const { metadata: newer } = await store.read(undefined, TO_INSPECT);
+    const { metadata: newer } = await store.read("lock", [], TO_INSPECT);
 
     for (const version of [old?.version, undefined]) {
       expect(await store.swapMetadata(old?.value ?? "", version, origin)).toBe("conflict");
     }
-    expect((await store.read(undefined, TO_INSPECT)).metadata?.value).toBe(newer?.value);
+    expect((await store.read("lock", [], TO_INSPECT)).metadata?.value).toBe(newer?.value);
   });
 
   test("no version from before a data loss matches, although the same writes are repeated", async ({
@@ -92,15 +93,15 @@ export function itChecksConditions(kind: StoreOfKind, server: () => Running): vo
       await loseData(scene, kind.kind === "etcd");
       await write(store, [key], lockedBy(owner));
       await writeJobs(store, [job], owner);
-      return [await store.read(key, TO_INSPECT), await store.readJob(job, TO_INSPECT)];
+      return [await readKey(store, key, TO_INSPECT), await readJob(store, job, TO_INSPECT)];
     };
     const [seen, seenJob] = await replay(ALICE);
     await replay(BOB);
 
     const condition = { seen, underMetadata: false };
     expect({
-      release: await store.swap(key, released(recordIn(seen)), condition),
-      job: await store.swapJob(job, "stale", seenJob),
+      release: await swapKey(store, key, released(recordIn(seen)), condition),
+      job: await swapJob(store, job, "stale", seenJob),
       metadata: await store.swapMetadata(seen.metadata?.value ?? "", seen.metadata?.version, seen.origin),
     }).toEqual({ release: "conflict", job: "conflict", metadata: "conflict" });
   });
@@ -190,7 +191,7 @@ function itChecksRecords(test: Test, { kind, server, names, loseData }: Setting)
     const reads = await readAll(store, keys);
     await write(store, keys, extendedBy(10 * TTL_MS));
 
-    await swapAll(store, swapsOf(keys, reads, extendedBy(TTL_MS), true));
+    await swapAll(store, swapsOf(keys, reads, extendedBy(TTL_MS)), true);
     for (const read of await readAll(store, keys)) {
       expect((recordIn(read).lock?.expiresAt ?? 0) - read.now.atMostMs).toBeGreaterThan(5 * TTL_MS);
     }
@@ -243,7 +244,7 @@ function itChecksRecords(test: Test, { kind, server, names, loseData }: Setting)
     await write(store, keys, lockedBy(BOB));
     for (const key of keys) await kind.evict?.(server(), place, key);
 
-    expect((await store.read(undefined, TO_INSPECT)).metadata).toEqual(reads[0]?.metadata);
+    expect((await store.read("lock", [], TO_INSPECT)).metadata).toEqual(reads[0]?.metadata);
     await expectConflicts(store, keys, reads, true);
   });
 }
@@ -258,7 +259,7 @@ function itChecksFastPath(test: Test, names: Setting["names"]): void {
     if (fast === undefined) return skip("it has no fast path");
     const [free, locked] = [names(), names()];
     await write(store, locked, lockedBy(ALICE));
-    const metadata = (await store.read(undefined, TO_INSPECT)).metadata?.value ?? "";
+    const metadata = (await store.read("lock", [], TO_INSPECT)).metadata?.value ?? "";
     await session.quarantine();
 
     const request = { owner: ALICE, ttlMs: TTL_MS, proposal: proposal(), token: proposal(), mayHeal: false };
@@ -337,13 +338,13 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
 
       await eventually("the expired record is gone", async () => {
         // The SQL stores purge after a read, starting at its key.
-        const { now, key } = await store.read(old, TO_INSPECT);
+        const { now, key } = await readKey(store, old, TO_INSPECT);
         await purgeAll(store, now);
         return key === undefined;
       });
 
       expect(await contentsOf(store, [locked, retained])).toMatchObject([{ owner: ALICE }, { counter: 1n }]);
-      expect((await store.readJob(job, TO_INSPECT)).job?.value).toBe("kept");
+      expect((await readJob(store, job, TO_INSPECT)).job?.value).toBe("kept");
     },
   );
 
@@ -353,8 +354,8 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
     const [lifted, old] = [freshPlace(), freshPlace()];
     await writeJobs(store, [freshPlace()], "first");
     for (const job of [lifted, old]) {
-      const seen = await store.readJob(job, TO_INSPECT);
-      expect(await store.swapJob(job, "expiring", seen, seen.now.atMostMs + 1_000)).not.toBe("conflict");
+      const seen = await readJob(store, job, TO_INSPECT);
+      expect(await swapJob(store, job, "expiring", seen, seen.now.atMostMs + 1_000)).not.toBe("conflict");
       if (job === lifted) await writeJobs(store, [job], "kept");
     }
 
@@ -362,14 +363,14 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
     const expiredAtMs = performance.now() + 1_010;
     await eventually("the expired record is gone", async () => {
       if (performance.now() < expiredAtMs) return false;
-      const { now, job } = await store.readJob(old, TO_INSPECT);
+      const { now, job } = await readJob(store, old, TO_INSPECT);
       // Most stores only clean up while they are in use.
-      await store.read(old, TO_INSPECT);
+      await readKey(store, old, TO_INSPECT);
       await writeJobs(store, [freshPlace()], "new");
       await purgeAll(store, now);
       return job === undefined;
     });
-    expect((await store.readJob(lifted, TO_INSPECT)).job?.value).toBe("kept");
+    expect((await readJob(store, lifted, TO_INSPECT)).job?.value).toBe("kept");
   });
 
   test("a purge keeps a record that is locked right after it was found expired", async ({
@@ -387,7 +388,7 @@ function itChecksPurges(test: Test, kind: StoreOfKind, server: () => Running): v
     const [store, purger] = [backendAt(server()).open(DEPLOYMENT), backendAt(proxy).open(DEPLOYMENT)];
     after(() => Promise.all([store.close(), purger.close()]));
     await write(store, [key], expired);
-    const { now } = await store.read(key, TO_INSPECT);
+    const { now } = await readKey(store, key, TO_INSPECT);
 
     // The purge looks at the clock once it has read the only record. Its delete is then held up until the key is locked.
     let locking: Promise<unknown> | undefined;
@@ -433,8 +434,8 @@ function fromAnotherServer(seen: Seen): Seen {
 }
 
 function readAll(store: Adapter<unknown>, keys: readonly string[]): Promise<readonly Seen[]> {
-  if (keys.length > 1 && store.batches !== undefined) return store.batches.readMany(keys, TO_INSPECT);
-  return Promise.all(keys.map((key) => store.read(key, TO_INSPECT)));
+  const together = batched(store, { backend: "under test", monotonicMs: () => performance.now() });
+  return Promise.all(keys.map((key) => together.read("lock", key, TO_INSPECT)));
 }
 
 /** Leaves out the times, which some stores only estimate. An undone write may leave an empty record. */
@@ -449,25 +450,23 @@ function swapsOf(
   keys: readonly string[],
   reads: readonly Seen[],
   next: (seen: Seen, i: number) => LockRecord,
-  underMetadata: boolean,
-): readonly Swap<unknown>[] {
-  return reads.map((seen, i) => ({
-    key: keys[i] ?? "",
-    next: next(seen, i),
-    condition: { seen, underMetadata },
-  }));
+): readonly LockWrite<unknown>[] {
+  return reads.map((seen, i) => lockWrite(keys[i] ?? "", next(seen, i), seen));
 }
 
 /** Like the session, this sends a write again by itself if its batch has skipped it. */
 async function swapAll(
   store: Adapter<unknown>,
-  swaps: readonly Swap<unknown>[],
+  writes: readonly Write<unknown>[],
+  underMetadata: boolean,
 ): Promise<readonly unknown[]> {
-  const outcomes = swaps.length > 1 ? await store.batches?.swapMany?.(swaps) : undefined;
+  const all = writes as Writes<unknown>;
+  const isBatch = writes.length > 1 && store.batches !== undefined && store.batches.combinesWrites !== true;
+  const outcomes = isBatch ? await store.write(all, { seen: all[0].seen, underMetadata }) : [];
   return Promise.all(
-    swaps.map(async ({ key, next, condition }, i) => {
-      const outcome = outcomes?.[i] ?? "skipped";
-      return outcome === "skipped" ? store.swap(key, next, condition) : outcome;
+    writes.map(async (each, i) => {
+      const outcome = outcomes[i] ?? "skipped";
+      return outcome === "skipped" ? writeOne(store, each, { seen: each.seen, underMetadata }) : outcome;
     }),
   );
 }
@@ -480,8 +479,8 @@ async function write(
 ): Promise<readonly LockRecord[]> {
   // ZooKeeper reports a conflict while it creates the folder for a new key.
   for (let tries = 0; tries < 2; tries++) {
-    const swaps = swapsOf(keys, await readAll(store, keys), next, true);
-    if (!(await swapAll(store, swaps)).includes("conflict")) return swaps.map((swap) => swap.next);
+    const swaps = swapsOf(keys, await readAll(store, keys), next);
+    if (!(await swapAll(store, swaps, true)).includes("conflict")) return swaps.map((swap) => swap.value);
   }
   return expect.fail("a swap conflicts although nothing has changed");
 }
@@ -493,50 +492,35 @@ async function expectConflicts(
   underMetadata: boolean,
 ): Promise<void> {
   const before = await contentsOf(store, keys);
-  const swaps = swapsOf(keys, reads, lockedBy(ALICE, 2 * TTL_MS), underMetadata);
-  expect(await swapAll(store, swaps)).toEqual(keys.map(() => "conflict"));
+  const swaps = swapsOf(keys, reads, lockedBy(ALICE, 2 * TTL_MS));
+  expect(await swapAll(store, swaps, underMetadata)).toEqual(keys.map(() => "conflict"));
   expect(await contentsOf(store, keys)).toEqual(before);
 }
 
 // Job records
 
-function readJobs(store: StoreWithJobs<unknown>, jobs: readonly string[]): Promise<readonly Seen[]> {
-  return Promise.all(jobs.map((job) => store.readJob(job, TO_INSPECT)));
+function readJobs(store: Adapter<unknown>, jobs: readonly string[]): Promise<readonly Seen[]> {
+  return Promise.all(jobs.map((job) => readJob(store, job, TO_INSPECT)));
 }
 
 async function swapJobs(
-  store: StoreWithJobs<unknown>,
+  store: Adapter<unknown>,
   jobs: readonly string[],
   reads: readonly Seen[],
   text: string,
 ): Promise<readonly unknown[]> {
-  const swaps = reads.map((seen, i): JobSwap<unknown> => ({
-    name: jobs[i] ?? "",
-    text,
-    seen,
-    retainUntil: undefined,
-  }));
-  const outcomes = swaps.length > 1 ? await store.batches?.swapJobs?.(swaps) : undefined;
-  return Promise.all(
-    swaps.map(async ({ name, seen }, i) => {
-      const outcome = outcomes?.[i] ?? "skipped";
-      return outcome === "skipped" ? store.swapJob(name, text, seen) : outcome;
-    }),
-  );
+  const writes = reads.map((seen, i) => jobWrite(jobs[i] ?? "", text, seen));
+  return swapAll(store, writes, false);
 }
 
-async function writeJobs(
-  store: StoreWithJobs<unknown>,
-  jobs: readonly string[],
-  text: string,
-): Promise<void> {
+async function writeJobs(store: Adapter<unknown>, jobs: readonly string[], text: string): Promise<void> {
   const tryOnce = async () => swapJobs(store, jobs, await readJobs(store, jobs), text);
   // ZooKeeper reports a conflict while it creates the folder for job records.
   if ((await tryOnce()).includes("conflict")) expect(await tryOnce()).not.toContain("conflict");
 }
 
 async function expectJobConflicts(
-  store: StoreWithJobs<unknown>,
+  store: Adapter<unknown>,
   jobs: readonly string[],
   reads: readonly Seen[],
 ): Promise<void> {

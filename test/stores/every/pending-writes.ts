@@ -1,28 +1,29 @@
-import { expect } from "vitest";
 import type { Backend } from "../../../src/core/store/backend.js";
-import type { Swap } from "../../../src/core/store/store.js";
+import { lockWrite, writeOne } from "../../../src/core/store/records.js";
+import type { LockWrite, Writes } from "../../../src/core/store/store.js";
+import { readKey, swapJob } from "../../../src/testing/conformance/one-record.js";
 import { DEPLOYMENT } from "../../tools/kit.js";
 import type { After } from "./store.js";
-import { withJobs } from "../../tools/with-jobs.js";
 
 /** Reads the keys "a" and "b" now, and returns writes that are based on those reads. They set a key's counter to 1. */
 export async function pendingWrites(backend: Backend, after: After) {
-  const store = withJobs(backend.open(DEPLOYMENT));
+  const store = backend.open(DEPLOYMENT);
   after(() => store.close());
-  const swapOf = async (key: string): Promise<Swap<unknown>> => {
-    const seen = await store.read(key, { mayLockForMs: undefined });
+  const writeOf = async (key: string): Promise<LockWrite<unknown>> => {
+    const seen = await readKey(store, key, { mayLockForMs: undefined });
     const next = { lock: undefined, counter: 1n, retainUntil: seen.now.atMostMs + 600_000 };
-    return { key, next, condition: { seen, underMetadata: true } };
+    return lockWrite(key, next, seen);
   };
-  const [a, b] = [await swapOf("a"), await swapOf("b")];
-  const { seen } = a.condition;
+  const [a, b] = [await writeOf("a"), await writeOf("b")];
+  const { seen } = a;
+  const condition = { seen, underMetadata: true };
 
   return {
     a,
     b,
-    alone: () => store.swap(a.key, a.next, a.condition),
-    batch: (swaps = [a, b]) => store.batches?.swapMany?.(swaps) ?? expect.fail("it has no batches"),
-    job: () => store.swapJob("job", "text", seen),
+    alone: () => writeOne(store, a, condition),
+    batch: (writes: Writes<unknown> = [a, b]) => store.write(writes, condition),
+    job: () => swapJob(store, "job", "text", seen),
     metadata: () => store.swapMetadata("text", seen.metadata?.version, seen.origin),
   };
 }

@@ -165,10 +165,13 @@ function observed(backend: Backend): Observed {
         const store = backend.open(deployment);
         const { fast, wakeUps } = store;
         return changed(store, {
-          async swap(key, next, condition) {
-            const written = await store.swap(key, next, condition);
-            if (written !== "conflict") for (const { id } of next.queue?.waiting ?? []) tickets.add(id);
-            return written;
+          async write(writes, condition) {
+            const outcomes = await store.write(writes, condition);
+            for (const [i, { kind, value }] of writes.entries()) {
+              if (kind === "job" || outcomes[i] === "conflict" || outcomes[i] === "skipped") continue;
+              for (const { id } of value.queue?.waiting ?? []) tickets.add(id);
+            }
+            return outcomes;
           },
           ...(fast && {
             fast: changed(fast, {

@@ -2,11 +2,11 @@
 import { MongoClient } from "mongodb";
 import { afterAll, beforeAll, expect } from "vitest";
 import { mongodb } from "../../../src/backends/mongodb.js";
+import { readJob, readKey } from "../../../src/testing/conformance/one-record.js";
 import { acquire, DEPLOYMENT, eventually, putInService, timed } from "../../tools/kit.js";
 import { adminCommand, startReplicaSet, type ReplicaSet } from "../../tools/servers/mongodb-replica-set.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { test } from "./kit.js";
-import { withJobs } from "../../tools/with-jobs.js";
 
 const PRIMARY_ONLY = { writeConcern: { w: 1, j: true } } as const;
 
@@ -58,9 +58,9 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
   test("shows neither a job record nor a metadata record that only it has", async ({ session, after }) => {
     const backend = mongodb(theirs, { database: "reads" });
     await putInService(session(backend));
-    const store = withJobs(backend.open(DEPLOYMENT));
+    const store = backend.open(DEPLOYMENT);
     after(() => store.close());
-    const { metadata } = await store.read("k", { mayLockForMs: 1_000 });
+    const { metadata } = await readKey(store, "k", { mayLockForMs: 1_000 });
     await setStopped("alwaysOn");
     after(() => setStopped("off"));
 
@@ -69,8 +69,8 @@ await describeWithServer("mongodb-8", "a primary whose secondary has stopped rep
       await locksIn("reads").updateOne({ _id }, change, { ...PRIMARY_ONLY, upsert: true });
     }
 
-    expect((await store.readJob("report", { mayLockForMs: undefined })).job).toBeUndefined();
-    expect((await store.read("k", { mayLockForMs: 1_000 })).metadata).toEqual(metadata);
+    expect((await readJob(store, "report", { mayLockForMs: undefined })).job).toBeUndefined();
+    expect((await readKey(store, "k", { mayLockForMs: 1_000 })).metadata).toEqual(metadata);
   });
 
   // This comes last, because it leaves the replica set without a primary.

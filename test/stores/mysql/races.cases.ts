@@ -4,6 +4,8 @@ import { mysql } from "../../../src/backends/mysql.js";
 import { purge } from "../../../src/backends/mysql/statements.js";
 import type { BackendError } from "../../../src/core/errors/errors.js";
 import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
+import { lockWrite } from "../../../src/core/store/records.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import { DEPLOYMENT, grant, placeOn } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { startMysql, type MysqlServerName } from "../../tools/servers/start-sql.js";
@@ -32,18 +34,16 @@ export async function describeRaces(product: MysqlServerName): Promise<void> {
       for (const key of ["a", "b"]) await grant(session, key);
       const store = mysql(admin, { table }).open(DEPLOYMENT);
       after(() => store.close());
-      const { readMany, swapMany = expect.fail("no batches") } = store.batches ?? expect.fail("no batches");
-      const swaps = (await readMany(keys, { mayLockForMs: undefined })).map((seen, i) => ({
-        key: keys[i] ?? "",
-        next: EMPTY_RECORD,
-        condition: { seen, underMetadata: true },
-      }));
+      const [first = expect.fail("no keys"), ...rest] = await Promise.all(
+        keys.map(async (key) =>
+          lockWrite(key, EMPTY_RECORD, await readKey(store, key, { mayLockForMs: undefined })),
+        ),
+      );
       const [before] = await admin.query(`SELECT * FROM ${table}`);
 
       await admin.query("SET GLOBAL read_only = 1");
       after(() => admin.query("SET GLOBAL read_only = 0"));
-      const { key, next, condition } = swaps[0] ?? expect.fail("no swap");
-      const outcomes = swaps.length > 1 ? await swapMany(swaps) : [await store.swap(key, next, condition)];
+      const outcomes = await store.write([first, ...rest], { seen: first.seen, underMetadata: true });
 
       expect(outcomes).toEqual(keys.map(() => "conflict"));
       expect((await admin.query(`SELECT * FROM ${table}`))[0]).toEqual(before);

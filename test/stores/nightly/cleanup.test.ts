@@ -2,6 +2,7 @@
 import { expect, vi } from "vitest";
 import type { Backend, ListPage } from "../../../src/core/store/backend.js";
 import type { Store } from "../../../src/core/store/store.js";
+import { readJob, readKey, swapJob, swapKey } from "../../../src/testing/conformance/one-record.js";
 import {
   ALICE,
   DEPLOYMENT,
@@ -12,8 +13,6 @@ import {
   test as baseTest,
 } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";
-import type { StoreWithJobs } from "../../../src/core/store/stores-jobs.js";
-import { withJobs } from "../../tools/with-jobs.js";
 
 const INTENT = { mayLockForMs: undefined };
 const RECORDS = 3_000;
@@ -51,7 +50,7 @@ for (const described of await allStores()) {
         const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs);
         after(() => clock.mockRestore());
 
-        const [filler, store] = [withJobs(backend.open(DEPLOYMENT)), withJobs(backend.open(DEPLOYMENT))];
+        const [filler, store] = [backend.open(DEPLOYMENT), backend.open(DEPLOYMENT)];
         after(() => filler.close());
         const traffic = session({ ...backend, open: () => store });
         await putInService(traffic);
@@ -69,7 +68,9 @@ for (const described of await allStores()) {
         async function countMissing(prefix: string, count: number): Promise<number> {
           const intent = { ...INTENT, readOnly: true } as const;
           const found = await forEachKey(prefix, count, async (key) =>
-            what === "job" ? (await filler.readJob(key, intent)).job : (await filler.read(key, intent)).key,
+            what === "job"
+              ? (await readJob(filler, key, intent)).job
+              : (await readKey(filler, key, intent)).key,
           );
           return found.filter((record) => record === undefined).length;
         }
@@ -86,7 +87,7 @@ for (const described of await allStores()) {
       served: { backend, bytesReceived },
       session,
     }) => {
-      const store = withJobs(backend.open(DEPLOYMENT));
+      const store = backend.open(DEPLOYMENT);
       const opened = session({ ...backend, open: () => store }, { maxValidityMs: HOUR_MS });
       await putInService(opened);
       await forEachKey("order", RECORDS, (key) => writeCounter(store, key, HOUR_MS));
@@ -98,7 +99,7 @@ for (const described of await allStores()) {
 
       const before = bytesReceived();
       expect(await list(500)).toEqual(held);
-      expect(await allPages((cursor) => store.listJobs({ cursor, pageSize: 500 }))).toEqual(["job"]);
+      expect(await allPages((cursor) => opened.jobTexts.list({ cursor, pageSize: 500 }))).toEqual(["job"]);
       // A key alone has 11 bytes.
       if (FILTERING.includes(kind)) expect((bytesReceived() - before) / RECORDS).toBeLessThan(5);
       expect(await list(2)).toEqual(held);
@@ -123,16 +124,16 @@ async function forEachKey<T>(prefix: string, count: number, work: (key: string) 
 /** Leaves the record of a released lock. */
 function writeCounter(store: Store<unknown>, key: string, retentionMs: number): Promise<void> {
   return written(async () => {
-    const seen = await store.read(key, INTENT);
+    const seen = await readKey(store, key, INTENT);
     const record = { lock: undefined, counter: proposal(), retainUntil: seen.now.atMostMs + retentionMs };
-    return store.swap(key, record, { seen, underMetadata: false });
+    return swapKey(store, key, record, { seen, underMetadata: false });
   });
 }
 
-function writeJob(store: StoreWithJobs<unknown>, name: string, retentionMs: number): Promise<void> {
+function writeJob(store: Store<unknown>, name: string, retentionMs: number): Promise<void> {
   return written(async () => {
-    const seen = await store.readJob(name, INTENT);
-    return store.swapJob(name, "text", seen, seen.now.atMostMs + retentionMs);
+    const seen = await readJob(store, name, INTENT);
+    return swapJob(store, name, "text", seen, seen.now.atMostMs + retentionMs);
   });
 }
 

@@ -1,6 +1,7 @@
 /** The runbook prescribes `quarantine` after a restore, so it must work on a store that has been busy for days. */
 import { expect } from "vitest";
 import type { Backend } from "../../../src/core/store/backend.js";
+import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
 import { loadConfig } from "../../../src/config/index.js";
 import { DEPLOYMENT, eventually, figure, proposal, test, timed } from "../../tools/kit.js";
 import { allStores, describeStore, start } from "../every/store.js";
@@ -16,9 +17,9 @@ async function fill(backend: Backend, keys: number): Promise<void> {
   const intent = { mayLockForMs: undefined };
   let next = 0;
   const write = async (key: string): Promise<boolean> => {
-    const seen = await store.read(key, intent);
+    const seen = await readKey(store, key, intent);
     const record = { lock: undefined, counter: proposal(), retainUntil: seen.now.atMostMs + 3_600_000 };
-    return (await store.swap(key, record, { seen, underMetadata: false })) !== "conflict";
+    return (await swapKey(store, key, record, { seen, underMetadata: false })) !== "conflict";
   };
   const writer = async (): Promise<void> => {
     while (next < keys) {

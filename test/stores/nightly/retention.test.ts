@@ -4,8 +4,8 @@ import { ALICE, DEPLOYMENT, grant, putInService, test } from "../../tools/kit.js
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { waitUntil } from "../../tools/servers/wait-until.js";
 import { allStores, start } from "../every/store.js";
-import type { StoreWithJobs } from "../../../src/core/store/stores-jobs.js";
-import { withJobs } from "../../tools/with-jobs.js";
+import type { Store } from "../../../src/core/store/store.js";
+import { readJob, swapJob } from "../../../src/testing/conformance/one-record.js";
 
 const INTENT = { mayLockForMs: undefined };
 const SHORT_MS = 3_000;
@@ -17,14 +17,14 @@ const stores = (await allStores()).filter(
 
 /** Writes the record once for each retention. */
 async function write(
-  store: StoreWithJobs<unknown>,
+  store: Store<unknown>,
   name: string,
   retentionsMs: readonly (number | undefined)[],
 ): Promise<void> {
   for (const [i, ms] of retentionsMs.entries()) {
     const swap = async (): Promise<unknown> => {
-      const seen = await store.readJob(name, INTENT);
-      return store.swapJob(name, `text ${i}`, seen, ms && seen.now.atMostMs + ms);
+      const seen = await readJob(store, name, INTENT);
+      return swapJob(store, name, `text ${i}`, seen, ms && seen.now.atMostMs + ms);
     };
     // ZooKeeper's first write only creates the folder.
     if ((await swap()) === "conflict") expect(await swap()).not.toBe("conflict");
@@ -41,7 +41,7 @@ await describeWithServer("redis-7", "job records", () => {
     );
     const traffic = session(backend, { tokenRetentionMs: 10_000 });
     await putInService(traffic);
-    const store = withJobs(backend.open(DEPLOYMENT));
+    const store = backend.open(DEPLOYMENT);
     after(() => store.close());
 
     await write(store, "permanent", [undefined]);
@@ -49,15 +49,15 @@ await describeWithServer("redis-7", "job records", () => {
     await write(store, "written again", [SHORT_MS, DAYS_41]);
     await write(store, "forgotten", [undefined, SHORT_MS]);
     await write(store, "once", [SHORT_MS]);
-    const stale = await store.readJob("once", INTENT);
+    const stale = await readJob(store, "once", INTENT);
     expect(stale.job?.value).toBe("text 0");
 
-    const textOf = async (name: string): Promise<unknown> => (await store.readJob(name, INTENT)).job?.value;
+    const textOf = async (name: string): Promise<unknown> => (await readJob(store, name, INTENT)).job?.value;
     // MongoDB looks for expired documents once a minute, and so do Consul's and ZooKeeper's adapters.
     await waitUntil({ what: "they are deleted", timeoutMs: 150_000 }, async () => {
       await grant(traffic, "traffic");
       await traffic.release("traffic", ALICE);
-      await store.purge?.((await store.read(undefined, INTENT)).now);
+      await store.purge?.((await store.read("lock", [], INTENT)).now);
       await new Promise((resolve) => setTimeout(resolve, 500));
       return (await textOf("once")) === undefined && (await textOf("forgotten")) === undefined;
     });
@@ -65,10 +65,10 @@ await describeWithServer("redis-7", "job records", () => {
     const kept = ["paused later", "permanent", "written again"];
     expect(await Promise.all(kept.map(textOf))).toEqual(["text 1", "text 0", "text 1"]);
     if (backend.capabilities.lists)
-      expect((await store.listJobs({ cursor: undefined, pageSize: 100 })).keys.toSorted()).toEqual(kept);
+      expect((await store.listJobs?.({ cursor: undefined, pageSize: 100 }))?.keys.toSorted()).toEqual(kept);
 
     // A write that has stalled since before the deletion must not replace a new record, which may hold a claim.
-    await store.swapJob("once", "a new claim", await store.readJob("once", INTENT));
-    expect(await store.swapJob("once", "stale", stale)).toBe("conflict");
+    await swapJob(store, "once", "a new claim", await readJob(store, "once", INTENT));
+    expect(await swapJob(store, "once", "stale", stale)).toBe("conflict");
   });
 });

@@ -3,12 +3,13 @@ import { expect } from "vitest";
 import { postgres } from "../../../src/backends/postgres.js";
 import { openSession } from "../../../src/core/store/session.js";
 import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
+import { lockWrite } from "../../../src/core/store/records.js";
+import { readJob, readKey, swapJob } from "../../../src/testing/conformance/one-record.js";
 import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
 import { ALICE, BOB, DEPLOYMENT, grant, proposal } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { changed } from "../../tools/vitest/changed.js";
 import { test as baseTest } from "./kit.js";
-import { withJobs } from "../../tools/with-jobs.js";
 
 /** Records how each insert or update would commit. Statement triggers run after the whole query, even if it changed nothing. */
 const RECORD_COMMITS = `CREATE TABLE commits (setting text);
@@ -20,7 +21,7 @@ const RECORD_COMMITS = `CREATE TABLE commits (setting text);
 const test = baseTest.extend("observed", async ({ inUse, pool, after }) => {
   const { server, session, client } = await inUse();
   const backend = postgres(pool(server));
-  const store = withJobs(backend.open(DEPLOYMENT));
+  const store = backend.open(DEPLOYMENT);
   const slowPath = openSession({ ...backend, open: () => changed(store, { fast: undefined }) }, DEPLOYMENT);
   after(() => slowPath.close());
   await client.query(RECORD_COMMITS);
@@ -63,15 +64,16 @@ await describeWithServer("postgres", "a commit", () => {
     observed: { session, store, client, flushes },
   }) => {
     await grant(session, "k");
-    const [seen, job] = [await store.read("k", READ_ONLY), await store.readJob("job", READ_ONLY)];
+    const [seen, job] = [await readKey(store, "k", READ_ONLY), await readJob(store, "job", READ_ONLY)];
     await session.release("k", ALICE);
-    await store.swapJob("job", "first", job);
-    const stale = { key: "k", next: EMPTY_RECORD, condition: { seen, underMetadata: false } };
+    await swapJob(store, "job", "first", job);
+    const stale = lockWrite("k", EMPTY_RECORD, seen);
+    const condition = { seen, underMetadata: false };
 
-    expect(await flushes(async () => store.batches?.swapMany?.([stale]))).toBe(false);
+    expect(await flushes(() => store.write([stale, { ...stale, name: "deleted" }], condition))).toBe(false);
     const { rows } = await client.query("SELECT xmax::text FROM quorum_lock WHERE key = 'k'");
     expect(rows).toEqual([{ xmax: "0" }]);
-    expect(await flushes(() => store.swap("k", stale.next, stale.condition))).toBe(false);
-    expect(await flushes(() => store.swapJob("job", "second", job))).toBe(false);
+    expect(await flushes(() => store.write([stale], condition))).toBe(false);
+    expect(await flushes(() => swapJob(store, "job", "second", job))).toBe(false);
   });
 });

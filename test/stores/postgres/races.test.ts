@@ -4,6 +4,8 @@ import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
 import { EMPTY_RECORD } from "../../../src/core/protocol/lock-record.js";
 import { READ_ONLY } from "../../../src/core/store/session-metadata.js";
+import { lockWrite } from "../../../src/core/store/records.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import { statementsOn } from "../../../src/backends/postgres/statements.js";
 import { acquire, ALICE, BOB, DEPLOYMENT, eventually, expectFault, grant } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
@@ -47,12 +49,12 @@ await describeWithServer("postgres", "between a read and its write", () => {
     const store = postgres(pool(server)).open(DEPLOYMENT);
     after(() => store.close());
     await grant(session, "k");
-    const seen = await store.read("k", READ_ONLY);
-    const next = { ...EMPTY_RECORD, counter: 1n };
-    const swap = async () =>
-      store.batches?.swapMany?.([{ key: "k", next, condition: { seen, underMetadata: true } }]);
+    const seen = await readKey(store, "k", READ_ONLY);
+    const write = lockWrite("k", { ...EMPTY_RECORD, counter: 1n }, seen);
+    const swap = () => store.write([write, { ...write, name: "deleted" }], { seen, underMetadata: true });
 
     expect(await overtaken(client, swap, `UPDATE quorum_lock SET owner = '${BOB}' WHERE key = 'k'`)).toEqual([
+      "conflict",
       "conflict",
     ]);
   });

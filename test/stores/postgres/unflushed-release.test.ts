@@ -2,6 +2,7 @@
 import { expect } from "vitest";
 import type pg from "pg";
 import { postgres } from "../../../src/backends/postgres.js";
+import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
 import { acquire, ALICE, BOB, DEPLOYMENT, eventually, grant } from "../../tools/kit.js";
 import { describeWithServer } from "../../tools/servers/needs.js";
 import { test as baseTest } from "./kit.js";
@@ -62,7 +63,7 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
   }) => {
     await grant(session, "k", { ttlMs: 2_000 });
     await session.release("k", ALICE);
-    const seen = await stalled.read("k", { mayLockForMs: 1_000 });
+    const seen = await readKey(stalled, "k", { mayLockForMs: 1_000 });
     const releasedBy = await writerOf(before, "k");
     await server.restart("kept");
 
@@ -72,9 +73,9 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a rel
     );
     expect(await writerOf(await admin(server), "k"), "the scenario needs the same id").toEqual(releasedBy);
 
-    await eventually("it is connected again", () => stalled.read(undefined, { mayLockForMs: undefined }));
+    await eventually("it is connected again", () => stalled.read("lock", [], { mayLockForMs: undefined }));
     const next = { lock: undefined, counter: 1n, retainUntil: 0 };
-    expect(await stalled.swap("k", next, { seen, underMetadata: true })).toBe("conflict");
+    expect(await swapKey(stalled, "k", next, { seen, underMetadata: true })).toBe("conflict");
   });
 });
 
@@ -86,7 +87,7 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a wai
     const token = await grant(session, "k", { ttlMs: 15_000 });
     const ticket = { id: "1", since: 1n, waitsMs: 1_000 };
     await session.acquire({ key: "k", owner: BOB, ttlMs: 1_000, proposal: 1n, ticket });
-    const seen = await stalled.read("k", { mayLockForMs: 1_000 });
+    const seen = await readKey(stalled, "k", { mayLockForMs: 1_000 });
     const joinedBy = await writerOf(before, "k");
     await server.restart("kept");
 
@@ -96,8 +97,8 @@ await describeWithServer("postgres", "a PostgreSQL that crashes just after a wai
     expect(await writerOf(await admin(server), "k"), "the scenario needs the same id").toEqual(joinedBy);
 
     // This write would undo the extension.
-    await eventually("it is connected again", () => stalled.read(undefined, { mayLockForMs: undefined }));
+    await eventually("it is connected again", () => stalled.read("lock", [], { mayLockForMs: undefined }));
     const old = seen.key?.value ?? expect.fail("no row");
-    expect(await stalled.swap("k", old, { seen, underMetadata: true })).toBe("conflict");
+    expect(await swapKey(stalled, "k", old, { seen, underMetadata: true })).toBe("conflict");
   });
 });

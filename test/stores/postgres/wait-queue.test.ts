@@ -92,9 +92,9 @@ await describeWithServer("postgres", "waiting for a lock in PostgreSQL", () => {
   test("a batch skips the keys that have waiters, whose tickets it would drop", async ({ pool, after }) => {
     const { a, b, batch } = await pendingWrites(postgres(pool(server), { table: freshPlace() }), after);
     const queue = { waiting: [{ id: "1", since: 1n, until: 1 }], reserved: undefined };
-    const queued = { ...a, next: { ...a.next, queue } };
+    const queued = { ...a, value: { ...a.value, queue } };
 
-    expect(await batch([queued])).toEqual(["skipped"]);
+    expect(await batch([queued, { ...queued, name: "c" }])).toEqual(["skipped", "skipped"]);
     expect(await batch([queued, b])).toEqual(["skipped", "written"]);
   });
 

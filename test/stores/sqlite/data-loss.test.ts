@@ -11,6 +11,7 @@ import { faultOf } from "../../../src/backends/sqlite/faults.js";
 import { thisHost } from "../../../src/backends/sqlite/host.js";
 import { InvalidOptionError } from "../../../src/core/errors/errors.js";
 import { createLocker } from "../../../src/index.js";
+import { readKey } from "../../../src/testing/conformance/one-record.js";
 import {
   acquire,
   ALICE,
@@ -321,7 +322,7 @@ test("a purge keeps a job record whose retention has just been lifted", async ({
   after(() => store.close());
   now.mockRestore();
 
-  await store.read("k", { mayLockForMs: undefined });
+  await readKey(store, "k", { mayLockForMs: undefined });
   await eventually("it has purged", async () => jobs().length < 2);
   expect(jobs()).toEqual([{ owner: "lifted" }]);
 });

@@ -57,14 +57,14 @@ await describeWithServer("zookeeper", "what is stored in ZooKeeper", () => {
     const [path = ""] = await recordsOf(client, place.prefix);
 
     // Alice has read the free record as version 2. Before she writes, Bob brings a new znode to the same version.
-    const swap = vi.spyOn(ZooKeeperStore.prototype, "swap");
+    const swap = vi.spyOn(ZooKeeperStore.prototype, "write");
     onTestFinished(() => swap.mockRestore());
     swap.mockImplementationOnce(async function (this: ZooKeeperStore, ...write) {
       await removeAll(client, path);
       await grant(second, "k", { owner: BOB });
       await second.release("k", BOB);
-      const outcome = await this.swap(...write);
-      expect(outcome).toBe("conflict");
+      const outcome = await this.write(...write);
+      expect(outcome).toEqual(["conflict"]);
       return outcome;
     });
 

@@ -3,15 +3,17 @@ import { expect, test, vi } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { EMPTY_RECORD, type LockRecord } from "../../../src/core/protocol/lock-record.js";
 import type { Store } from "../../../src/core/store/store.js";
+import { readKey, swapKey } from "../../../src/testing/conformance/one-record.js";
 
 const READ = { mayLockForMs: undefined };
 const DEPLOYMENT = { clockSkewMs: 0 } as never;
 
 async function write(store: Store<unknown>, key: string, record: Partial<LockRecord>): Promise<void> {
-  await store.swap(
+  await swapKey(
+    store,
     key,
     { ...EMPTY_RECORD, ...record },
-    { seen: await store.read(key, READ), underMetadata: false },
+    { seen: await readKey(store, key, READ), underMetadata: false },
   );
 }
 
@@ -19,8 +21,8 @@ test("expired records are deleted within 1024 writes", async () => {
   const store = memory().open(DEPLOYMENT);
   await write(store, "old", { retainUntil: 0 });
   for (let i = 1; i < 1_024; i++) await write(store, "live", { retainUntil: Infinity });
-  expect((await store.read("old", READ)).key).toBeUndefined();
-  expect((await store.read("live", READ)).key).toBeDefined();
+  expect((await readKey(store, "old", READ)).key).toBeUndefined();
+  expect((await readKey(store, "live", READ)).key).toBeDefined();
 });
 
 test("a waiter is woken until its session has closed", async () => {

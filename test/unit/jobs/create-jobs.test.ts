@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { memory } from "../../../src/backends/memory.js";
 import { createLocker } from "../../../src/index.js";
 import { createJobs } from "../../../src/jobs/index.js";
+import { readJob } from "../../../src/testing/conformance/one-record.js";
 import { eventually } from "../../tools/kit.js";
 import { ANY_DEPLOYMENT } from "../core/locker/stage.js";
 
@@ -34,7 +35,7 @@ test("a locker without jobs restores their records on a member that has restarte
   await locker.withLock("other", () => undefined);
 
   const store = backends[0].open(ANY_DEPLOYMENT);
-  const copy = async () => (await store.readJob("report", { mayLockForMs: undefined })).job?.value;
+  const copy = async () => (await readJob(store, "report", { mayLockForMs: undefined })).job?.value;
   await eventually("the copy", async () => (await copy()) !== undefined);
   expect(await copy()).toContain("succeeded");
 });

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Backend, Deployment } from "../../../core/store/backend.js";
 import type { Store } from "../../../core/store/store.js";
+import { lockWrite, readOne, writeOne } from "../../../core/store/records.js";
 import type { TestLock } from "../../diagnosis/diagnose.js";
 import { BackendError } from "../../../core/errors/errors.js";
 
@@ -51,26 +52,28 @@ async function tryOnce(store: Store<unknown>, backend: string): Promise<TestLock
   // user.
   const readOnly = store.metadataLocation?.namespaceOption === "table" ? true : undefined;
 
-  const seen = await store.read(key, { mayLockForMs: LOCK_MS, readOnly });
+  const read = (mayLockForMs?: number) =>
+    readOne(store, { kind: "lock", name: key, intent: { mayLockForMs, readOnly } }, backend);
+
+  const seen = await read(LOCK_MS);
   const end = seen.now.atMostMs + LOCK_MS;
   const lock = { owner: randomBytes(16).toString("hex"), fence: 1n, expiresAt: end };
   const sentAt = performance.now();
-  const written = await store.swap(
-    key,
-    { lock, counter: 1n, retainUntil: end },
-    { seen, underMetadata: false },
-  );
+  const written = await writeOne(store, lockWrite(key, { lock, counter: 1n, retainUntil: end }, seen), {
+    seen,
+    underMetadata: false,
+  });
   const writeMs = performance.now() - sentAt;
   // The table doesn't exist yet.
   if (written === "conflict") return {};
 
-  const found = await store.read(key, { mayLockForMs: undefined, readOnly });
+  const found = await read();
   if (found.key?.value.lock?.owner !== lock.owner) {
     const detail = "a record that was just written could not be read back";
     throw new BackendError("BACKEND_REFUSED", { backend, detail });
   }
 
   const gone = { lock: undefined, counter: 0n, retainUntil: found.now.atLeastMs };
-  await store.swap(key, gone, { seen: found, underMetadata: false });
+  await writeOne(store, lockWrite(key, gone, found), { seen: found, underMetadata: false });
   return { writeMs };
 }

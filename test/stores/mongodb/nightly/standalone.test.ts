@@ -7,6 +7,7 @@ import { acquire, ALICE, DEPLOYMENT, expectFault, grant, putInService } from "..
 import { adminCommand } from "../../../tools/servers/mongodb-replica-set.js";
 import { describeWithServer } from "../../../tools/servers/needs.js";
 import { Replica } from "../../../../src/jobs/records/replica.js";
+import { lockWrite } from "../../../../src/core/store/records.js";
 import { test } from "../kit.js";
 
 /** The server also refuses to say what it is working on, so that the stalled writes are abandoned. */
@@ -78,10 +79,10 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
     await putInService(session(backend));
     const store = backend.open(DEPLOYMENT);
     after(() => store.close());
-    const seen = await store.read(undefined, { mayLockForMs: undefined });
-    const swapMany = store.batches?.swapMany ?? expect.fail("no batches");
+    const seen = await store.read("lock", [], { mayLockForMs: undefined });
     const condition = { seen, underMetadata: true };
-    const swaps = Array.from({ length: 64 }, (_, n) => ({ key: `k${n}`, next: EMPTY_RECORD, condition }));
+    const writeOf = (n: number) => lockWrite(`k${n}`, EMPTY_RECORD, seen);
+    const writes = [writeOf(63), ...Array.from({ length: 63 }, (_, n) => writeOf(n))] as const;
     await adminCommand(server, {
       configureFailPoint: "failCommand",
       mode: "alwaysOn",
@@ -89,7 +90,7 @@ await describeWithServer("mongodb-8", "a standalone MongoDB", () => {
     });
 
     const sentAt = performance.now();
-    await expectFault(swapMany(swaps), "BACKEND_TIMEOUT");
+    await expectFault(store.write(writes, condition), "BACKEND_TIMEOUT");
     expect(performance.now() - sentAt).toBeGreaterThan(4_000);
   });
 });

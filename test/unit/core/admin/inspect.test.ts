@@ -1,4 +1,5 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { Replica } from "../../../../src/jobs/records/replica.js";
 import { ownerHash } from "../../../../src/core/locker/report/events.js";
 import { secretOf } from "../../../../src/core/protocol/owner.js";
 import { BackendError, ClosedError, createLocker } from "../../../../src/index.js";
@@ -81,12 +82,14 @@ describe("inspect", () => {
   });
 
   test("doesn't look for a job if the key is too long to be the name of one", async () => {
-    const { stage, locker, links } = await startedStage();
+    const { stage, locker } = await startedStage();
+    const peek = vi.spyOn(Replica.prototype, "peek");
+    onTestFinished(() => peek.mockRestore());
     expect(await stage.wait(inspectWithJob(locker, "k".repeat(512)))).toMatchObject({
       state: "free",
       job: undefined,
     });
-    expect(links[0]?.calls.readJob).toBe(0);
+    expect(peek).not.toHaveBeenCalled();
   });
 
   test("shows a free key with the counter that outlives its lock", async () => {

@@ -10,7 +10,6 @@ import { createJobs } from "../../../../src/jobs/index.js";
 import { changed } from "../../../tools/vitest/changed.js";
 import type { Stage } from "../locker/stage.js";
 import { watchLife } from "../../../tools/watch-life.js";
-import { withJobs } from "../../../tools/with-jobs.js";
 
 /** All servers are equally far away, so no request is still in flight just because a quorum has already replied. */
 const ONE_WAY_MS = 5;
@@ -49,14 +48,16 @@ function recordWrites(backend: Backend, time: VirtualTime, writes: string[]): Ba
     (...args: Args): Reply => (writes.push(name), write(...args));
 
   const open: Backend["open"] = (deployment) => {
-    const store = withJobs(backend.open(deployment));
-    const swapJob = recorded("swapJob", store.swapJob.bind(store));
-    // Without its fast path, every write of a lock is a swap.
+    const store = backend.open(deployment);
+    const write = recorded("write", store.write.bind(store));
+    // Without its fast path, every change of a lock is a `write`.
     return changed(store, {
       fast: undefined,
-      swap: recorded("swap", store.swap.bind(store)),
       swapMetadata: recorded("swapMetadata", store.swapMetadata.bind(store)),
-      swapJob: (...args) => time.sleep(JOB_WRITE_MS).then(() => swapJob(...args)),
+      async write(records, condition) {
+        if (records[0].kind === "job") await time.sleep(JOB_WRITE_MS);
+        return write(records, condition);
+      },
     });
   };
   return changed(backend, { open });

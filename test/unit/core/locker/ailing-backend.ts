@@ -39,12 +39,14 @@ export function makeAiling({ memoryBackends, time }: Stage, index: number): Aili
     wakeUps: store.wakeUps && { ...store.wakeUps, keepsTickets: true },
     read: (...args) =>
       server.ailment === "dead" || server.ailment === "hung" ? fail(server.ailment) : store.read(...args),
-    swap(key, next, condition) {
+    write(writes, condition) {
+      const [{ kind, name: key, value: next }] = writes;
+      if (kind === "job") return store.write(writes, condition);
       const isGrant = next.lock !== undefined && next.lock.owner !== condition.seen.key?.value.lock?.owner;
       // Like Redis, a full server still extends and releases locks.
       if (server.ailment !== undefined && (server.ailment !== "full" || isGrant)) return fail(server.ailment);
       if (isGrant) server.granted.push(key);
-      return store.swap(key, next, condition);
+      return store.write(writes, condition);
     },
   });
   Object.assign(backend, { open: (deployment) => wrap(open(deployment)) } satisfies Partial<Backend>);

@@ -195,7 +195,7 @@ test.each<[string, string, (locker: Locker) => Promise<unknown>]>([
   const stage = createStage();
   const { locker, links } = stage.client();
   expect(await stage.error(call(locker))).toMatchObject({ code: "INVALID_OPTION", option });
-  expect(links[0]?.calls).toMatchObject({ acquire: 0, read: 0, readJob: 0 });
+  expect(links[0]?.calls).toMatchObject({ acquire: 0, read: 0 });
 });
 
 test("a lock lasts longer by default where it has to outlive the election of a Consul cluster", () => {

@@ -2,9 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { BackendError, type BackendErrorCode } from "../../../../src/core/errors/errors.js";
 import { batched, type Batched } from "../../../../src/core/store/batches.js";
-import type { Intent, Read, Store, Swap } from "../../../../src/core/store/store.js";
-
-type Condition = Swap<number>["condition"];
+import type { Condition, Intent, Read, Store } from "../../../../src/core/store/store.js";
+import { jobWrite, lockWrite } from "../../../../src/core/store/records.js";
 
 const RECORD = { lock: undefined, counter: 1n, retainUntil: 0 };
 const SEEN: Read<number> = {
@@ -14,36 +13,29 @@ const SEEN: Read<number> = {
   origin: "here",
   serverId: "",
 };
-const CONDITION: Condition = { seen: SEEN, underMetadata: true };
+const CONDITION: Condition<number> = { seen: SEEN, underMetadata: true };
 const INSPECT: Intent = { mayLockForMs: undefined };
 
 const OPERATIONS = {
-  read: (on, key) => on.read(key, INSPECT),
-  readJob: (on, name) => on.readJob(name, INSPECT),
-  swap: (on, key) => on.swap(key, RECORD, CONDITION),
-  swapJob: (on, name) => on.swapJob(name, "", SEEN),
+  "read of a lock": (on, key) => on.read("lock", key, INSPECT),
+  "read of a job": (on, name) => on.read("job", name, INSPECT),
+  "write of a lock": (on, key) => on.write(lockWrite(key, RECORD, SEEN), CONDITION),
+  "write of a job": (on, name) => on.write(jobWrite(name, "", SEEN), CONDITION),
 } satisfies Record<string, (on: Batched<number>, key: string) => Promise<unknown>>;
 
 /** A store that records the size of each request. With `code`, it fails every batch. */
 function setUp(code?: BackendErrorCode) {
   const sizes: number[] = [];
   const intents: unknown[] = [];
-  const one = async () => (sizes.push(1), "written");
-  const many = async (operations: readonly unknown[], intent?: Intent) => {
-    sizes.push(operations.length);
-    intents.push(intent);
-    if (code !== undefined) throw new BackendError(code, { backend: "b", detail: "no" });
-    return operations.map(() => "written");
+  const receive = ({ length }: readonly unknown[]): void => {
+    sizes.push(length);
+    if (code !== undefined && length > 1) throw new BackendError(code, { backend: "b", detail: "no" });
   };
-  const batches = { maxKeys: 40, readMany: many, readJobs: many, swapMany: many, swapJobs: many };
-  const store = {
-    read: one,
-    readJob: one,
-    swap: one,
-    swapJob: one,
-    listJobs: one,
-    batches,
-  } as unknown as Store<number>;
+  const requests: Partial<Store<number>> = {
+    read: async (_, names, intent) => (receive(names), intents.push(intent), { ...SEEN, found: [] }),
+    write: async (writes) => (receive(writes), writes.map(() => "written")),
+  };
+  const store = { ...requests, batches: { maxKeys: 40 } } as Store<number>;
   return { on: batched(store, { backend: "b", monotonicMs: () => 0 }), sizes, intents };
 }
 
@@ -64,12 +56,12 @@ async function expectApart<T>(
 }
 
 describe("writes don't share a batch if only some of them", () => {
-  test.each<readonly [string, Partial<Condition>]>([
+  test.each<readonly [string, Partial<Condition<number>>]>([
     ["may be lost in a crash", { mayBeLost: true }],
     ["depend on the metadata record", { underMetadata: false }],
   ])("%s", (_, difference) =>
     expectApart(CONDITION, { ...CONDITION, ...difference }, (on, key, condition) =>
-      on.swap(key, RECORD, condition),
+      on.write(lockWrite(key, RECORD, SEEN), condition),
     ),
   );
 
@@ -80,29 +72,36 @@ describe("writes don't share a batch if only some of them", () => {
     ["replace a record", { key: { value: RECORD, version: 1 }, job: { value: "", version: 1 } }],
   ])("%s", async (_, difference) => {
     const other = { ...SEEN, ...difference };
-    await expectApart(SEEN, other, (on, key, seen) => on.swap(key, RECORD, { ...CONDITION, seen }));
-    await expectApart(SEEN, other, (on, name, seen) => on.swapJob(name, "", seen));
+    await expectApart(SEEN, other, (on, key, seen) =>
+      on.write(lockWrite(key, RECORD, seen), { ...CONDITION, seen }),
+    );
+    await expectApart(SEEN, other, (on, name, seen) =>
+      on.write(jobWrite(name, "", seen), { ...CONDITION, seen }),
+    );
   });
 });
 
-describe.each(["read", "readJob"] as const)("%s", (method) => {
+describe.each(["lock", "job"] as const)("a read of a %s", (kind) => {
   test.each<Intent>([{ mayLockForMs: 1_000 }, { ...INSPECT, readOnly: true }])(
     "with the intent %o doesn't share a batch with plain reads",
-    (other) => expectApart(INSPECT, other, (on, key, intent) => on[method](key, intent)),
+    (other) => expectApart(INSPECT, other, (on, key, intent) => on.read(kind, key, intent)),
   );
 
   test("tells the store the longest TTL of a batch", async () => {
     const { on, intents } = setUp();
-    await Promise.all([2_000, 9_000, 1_000].map((ms) => on[method](`key-${ms}`, { mayLockForMs: ms })));
+    await Promise.all([2_000, 9_000, 1_000].map((ms) => on.read(kind, `key-${ms}`, { mayLockForMs: ms })));
     expect(intents).toMatchObject([{ mayLockForMs: 9_000 }]);
   });
 });
 
-test("a read of the metadata record alone never joins a batch of keys", async () => {
-  const { on, sizes } = setUp();
-  await Promise.all([undefined, "a", "b"].map((key) => on.read(key, INSPECT)));
-  expect(sizes).toEqual([1, 2]);
-});
+test.each(["read", "write"] as const)(
+  "a lock and a job of the same name each get their own %s",
+  async (verb) => {
+    const { on, sizes } = setUp();
+    await Promise.all([OPERATIONS[`${verb} of a lock`](on, "a"), OPERATIONS[`${verb} of a job`](on, "a")]);
+    expect(sizes).toEqual([1, 1]);
+  },
+);
 
 describe.each(Object.entries(OPERATIONS))("%s", (method, send) => {
   const isRead = method.startsWith("read");
@@ -117,7 +116,7 @@ describe.each(Object.entries(OPERATIONS))("%s", (method, send) => {
   test("fills a batch up to its limit, which is lower for job records", async () => {
     const { on, sizes } = setUp();
     await Promise.all(Array.from({ length: 50 }, (_, i) => send(on, `key-${i}`)));
-    expect(sizes).toEqual(method.endsWith("Job") ? [32, 18] : [40, 10]);
+    expect(sizes).toEqual(method.endsWith("job") ? [32, 18] : [40, 10]);
   });
 
   test(`${isRead ? "may have" : "never has"} the same key twice in a batch`, async () => {

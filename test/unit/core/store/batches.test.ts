@@ -9,7 +9,8 @@ import { outcomesOf } from "../../../../src/core/store/counted-batch.js";
 import { parseStoredJob } from "../../../../src/jobs/records/job-record-text.js";
 import type { Caller } from "../../../../src/core/store/caller.js";
 import { openSession } from "../../../../src/core/store/session.js";
-import type { Batches, Store } from "../../../../src/core/store/store.js";
+import type { Store } from "../../../../src/core/store/store.js";
+import { readJob } from "../../../../src/testing/conformance/one-record.js";
 import { createVirtualTime } from "../../../../src/testing/index.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { localBatches, type BatchStyle } from "../../../simulation/batches.js";
@@ -18,7 +19,7 @@ import { drain } from "../locker/stage.js";
 import { Replica } from "../../../../src/jobs/records/replica.js";
 import { createJobs } from "../../../../src/jobs/index.js";
 
-type Sound = Required<Omit<Batches<unknown>, "connections" | "maxJobs" | "lockedRecords">>;
+type Sound = ReturnType<typeof localBatches>;
 const KEYS = ["a", "b", "c", "d"];
 
 /** A session on a store without a fast path, which logs its requests. `gate` delays the replies to its reads. */
@@ -30,31 +31,21 @@ async function setUp(
   const plain = backend.open(DEPLOYMENT);
   const sound = localBatches(plain, style);
   const state = { requests: [] as string[], nowMs: 0, gate: Promise.resolve() };
-  const logged = <T extends object>(part: T, names: readonly (keyof T & string)[]): T => ({
-    ...part,
-    ...Object.fromEntries(
-      names.map((name) => [
-        name,
-        async (...args: unknown[]) => {
-          const { gate } = state;
-          state.requests.push(Array.isArray(args[0]) ? `${name} ${args[0].length}` : name);
-          const reply: unknown = await (part[name] as (...given: unknown[]) => unknown)(...args);
-          if (name.startsWith("read")) await gate;
-          return reply;
-        },
-      ]),
-    ),
-  });
-  const batches = logged({ ...sound, ...difference(sound) }, [
-    "readMany",
-    "swapMany",
-    "readJobs",
-    "swapJobs",
-  ]);
+  const inner = { ...plain, ...sound, ...difference(sound) };
   const store: Store<unknown> = {
-    ...logged(plain, ["read", "swap", "swapMetadata", "readJob", "swapJob", "close"]),
+    ...inner,
     fast: undefined,
-    batches,
+    async read(kind, names, intent) {
+      const { gate } = state;
+      state.requests.push(`read ${names.length}`);
+      return inner.read(kind, names, intent).finally(() => gate);
+    },
+    write: (writes, condition) => (
+      state.requests.push(`write ${writes.length}`),
+      inner.write(writes, condition)
+    ),
+    swapMetadata: (...args) => (state.requests.push("swapMetadata"), inner.swapMetadata(...args)),
+    close: () => (state.requests.push("close"), inner.close()),
   };
   const session = openSession({ ...backend, open: () => store }, DEPLOYMENT, {
     monotonicMs: () => state.nowMs,
@@ -86,12 +77,12 @@ async function acquire(
 const acquireAll = (session: BackendSession) => Promise.all(KEYS.map((key) => acquire(session, key)));
 
 describe("concurrent operations", () => {
-  test("share one request of each kind, while a lone one uses the ordinary methods", async () => {
+  test("share one request of each kind", async () => {
     const { session, state } = await setUp("counted");
     await acquireAll(session);
     await Promise.all(KEYS.map((key) => session.release(key, ALICE)));
     await acquire(session, "alone");
-    expect(state.requests).toEqual(["readMany 4", "swapMany 4", "swapMany 4", "read", "swap"]);
+    expect(state.requests).toEqual(["read 4", "write 4", "write 4", "read 1", "write 1"]);
   });
 
   test("wait while four requests are in flight, and are not sent once their callers have given up", async () => {
@@ -104,12 +95,12 @@ describe("concurrent operations", () => {
       replies.push(acquire(session, `key-${i}`, ALICE, { hasGivenUp: () => state.nowMs > untilMs }));
       await drain();
     }
-    expect(state.requests).toEqual(["read", "read", "read", "read"]);
+    expect(state.requests).toEqual(["read 1", "read 1", "read 1", "read 1"]);
 
     open();
     const overdue = "BACKEND_NOT_SENT, effect none";
     expect((await Promise.all(replies)).slice(3)).toEqual([overdue, overdue, overdue, "granted", "granted"]);
-    expect(state.requests).toContain("readMany 2");
+    expect(state.requests).toContain("read 2");
   });
 
   test("are sent although their own turn has blocked the event loop", async () => {
@@ -128,14 +119,14 @@ describe("concurrent operations", () => {
     await acquire(other, "b", BOB);
     open();
     expect(await replies).toEqual(["granted", "held", "granted", "granted"]);
-    expect(state.requests.toSorted()).toEqual(["read", "readMany 4", "swapMany 3", "swapMany 4"]);
+    expect(state.requests.toSorted()).toEqual(["read 1", "read 4", "write 3", "write 4"]);
   });
 
   test("are sent before the store is closed", async () => {
     const { session, state } = await setUp("counted");
     await acquireAll(session);
     await Promise.allSettled([...KEYS.map((key) => session.release(key, ALICE)), session.close()]);
-    expect(state.requests.slice(2)).toEqual(["swapMany 4", "close"]);
+    expect(state.requests.slice(2)).toEqual(["write 4", "close"]);
   });
 
   test("replace a lost metadata record only once", async () => {
@@ -162,7 +153,7 @@ describe("concurrent operations", () => {
     await Promise.all([older, newer]);
 
     // The older write has conflicted, and was repeated after a new read.
-    expect(state.requests).toEqual(["read", "read", "swap", "swap", "read", "swap"]);
+    expect(state.requests).toEqual(["read 1", "read 1", "write 1", "write 1", "read 1", "write 1"]);
   });
 });
 
@@ -177,7 +168,7 @@ test.each<readonly [string, number, (locker: Locker, key: string, now: Date) => 
   const time = createVirtualTime({ seed: 1, drain });
   const { backend, store, state } = await setUp(
     "counted",
-    () => ({ maxKeys: 32 }),
+    () => ({ batches: { maxKeys: 32 } }),
     memory({ clock: time.backendClock() }),
   );
   // The locker starts a deployment of its own.
@@ -215,8 +206,8 @@ describe("a write whose outcome is unknown", () => {
 
   test("fails with an unknown effect, so that the locker releases it, and is not repeated", async () => {
     const { session, other, state } = await setUp("counted", (sound) => ({
-      swapMany: async (swaps) =>
-        (await sound.swapMany(swaps)).map((outcome, i) => (i === 1 ? "unknown" : outcome)),
+      write: async (writes, condition) =>
+        (await sound.write(writes, condition)).map((outcome, i) => (i === 1 ? "unknown" : outcome)),
     }));
     expect(await acquireAll(session)).toEqual([
       "granted",
@@ -224,14 +215,15 @@ describe("a write whose outcome is unknown", () => {
       "granted",
       "granted",
     ]);
-    expect(state.requests).toEqual(["readMany 4", "swapMany 4"]);
+    expect(state.requests).toEqual(["read 4", "write 4"]);
     expect((await other.inspect("b")).lock?.owner).toBe(ALICE);
   });
 
   test("is repeated if it merges a job record", async () => {
     let batches = 0;
     const { session, other } = await setUp("counted", (sound) => ({
-      swapJobs: async (swaps) => (batches++ === 0 ? swaps.map(() => "unknown") : sound.swapJobs(swaps)),
+      write: async (writes, condition) =>
+        batches++ === 0 ? writes.map(() => "unknown") : sound.write(writes, condition),
     }));
     const record = { ...NO_JOB, claim: { scheduledMs: 1_000, revision: 1 } };
     const merge = (name: string) =>
@@ -256,7 +248,7 @@ describe("a job record that a replica has just read", () => {
     await replica.merge("job", claimOf(2_000));
     state.nowMs += 1_001;
     await replica.merge("job", claimOf(3_000));
-    expect(state.requests).toEqual(["readJob", "swapJob", "swapJob", "readJob", "swapJob"]);
+    expect(state.requests).toEqual(["read 1", "write 1", "write 1", "read 1", "write 1"]);
   });
 
   test("does not date a claim into the future after a read that was slow to arrive", async () => {
@@ -267,7 +259,7 @@ describe("a job record that a replica has just read", () => {
     await reading;
     await replica.merge("job", claimOf(1_000));
 
-    const { job } = await backend.open(DEPLOYMENT).readJob("job", { mayLockForMs: undefined });
+    const { job } = await readJob(backend.open(DEPLOYMENT), "job", { mayLockForMs: undefined });
     const stored = parseStoredJob(job?.value);
     expect(stored.kind === "valid" && stored.job.claimedMs).toBeLessThanOrEqual(Date.now() + 1);
   });

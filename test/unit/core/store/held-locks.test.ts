@@ -65,7 +65,7 @@ describe("a release on a store without a fast path", () => {
       ...inner,
       fast: undefined,
       read: (...args) => (calls.push("read"), inner.read(...args)),
-      swap: (...args) => (calls.push("swap"), inner.swap(...args)),
+      write: (...args) => (calls.push("write"), inner.write(...args)),
     };
     const session = openSession({ ...backend, open: () => store }, deployment, {
       monotonicMs: () => clock.nowMs,
@@ -84,7 +84,7 @@ describe("a release on a store without a fast path", () => {
     clock.nowMs += TTL_MS - 1;
     await session.extend({ ...request, token: 1n, mayHeal: false });
     clock.nowMs += TTL_MS - 1;
-    expect(await release()).toEqual({ reply: "released", calls: ["swap"] });
+    expect(await release()).toEqual({ reply: "released", calls: ["write"] });
   });
 
   test("reads the record if the lock may have expired", async () => {
@@ -103,7 +103,7 @@ describe("a release on a store without a fast path", () => {
   test("reserves the key for a waiter that has joined the queue since", async () => {
     const { request, release, other } = await locked();
     await other.acquire({ ...request, owner: "bob", ticket: { id: "1", since: 1n, waitsMs: TTL_MS } });
-    expect(await release()).toEqual({ reply: "released", calls: ["swap", "read", "swap"] });
+    expect(await release()).toEqual({ reply: "released", calls: ["write", "read", "write"] });
     expect(await other.acquire({ ...request, owner: "carol" })).toMatchObject({
       kind: "held",
       reserved: true,

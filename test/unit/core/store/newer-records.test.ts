@@ -2,10 +2,10 @@
 import { describe, expect, test } from "vitest";
 import type { Backend } from "../../../../src/core/store/backend.js";
 import { READ_ONLY } from "../../../../src/core/store/session-metadata.js";
+import { readJob, swapJob } from "../../../../src/testing/conformance/one-record.js";
 import { createJobs } from "../../../../src/jobs/index.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { HOUR, LIMIT, world } from "../../jobs/world.js";
-import { withJobs } from "../../../tools/with-jobs.js";
 
 const NOW = "2027-01-20T03:00Z";
 const RUN = { scheduledAt: new Date(NOW) };
@@ -22,7 +22,7 @@ async function upgraded(count: number, rewrite: (backend: Backend) => Promise<un
   const newer = backends.slice(0, count);
   for (const backend of newer) await rewrite(backend);
   const stored = async () => {
-    const reads = await Promise.all(newer.map((each) => each.open(DEPLOYMENT).readJob("report", READ_ONLY)));
+    const reads = await Promise.all(newer.map((each) => readJob(each.open(DEPLOYMENT), "report", READ_ONLY)));
     return reads.map(({ metadata, job }) => [metadata?.value, job?.value]);
   };
   return { ...host(), time, until, runs, stored, before: await stored() };
@@ -30,9 +30,9 @@ async function upgraded(count: number, rewrite: (backend: Backend) => Promise<un
 
 describe("a job record with an unknown outcome", () => {
   async function rewrite(backend: Backend): Promise<unknown> {
-    const store = withJobs(backend.open(DEPLOYMENT));
-    const seen = await store.readJob("report", READ_ONLY);
-    return store.swapJob("report", String(seen.job?.value).replaceAll("succeeded", "cancelled"), seen);
+    const store = backend.open(DEPLOYMENT);
+    const seen = await readJob(store, "report", READ_ONLY);
+    return swapJob(store, "report", String(seen.job?.value).replaceAll("succeeded", "cancelled"), seen);
   }
 
   test.each([2, 3])("stops the job and its commands if it is on %i of 3 servers", async (count) => {
@@ -85,7 +85,7 @@ describe.each([
 ])("a metadata record with %s", (_, pattern, replacement) => {
   async function rewrite(backend: Backend): Promise<unknown> {
     const store = backend.open(DEPLOYMENT);
-    const { metadata, origin } = await store.read(undefined, READ_ONLY);
+    const { metadata, origin } = await store.read("lock", [], READ_ONLY);
     return store.swapMetadata(
       String(metadata?.value).replace(pattern, replacement),
       metadata?.version,

@@ -36,7 +36,7 @@ test.for(["before", "after"])("works again after any one request has failed %s i
       new Proxy(part, {
         get(target, name) {
           const member: unknown = Reflect.get(target, name);
-          if (typeof member !== "function" || !/^(read|swap)/.test(String(name))) return member;
+          if (typeof member !== "function" || !/^(read|write|swap)/.test(String(name))) return member;
           return async (...args: unknown[]) => {
             if (++requests !== failing) return member(...args);
             if (when === "after") await member(...args);
@@ -44,8 +44,7 @@ test.for(["before", "after"])("works again after any one request has failed %s i
           };
         },
       });
-    const batches = failingOnce(localBatches(plain, "counted"));
-    const store = failingOnce({ ...plain, fast: undefined, batches });
+    const store = failingOnce({ ...plain, fast: undefined, ...localBatches(plain, "counted") });
     const session = openSession({ ...backend, open: () => store }, DEPLOYMENT);
 
     await useEverything(session, 1).catch(() => undefined);

@@ -5,6 +5,7 @@ import { NO_JOB } from "../../../../src/jobs/rules/job-record.js";
 import { MAX_RESERVED_MS } from "../../../../src/core/protocol/key-queue.js";
 import { openSession } from "../../../../src/core/store/session.js";
 import type { Store } from "../../../../src/core/store/store.js";
+import { readJob, readKey, swapJob } from "../../../../src/testing/conformance/one-record.js";
 import { DEPLOYMENT } from "../../../conformance/virtual-context.js";
 import { ALICE, BOB, putInService } from "../../../tools/kit.js";
 import { Replica } from "../../../../src/jobs/records/replica.js";
@@ -62,21 +63,21 @@ test.each([
 );
 
 test("never grants a lock whose write keeps conflicting", async () => {
-  const { session } = await setUp({ fast: undefined, swap: async () => "conflict" });
+  const { session } = await setUp({ fast: undefined, write: async () => ["conflict"] });
   await expect(session.acquire(LOCK)).rejects.toMatchObject({ code: "BACKEND_BUSY" });
 });
 
 test("doesn't grant a duplicate acquire without a write, because what it has read may not be on disk", async () => {
   const { store, session } = await setUp({ fast: undefined });
   await session.acquire(LOCK);
-  vi.spyOn(store, "swap").mockRejectedValue(new Error("the disk has stalled"));
+  vi.spyOn(store, "write").mockRejectedValue(new Error("the disk has stalled"));
   await expect(session.acquire(LOCK)).rejects.toThrow("the disk has stalled");
 });
 
 test("adds its margin for several clocks to each TTL, and hides it from inspect", async () => {
   const { store, session } = await setUp({}, 500);
   const expectLeft = async (ttlMs: number): Promise<void> => {
-    const { key, now } = await store.read(LOCK.key, INSPECT);
+    const { key, now } = await readKey(store, LOCK.key, INSPECT);
     expect(key?.value.lock?.expiresAt).toBe(now.atMostMs + ttlMs + 500);
     expect(await session.inspect(LOCK.key)).toMatchObject({
       lock: { remainingMs: ttlMs },
@@ -124,13 +125,13 @@ test.each([
 });
 
 test.each([
-  ["keeps conflicting", async () => "conflict" as const],
+  ["keeps conflicting", async () => ["conflict"] as const],
   ["fails", () => Promise.reject(new Error("no space left"))],
 ])("tells a waiter that the lock is held if the write of its ticket %s", async (_, write) => {
   const { store, session } = await setUp({ fast: undefined });
   session.watch?.(() => undefined);
   await session.acquire(LOCK);
-  const swap = vi.spyOn(store, "swap").mockImplementation(write);
+  const swap = vi.spyOn(store, "write").mockImplementation(write);
 
   expect(await session.acquire({ ...LOCK, owner: BOB, ticket: TICKET })).toMatchObject({ kind: "held" });
   expect(swap).toHaveBeenCalled();
@@ -163,18 +164,18 @@ test("checks the metadata record after a reconnect, unless it has never used the
 test("neither reads nor overwrites the job record of a newer version", async () => {
   const { store, session } = await setUp();
   const text = '{"format":2}';
-  await store.swapJob("job", text, await store.readJob("job", INSPECT));
+  await swapJob(store, "job", text, await readJob(store, "job", INSPECT));
 
   await expect(new Replica(session).read("job")).rejects.toThrow("newer version");
   await expect(
     new Replica(session).merge("job", { record: NO_JOB, claimAgeMs: 0, mustWrite: true }),
   ).rejects.toThrow("newer version");
-  expect((await store.readJob("job", INSPECT)).job?.value).toBe(text);
+  expect((await readJob(store, "job", INSPECT)).job?.value).toBe(text);
 });
 
 test("neither frees a key nor raises its counter under the metadata record of a newer version", async () => {
   const { store, session } = await setUp();
-  const { metadata, origin } = await store.read(undefined, INSPECT);
+  const { metadata, origin } = await store.read("lock", [], INSPECT);
   await store.swapMetadata("ql2 v.c0ffee", metadata?.version, origin);
 
   await expect(session.forceRelease("k")).rejects.toThrow("newer version");

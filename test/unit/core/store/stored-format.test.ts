@@ -5,11 +5,10 @@
 import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import { parse } from "yaml";
-import { jobItemKeyOf } from "../../../../src/backends/memcached/job-store.js";
 import { itemKeyOf } from "../../../../src/backends/memcached/store.js";
 import { hashedKey } from "../../../../src/backends/shared/hashed-key.js";
 import { jobFileName, jobFileOf } from "../../../../src/backends/shared/job-files.js";
-import { formatRecord, recordIn } from "../../../../src/backends/shared/record-text.js";
+import { formatRecord, recordIn } from "../../../../src/core/store/record-text.js";
 import { fencingHeaders } from "../../../../src/guard/http.js";
 import { redisMarkKey } from "../../../../src/guard/redis.js";
 import { formatStoredJob, parseStoredJob } from "../../../../src/jobs/records/job-record-text.js";
@@ -45,10 +44,11 @@ test.each<[string, (locker: Locker) => Promise<unknown>, readonly string[]]>([
   const { time, host, backends } = world("2027-01-20T03:00Z");
   const backend = backends[0] ?? expect.fail("no backend");
   const store = { ...backend.open(DEPLOYMENT), fast: undefined, batches: undefined };
-  const swap = vi.spyOn(store, "swap");
+  const write = vi.spyOn(store, "write");
 
   await time.until(use(host(0, { backends: [{ ...backend, open: () => store }] }).locker), LIMIT);
-  expect(new Set(swap.mock.calls.map(([key]) => key))).toEqual(new Set(keys));
+  const locks = write.mock.calls.flatMap(([writes]) => writes).filter(({ kind }) => kind === "lock");
+  expect(new Set(locks.map(({ name }) => name))).toEqual(new Set(keys));
 });
 
 test("derives the same names and texts as ever", () => {
@@ -56,7 +56,7 @@ test("derives the same names and texts as ever", () => {
   expect(itemKeyOf("ql", "k".repeat(245))).toBe(`ql:k:${"k".repeat(245)}`);
   expect(itemKeyOf("ql", "k".repeat(246))).toBe("ql:h:IiWPo6SOGbA33OASH7bPSqaikEDQtbD-qwpl_ZoE65Y");
   expect(itemKeyOf("ql", "a b")).toBe("ql:h:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
-  expect(jobItemKeyOf("ql", "a b")).toBe("ql:job-hash:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
+  expect(itemKeyOf("ql", "a b", "job")).toBe("ql:job-hash:yGh6CKpdbtIEQyj6aml6uOltw0KR6MIDSujDjm_MbWU");
   expect([jobFileName("a/ü"), jobFileOf("{}", 7)]).toEqual(["a%2F%C3%BC.json", "{}\n7"]);
   expect(longTtlMark(60_000, 30_000) + ownerSuffix("web 1")).toBe("~60000:web%201");
   expect(formatDetached({ key: "k", owner: "5ec2e7" })).toBe("ql1.NWVjMmU3IGs.b2f38f6a");

@@ -1,4 +1,5 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Replica } from "../../../../src/jobs/records/replica.js";
 import { createLocker } from "../../../../src/core/api/create-locker.js";
 import { memory } from "../../../../src/backends/memory.js";
 import { BackendError, type Backend } from "../../../../src/index.js";
@@ -24,18 +25,19 @@ test("a job that was forgotten while a server was down does not come back with t
 });
 
 test("iterateJobs yields every job in order, and doesn't read them all first", async () => {
-  const backend = faulty(memory());
-  const locker = createLocker({ backends: [backend] });
+  const locker = createLocker({ backends: [memory()] });
   const names = Array.from({ length: 1_100 }, (_, i) => `customer-${i}`);
   for (const name of names) await createJobs(locker).runOnce(name, { everyMs: 60_000 }, () => undefined);
 
-  const readBefore = backend.calls.readJob;
+  const peek = vi.spyOn(Replica.prototype, "peek");
+  onTestFinished(() => peek.mockRestore());
   const listed: string[] = [];
   for await (const { name } of createJobs(locker).iterate()) {
-    expect(backend.calls.readJob - readBefore - listed.length).toBeLessThanOrEqual(512);
+    expect(peek.mock.calls.length - listed.length).toBeLessThanOrEqual(512);
     listed.push(name);
   }
   expect(listed).toEqual(names.toSorted());
+  expect(peek).toHaveBeenCalledTimes(names.length);
   await locker.close();
 });
 
@@ -49,7 +51,7 @@ test("jobs are not shown as none when one of two servers is down", async () => {
 });
 
 /** A locker with one job on three servers. From then on, two of them refuse `operation`. */
-async function refusing(operation: "listJobs" | "swapJob") {
+async function refusing(operation: "listJobs" | "write") {
   const stores = [memory(), memory(), memory()];
   await using writer = createLocker({ backends: stores });
   await createJobs(writer).runOnce("report", { everyMs: 60_000 }, () => undefined);
@@ -70,7 +72,7 @@ test("a listing that may miss jobs yields those that it has found, and then reje
 });
 
 test("forgetting a job rejects if only a minority has stored that", async () => {
-  await using locker = await refusing("swapJob");
+  await using locker = await refusing("write");
   await expect(createJobs(locker).forget("report")).rejects.toMatchObject({ code: "BACKEND_NO_PERMISSION" });
 });
 

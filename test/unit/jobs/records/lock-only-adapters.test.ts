@@ -11,10 +11,10 @@ import { createStage, type Stage } from "../../core/locker/stage.js";
 const QUICK = { maxValidityMs: 2_000, clockSkewMs: 100, ttlMs: 1_900, waitMs: 15_000 } as const;
 const HOURLY = { everyMs: 3_600_000 } as const;
 
-function removeJobMethods(backend: MemoryBackend): Backend {
+function removeJobs(backend: MemoryBackend): Backend {
   const openWithJobs = backend.open.bind(backend);
   const open: Backend["open"] = (deployment) => {
-    const { readJob: _read, swapJob: _swap, listJobs: _list, ...locks } = openWithJobs(deployment);
+    const { listJobs: _list, ...locks } = openWithJobs(deployment);
     return locks;
   };
   return Object.assign(backend, { open });
@@ -22,7 +22,7 @@ function removeJobMethods(backend: MemoryBackend): Backend {
 
 function stageOf(...kinds: readonly ("jobs" | "locks")[]): Stage {
   const stage = createStage({ n: kinds.length });
-  stage.memoryBackends.filter((_, i) => kinds[i] === "locks").forEach(removeJobMethods);
+  stage.memoryBackends.filter((_, i) => kinds[i] === "locks").forEach(removeJobs);
   return stage;
 }
 
@@ -31,7 +31,7 @@ function refusalOf(backend: string): object {
 }
 
 test("the conformance suite skips its cases on jobs, and runs the others", async () => {
-  const run = (only: string) => runConformance(() => removeJobMethods(memory()), { only });
+  const run = (only: string) => runConformance(() => removeJobs(memory()), { only });
 
   for (const { name } of jobCases) expect(await run(name)).toEqual({ passed: [], skipped: [name] });
   expect((await run("concurrent job swaps")).passed).toEqual([]);

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import type { ChangeProgress } from "../../../../src/core/admin/index.js";
 import { createJobs } from "../../../../src/jobs/index.js";
+import { readJob, swapJob } from "../../../../src/testing/conformance/one-record.js";
 import {
   ANY_DEPLOYMENT,
   createStage,
@@ -49,11 +50,11 @@ async function withFinishedRun(n: number, of: readonly number[]): Promise<Stage>
 /** Resolves to a function that restarts the server with the metadata and the job record that it has now. */
 async function snapshotOf(server: MemoryBackend): Promise<() => Promise<void>> {
   const store = server.open(ANY_DEPLOYMENT);
-  const { metadata, job } = await store.readJob("job", READ);
+  const { metadata, job } = await readJob(store, "job", READ);
   return async () => {
     server.restart("lost");
     await store.swapMetadata(metadata?.value ?? "", undefined, "");
-    if (job !== undefined) await store.swapJob("job", job.value, await store.readJob("job", READ));
+    if (job !== undefined) await swapJob(store, "job", job.value, await readJob(store, "job", READ));
   };
 }
 
@@ -172,8 +173,8 @@ describe("a rolling restart, with one short lock on another key after each resta
       await stage.wait(locker.withLock("other", () => undefined));
       await stage.wait(locker.close());
     }
-    const { keys } = await server.open(ANY_DEPLOYMENT).listJobs({ cursor: undefined, pageSize: 100 });
-    expect(keys).toHaveLength(names.length);
+    const page = await server.open(ANY_DEPLOYMENT).listJobs?.({ cursor: undefined, pageSize: 100 });
+    expect(page?.keys).toHaveLength(names.length);
     expect(warnings).toContainEqual(expect.stringContaining("job records were not all copied"));
   });
 
@@ -181,10 +182,14 @@ describe("a rolling restart, with one short lock on another key after each resta
     const stage = await withFinishedRun(3, ALL);
     for (const server of stage.memoryBackends) {
       const { open } = server;
-      const hanging: MemoryBackend["open"] = (deployment) => ({
-        ...open(deployment),
-        readJob: () => new Promise(() => undefined),
-      });
+      const hanging: MemoryBackend["open"] = (deployment) => {
+        const store = open(deployment);
+        return {
+          ...store,
+          read: (kind, ...rest) =>
+            kind === "job" ? new Promise(() => undefined) : store.read(kind, ...rest),
+        };
+      };
       Object.assign(server, { open: hanging });
     }
     stage.memoryBackends[0]?.restart("lost");

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { MemoryBackend } from "../../../../src/backends/memory.js";
 import { faulty } from "../../../../src/testing/index.js";
 import { createJobs } from "../../../../src/jobs/index.js";
+import { readJob } from "../../../../src/testing/conformance/one-record.js";
 import { deploymentOf } from "../../../tools/kit.js";
 import { HOUR, LIMIT, world } from "../world.js";
 
@@ -15,7 +16,7 @@ const OFF = { pollIntervalMs: 0 };
 async function copiesOn(backends: readonly MemoryBackend[]): Promise<number> {
   const deployment = deploymentOf({ maxValidityMs: 30_000, clockSkewMs: 1_000 });
   const reads = backends.map((backend) =>
-    backend.open(deployment).readJob("report", { mayLockForMs: undefined }),
+    readJob(backend.open(deployment), "report", { mayLockForMs: undefined }),
   );
   return (await Promise.all(reads)).filter(({ job }) => job !== undefined).length;
 }

@@ -2,12 +2,11 @@
 import { createLocker, type Backend, type Locker, type LockerOptions } from "../../../../src/index.js";
 import { createJobs, type RunOnceOptions, type ScheduledRun } from "../../../../src/jobs/index.js";
 import { parseCron } from "../../../../src/jobs/run/cron.js";
-import type { Read } from "../../../../src/core/store/store.js";
 import { faulty } from "../../../../src/testing/index.js";
+import type { Records } from "../../../../src/core/store/store.js";
 import { changed } from "../../../tools/vitest/changed.js";
 import { createStage } from "../../core/locker/stage.js";
 import { HOUR, START } from "../world.js";
-import { withJobs } from "../../../tools/with-jobs.js";
 
 export const MINUTE = 60_000;
 export const DAY = 24 * HOUR;
@@ -32,7 +31,7 @@ export async function createWorld(members = 3) {
 
   let hosts = 0;
   /** By server, the last version of the job's record that any host has read, until `stopReplication` is called. */
-  const replicated = new Map<Backend, Read<unknown>["job"]>();
+  const replicated = new Map<Backend, Records<unknown>["found"][number]>();
   let isReplicating = true;
 
   function host(aheadMs = 0, options: Pick<LockerOptions, "logger"> = {}) {
@@ -44,22 +43,25 @@ export async function createWorld(members = 3) {
     let writesUnderLock = 0;
     const watched = (backend: Backend): Backend => {
       const open: Backend["open"] = (deployment) => {
-        const store = withJobs(backend.open(deployment));
+        const store = backend.open(deployment);
         return changed(store, {
-          async readJob(name, intent) {
-            if (name !== "job") return store.readJob(name, intent);
+          async read(kind, names, intent) {
+            if (kind !== "job" || names[0] !== "job") return store.read(kind, names, intent);
             await onRequest?.("read");
-            const read = await store.readJob(name, intent);
-            if (isReplicating) replicated.set(backend, read.job);
+            const read = await store.read(kind, names, intent);
+            if (isReplicating) replicated.set(backend, read.found[0]);
             const isStale = !hasWritten.delete(backend) && lagging.has(backend);
-            return isStale ? { ...read, job: replicated.get(backend) } : read;
+            return isStale ? { ...read, found: [replicated.get(backend)] } : read;
           },
-          swapJob: async (name, text, ...rest) => (
-            await onRequest?.(text.includes('"running"') ? "claim" : "confirmation"),
-            hasWritten.add(backend),
-            (writesUnderLock += locker.status().leases),
-            store.swapJob(name, text, ...rest)
-          ),
+          async write(writes, condition) {
+            const [{ kind, value }] = writes;
+            if (kind === "job") {
+              await onRequest?.(value.includes('"running"') ? "claim" : "confirmation");
+              hasWritten.add(backend);
+              writesUnderLock += locker.status().leases;
+            }
+            return store.write(writes, condition);
+          },
         });
       };
       return changed(backend, { open });

@@ -491,7 +491,10 @@ describe("changeServers()", () => {
       const store = open(deployment);
       return {
         ...store,
-        swapJob: (...args) => (++failures <= 4 ? Promise.reject(reset) : store.swapJob(...args)),
+        write: (writes, condition) =>
+          writes[0].kind === "job" && ++failures <= 4
+            ? Promise.reject(reset)
+            : store.write(writes, condition),
       };
     };
     Object.assign(joining, { open: openFlaky });

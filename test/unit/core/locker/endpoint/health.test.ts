@@ -99,11 +99,16 @@ test("a backend that has no room for a job record doesn't recover by answering r
   const stage = createStage();
   const backend = stage.memoryBackends[0] as Backend;
   const { open } = backend;
-  const swapJob = () =>
-    Promise.reject(new BackendError("BACKEND_OUT_OF_MEMORY", { backend: "b1", detail: "it is full" }));
-  Object.assign(backend, {
-    open: (deployment) => ({ ...open(deployment), swapJob }),
-  } satisfies Partial<Backend>);
+  const full = new BackendError("BACKEND_OUT_OF_MEMORY", { backend: "b1", detail: "it is full" });
+  const openFull: Backend["open"] = (deployment) => {
+    const store = open(deployment);
+    return {
+      ...store,
+      write: (writes, condition) =>
+        writes[0].kind === "job" ? Promise.reject(full) : store.write(writes, condition),
+    };
+  };
+  Object.assign(backend, { open: openFull });
   const { locker } = await startedClient(stage);
 
   await createJobs(locker).schedule("job", { cron: "0 0 29 2 *" }, () => undefined);

@@ -151,7 +151,7 @@ test.each([[[1, 10, 30]], [[10, 1, 30]], [[30, 1, 10]], [[30, 10, 1]]])(
         return {
           ...slow,
           read: (...args) => store().read(...args),
-          swap: (...args) => store().swap(...args),
+          write: (...args) => store().write(...args),
           swapMetadata: (...args) => store().swapMetadata(...args),
         };
       };
@@ -293,7 +293,7 @@ test("check describes the deployment that clients follow, while a server of anot
   await used(stage, { a: 0 });
   // The server restarts from a snapshot.
   const store = (stage.memoryBackends[0] as MemoryBackend).open(ANY_DEPLOYMENT);
-  const { metadata } = await store.read(undefined, { mayLockForMs: undefined });
+  const { metadata } = await store.read("lock", [], { mayLockForMs: undefined });
   stage.memoryBackends[0]?.restart("lost");
   await store.swapMetadata(metadata?.value ?? "", undefined, "");
 

@@ -197,7 +197,7 @@ describe("a read-only command", () => {
     const { links, locker: looking } = stage.client();
     await stage.wait(looking.admin.inspect("key"));
     await stage.time.advance(100);
-    expect(links[0]?.calls).toMatchObject({ swap: 0, swapMetadata: 0 });
+    expect(links[0]?.calls).toMatchObject({ write: 0, swapMetadata: 0 });
     await stage.wait(locker.acquire("key"));
     await stage.time.advance(100);
     expect(await session.status()).toMatchObject({ identity: { membership: expect.any(String) } });
@@ -223,7 +223,7 @@ describe("a backend whose address starts to lead to another backend's server", (
             await stage.time.sleep(1);
             return now().read(...asked);
           },
-          swap: (...asked) => now().swap(...asked),
+          write: (...asked) => now().write(...asked),
           fast: {
             acquire: async (...asked) => now().fast?.acquire(...asked),
             extend: async (...asked) => now().fast?.extend(...asked),

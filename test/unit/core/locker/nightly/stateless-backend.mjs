@@ -18,8 +18,8 @@ export function stateless(name, answer = async () => undefined) {
   };
   const now = { atLeastMs: 1, atMostMs: 1 };
   const open = () => ({
-    read: async () => ({ now, wall: undefined, metadata, origin: name, serverId: name }),
-    swap: async () => "written",
+    read: async () => ({ now, wall: undefined, metadata, origin: name, serverId: name, found: [] }),
+    write: async () => ["written"],
     swapMetadata: async (value) => {
       metadata = { value, version: value };
       return "written";

@@ -121,11 +121,11 @@ test("doesn't trust a backend that loses its data between the two requests", asy
     const store = open(deployment);
     return {
       ...store,
-      async read(key, intent) {
-        if (key === undefined) return store.read(key, intent);
+      async read(kind, keys, intent) {
+        if (keys.length === 0) return store.read(kind, keys, intent);
         await stage.time.sleep(10);
         first?.restart("lost");
-        return store.read(key, intent);
+        return store.read(kind, keys, intent);
       },
     };
   };

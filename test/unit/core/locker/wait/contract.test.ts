@@ -39,10 +39,10 @@ function withFailingReleases({ memoryBackends, time }: Stage): (forMs: number) =
       return {
         ...store,
         fast: undefined,
-        swap: (key, next, ...rest) =>
-          next?.lock === undefined && time.trueMs() < untilMs
+        write: ([write], condition) =>
+          write.kind === "lock" && write.value.lock === undefined && time.trueMs() < untilMs
             ? Promise.reject(new BackendError("BACKEND_REFUSED", { backend: name, detail: "no releases" }))
-            : store.swap(key, next, ...rest),
+            : store.write([write], condition),
       };
     };
     Object.assign(backend, { open: failing });

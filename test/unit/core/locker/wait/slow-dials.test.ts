@@ -109,7 +109,7 @@ test("the retry for a late connection doesn't run into the lock of the first att
     return {
       ...store,
       connectivity: { state, connect: () => undefined },
-      swap: (...request) => store.swap(...request).finally(() => time.sleep(replyMs.shift() ?? 0)),
+      write: (...request) => store.write(...request).finally(() => time.sleep(replyMs.shift() ?? 0)),
     };
   };
   const backends = [{ ...faulty(backend), open }];

@@ -5,6 +5,7 @@ import { createLocker } from "../../../../../src/core/api/create-locker.js";
 import { createJobs, type JobEvents, type JobReport } from "../../../../../src/jobs/index.js";
 import type { ScheduledFunction } from "../../../../../src/jobs/schedule/schedule-options.js";
 import { createMetricsExporter } from "../../../../../src/integrations/prometheus.js";
+import { readJob, swapJob } from "../../../../../src/testing/conformance/one-record.js";
 import { DEPLOYMENT } from "../../../../conformance/virtual-context.js";
 import { createStage, startedClient } from "../../../core/locker/stage.js";
 import { HOUR, LIMIT, text, world } from "../../world.js";
@@ -178,9 +179,9 @@ describe("the history", () => {
     await healthy.schedule(HOURLY);
     await time.advance(2 * MINUTE);
     for (const store of backends.map((backend) => backend.open(DEPLOYMENT))) {
-      const seen = await store.readJob("report", { mayLockForMs: undefined });
+      const seen = await readJob(store, "report", { mayLockForMs: undefined });
       const future = seen.job?.value.replace('"claim":{"scheduledAt":"2027', '"claim":{"scheduledAt":"2028');
-      await store.swapJob("report", future ?? "", seen);
+      await swapJob(store, "report", future ?? "", seen);
     }
 
     await time.advance(HOUR);
@@ -198,8 +199,8 @@ describe("the history", () => {
     const only = host();
     await only.schedule(DAILY);
     await time.advance(MINUTE);
-    const store = backends[0]?.open(DEPLOYMENT);
-    await store?.swapJob("report", "[]", await store.readJob("report", { mayLockForMs: undefined }));
+    const store = backends[0]?.open(DEPLOYMENT) ?? expect.fail("no backend");
+    await swapJob(store, "report", "[]", await readJob(store, "report", { mayLockForMs: undefined }));
 
     const corruption = `the record on ${backends[0]?.name} is corrupt: it is not an object`;
     expect(await report()).toMatchObject({ problems: ["corrupt"], corruption });

@@ -95,11 +95,11 @@ describe("a scheduled job", () => {
       const refusing = backends.map((backend) => {
         const open: typeof backend.open = (deployment) => {
           const store = backend.open(deployment);
-          const swapJob: typeof store.swapJob = (...args) =>
-            isFull
+          const write: typeof store.write = (writes, condition) =>
+            isFull && writes[0].kind === "job"
               ? Promise.reject(new BackendError("BACKEND_REFUSED", { backend: "full", detail: "OOM" }))
-              : store.swapJob(...args);
-          return changed(store, { swapJob });
+              : store.write(writes, condition);
+          return changed(store, { write });
         };
         return changed(backend, { open });
       });

@@ -3,7 +3,7 @@ import { memory } from "../../../../../src/backends/memory.js";
 import { BackendError } from "../../../../../src/core/errors/errors.js";
 import type { LockRecord, StoredLock } from "../../../../../src/core/protocol/lock-record.js";
 import type { Backend } from "../../../../../src/core/store/backend.js";
-import type { FastPath, Store } from "../../../../../src/core/store/store.js";
+import type { FastPath, RecordKind, Store } from "../../../../../src/core/store/store.js";
 import { faulty } from "../../../../../src/testing/faulty-backend.js";
 import type { VirtualProcess } from "../../../../../src/testing/virtual-process.js";
 import type { VirtualTime } from "../../../../../src/testing/virtual-time.js";
@@ -50,10 +50,8 @@ export function createServer(name: string, time: VirtualTime, client: VirtualPro
     const fast = store.fast as FastPath;
     return {
       ...store,
-      read: (key, intent) => carry(key, () => store.read(key, intent)),
-      swap: (key, ...rest) => carry(key, () => store.swap(key, ...rest)),
-      readJob: (job, intent) => carry(job, () => store.readJob(job, intent)),
-      swapJob: (job, ...rest) => carry(job, () => store.swapJob(job, ...rest)),
+      read: (kind, names, intent) => carry(names[0], () => store.read(kind, names, intent)),
+      write: (writes, condition) => carry(writes[0].name, () => store.write(writes, condition)),
       fast: {
         ...fast,
         acquire: (request, text) => carry(request.key, () => fast.acquire(request, text)),
@@ -71,6 +69,14 @@ export function createServer(name: string, time: VirtualTime, client: VirtualPro
   );
   remote.setDelay({ toMs: [1, 5], backMs: [1, 5] });
 
+  /** Includes the reads that never arrive. */
+  const kindsRead = new Set<RecordKind>();
+  const openRemote = remote.open.bind(remote);
+  remote.open = (deployment) => {
+    const store = openRemote(deployment);
+    return { ...store, read: (kind, ...rest) => (kindsRead.add(kind), store.read(kind, ...rest)) };
+  };
+
   function erase(key: string): void {
     const record = records.get(key);
     if (record?.lock === undefined) return;
@@ -81,6 +87,7 @@ export function createServer(name: string, time: VirtualTime, client: VirtualPro
 
   return {
     name,
+    kindsRead,
     /** For clients that no fault affects. */
     direct,
     /** For `quorum-lock run`. */

@@ -111,7 +111,7 @@ class World {
       faults: this.#faults,
       exitCode: this.#exitCode,
       hasGivenUp: this.#lines.some((line) => line.includes("could not be killed")),
-      hasReadJob: this.#servers.some(({ remote }) => remote.calls.readJob > 0),
+      hasReadJob: this.#servers.some(({ kindsRead }) => kindsRead.has("job")),
       hasEnded: this.#host.living.length === 0,
     };
   }

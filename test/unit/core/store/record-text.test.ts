@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { formatRecord, parseRecord } from "../../../../src/backends/shared/record-text.js";
+import { formatRecord, parseRecord } from "../../../../src/core/store/record-text.js";
 
 const RECORD = { lock: { owner: "a", fence: 7n, expiresAt: 1_000 }, counter: 7n, retainUntil: 2_000 };
 const WHERE = { backend: "db", key: "job" };
