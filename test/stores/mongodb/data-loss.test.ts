@@ -8,6 +8,17 @@ import { pendingWrites } from "../every/pending-writes.js";
 import { backendOn, test, type Document } from "./kit.js";
 
 await describeWithServer("mongodb-8", "what is stored in MongoDB", () => {
+  test("a lock's document without a version is refused", async ({ place, client, session }) => {
+    const theirs = client(place);
+    const opened = session(backendOn(theirs, place));
+    await putInService(opened);
+    await grant(opened, "k");
+    const locks = theirs.db(place.database).collection<Document>("locks");
+    await locks.updateOne({ _id: "k" }, { $unset: { v: "" } });
+
+    await expectFault(acquire(opened, "k"), "BACKEND_WRONG_TYPE");
+  });
+
   test("foreign documents are refused and not changed", async ({ place, client, session }) => {
     const theirs = client(place);
     const locks = theirs.db(place.database).collection<Document>("locks");
