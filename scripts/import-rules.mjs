@@ -144,7 +144,7 @@ const RULES = [
       "core/store/(batches|records|session|session-metadata)",
       "jobs/(records/replica|rules/job-record|rules/job-limits)",
     ],
-    types: [BACKEND, "core/store/store"],
+    types: [BACKEND, "core/store/store", "core/protocol/lock-record"],
   },
 
   ...["index", "types"].map((of) => ({

@@ -49,7 +49,7 @@ export class ReplicatedServer {
       write: async ([{ kind, name, value, version }], { seen, underMetadata }) =>
         underMetadata && seen.metadata?.version !== this.#visible.get(METADATA)?.version
           ? ["conflict"]
-          : [await this.#write(`${kind} ${name}`, value, version, seen.origin)],
+          : [this.#write(`${kind} ${name}`, value, version, seen.origin)],
       swapMetadata: async (text, seen, origin) => this.#write(METADATA, text, seen, origin),
       list: nothing,
       listJobs: nothing,
