@@ -19,8 +19,8 @@ export interface BatcherOptions<Op, Connection> {
   readonly backend?: string;
   /** Without it, a request leaves as soon as the current callback has returned. */
   readonly turn?: Turn | undefined;
-  /** The largest number of operations in one request, which may depend on the first of them. */
-  readonly max: number | ((first: Op) => number);
+  /** The largest number of operations in one request. */
+  readonly max: number;
   /** Calls `work` with exclusive use of a connection. Must reject in bounded time if none is available. */
   readonly use: (work: (connection: Connection) => Promise<void>) => Promise<void>;
   /** Whether two operations may share a request. Default: always. */
@@ -127,16 +127,13 @@ function takeBatch<Op, Each extends Queued<Op>>(
     exclusiveKeyOf,
   }: Pick<BatcherOptions<Op, never>, "max" | "fits" | "exclusiveKeyOf">,
 ): { readonly taken: readonly Each[]; readonly left: Each[] } {
-  const [first] = waiting;
-  if (first === undefined) return { taken: [], left: [] };
-
-  const limit = typeof max === "number" ? max : max(first.op);
+  const first = waiting[0] as Each;
   const taken: Each[] = [];
   const left: Each[] = [];
   const usedKeys = new Set<string>();
 
   let i = 0;
-  for (; i < waiting.length && taken.length < limit; i++) {
+  for (; i < waiting.length && taken.length < max; i++) {
     const each = waiting[i] as Each;
     const exclusiveKey = exclusiveKeyOf?.(each.op);
     const isFirst = exclusiveKey === undefined || !usedKeys.has(exclusiveKey);

@@ -1,6 +1,6 @@
 /**
- * Puts the operations of a session into batches, for a store that has {@link Store.batches}. Reads have one
- * lane (`lane.ts`), and writes another.
+ * Puts the operations of a session into batches, for a store that has {@link Store.batches}. Each kind of
+ * record has one lane (`lane.ts`) for its reads, and one for its writes.
  */
 import { BackendError } from "../errors/errors.js";
 import { callerOfAll } from "./caller.js";
@@ -28,8 +28,13 @@ export interface Batched<Version> extends Pick<Store<Version>, "swapMetadata"> {
 
 type Context = Pick<
   LaneOptions<never, never>,
-  "backend" | "turns" | "lockedRecords" | "monotonicMs" | "turn"
+  "backend" | "max" | "turns" | "lockedRecords" | "monotonicMs" | "turn"
 >;
+
+interface Lanes<Version> {
+  readonly reads?: Lane<RecordRead, Read<Version>>;
+  readonly writes?: Lane<ConditionalWrite<Version>, FinalOutcome<Version>> | undefined;
+}
 
 interface ConditionalWrite<Version> {
   readonly write: Write<Version>;
@@ -47,18 +52,27 @@ export function batched<Version>(
   const { backend } = session;
   const turns = batches?.connections === undefined ? undefined : createTurns(batches.connections);
   const context = { ...session, turns, lockedRecords: batches?.lockedRecords };
-  const reads = batches && readLane(store, batches, context);
-  const writes = batches && batches.combinesWrites !== true ? writeLane(store, batches, context) : undefined;
+  const lanesOf = (kind: RecordKind): Lanes<Version> => {
+    if (batches === undefined) return {};
+    const options = { ...context, max: maxOf(kind, batches) };
+    return {
+      reads: readLane(store, options),
+      writes: batches.combinesWrites === true ? undefined : writeLane(store, options),
+    };
+  };
+  // In shared lanes, locks would queue behind a burst of job records: 35 calls failed beside 1,500 jobs on a
+  // distant MySQL (`slowdowns.test.ts`).
+  const lanes = { lock: lanesOf("lock"), job: lanesOf("job") };
   const swapMetadata: Store<Version>["swapMetadata"] = (text, seen, origin, caller) =>
     store.swapMetadata(text, seen, origin, caller);
 
   return {
     read(kind, name, intent) {
       const read = { kind, name, intent };
-      return reads?.add(read, intent.caller) ?? readOne(store, read, backend);
+      return lanes[kind].reads?.add(read, intent.caller) ?? readOne(store, read, backend);
     },
     async write(write, condition) {
-      const outcome = await (writes?.add({ write, condition }, condition.caller) ??
+      const outcome = await (lanes[write.kind].writes?.add({ write, condition }, condition.caller) ??
         writeOne(store, write, condition));
       if (outcome !== "unknown") return outcome;
 
@@ -69,22 +83,19 @@ export function batched<Version>(
     },
     swapMetadata: batches === undefined ? swapMetadata : onePerVersion(swapMetadata),
     flush() {
-      reads?.flush();
-      writes?.flush();
+      for (const { reads, writes } of Object.values(lanes)) {
+        reads?.flush();
+        writes?.flush();
+      }
     },
   };
 }
 
-function readLane<Version>(
-  store: Store<Version>,
-  batches: Batches,
-  context: Context,
-): Lane<RecordRead, Read<Version>> {
+function readLane<Version>(store: Store<Version>, context: Context): Lane<RecordRead, Read<Version>> {
   return createLane<RecordRead, Read<Version>>({
     ...context,
-    max: ({ kind }) => maxOf(kind, batches),
     onlyReads: true,
-    fits: (one, other) => one.kind === other.kind && haveSamePurpose(one.intent, other.intent),
+    fits: (one, other) => haveSamePurpose(one.intent, other.intent),
     one: (read) => readOne(store, read, context.backend),
     async many(reads) {
       const names = reads.map(({ name }) => name);
@@ -96,15 +107,13 @@ function readLane<Version>(
 
 function writeLane<Version>(
   store: Store<Version>,
-  batches: Batches,
   context: Context,
 ): Lane<ConditionalWrite<Version>, FinalOutcome<Version>> {
   return createWriteLane<ConditionalWrite<Version>, FinalOutcome<Version>>(
     {
       ...context,
-      max: ({ write }) => maxOf(write.kind, batches),
       fits: (one, other) =>
-        areAlike(one.write, other.write) && haveSameCondition(one.condition, other.condition),
+        bothCreateOrReplace(one.write, other.write) && haveSameCondition(one.condition, other.condition),
       one: ({ write, condition }) => writeOne(store, write, condition),
       many(all) {
         const [first, ...rest] = all;
@@ -112,7 +121,7 @@ function writeLane<Version>(
         return store.write([first.write, ...rest.map(({ write }) => write)], { ...first.condition, caller });
       },
     },
-    ({ write }) => `${write.kind} ${write.name}`,
+    ({ write }) => write.name,
   );
 }
 
@@ -134,8 +143,8 @@ function intentOf(reads: readonly RecordRead[]): Intent {
   return { ...longest, forOwner: undefined, caller: callerOfAll(intents) };
 }
 
-function areAlike(one: Write<unknown>, other: Write<unknown>): boolean {
-  return one.kind === other.kind && (one.version === undefined) === (other.version === undefined);
+function bothCreateOrReplace(one: Write<unknown>, other: Write<unknown>): boolean {
+  return (one.version === undefined) === (other.version === undefined);
 }
 
 /** A store checks the condition of a batch's first write on behalf of all, except for each record's own version. */
