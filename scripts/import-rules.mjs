@@ -141,10 +141,10 @@ const RULES = [
     may: [
       "core/errors/",
       "core/protocol/(metadata|owner|time|token)",
-      "core/store/(batches|session|session-metadata|stores-jobs)",
+      "core/store/(batches|records|session|session-metadata)",
       "jobs/(records/replica|rules/job-record|rules/job-limits)",
     ],
-    types: [BACKEND, "core/store/store"],
+    types: [BACKEND, "core/store/store", "core/protocol/lock-record"],
   },
 
   ...["index", "types"].map((of) => ({

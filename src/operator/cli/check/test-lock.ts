@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Backend, Deployment } from "../../../core/store/backend.js";
 import type { Store } from "../../../core/store/store.js";
+import { lockWrite, readOne, writeOne } from "../../../core/store/records.js";
 import type { TestLock } from "../../diagnosis/diagnose.js";
 import { BackendError } from "../../../core/errors/errors.js";
 
@@ -52,20 +53,22 @@ async function tryOnce(store: Store<unknown>, backend: string): Promise<TestLock
   // user.
   const readOnly = store.metadataLocation?.namespaceOption === "table" ? true : undefined;
 
-  const seen = await store.read(key, { mayLockForMs: LOCK_MS, readOnly });
+  const read = (mayLockForMs?: number) =>
+    readOne(store, { kind: "lock", name: key, intent: { mayLockForMs, readOnly } }, backend);
+
+  const seen = await read(LOCK_MS);
   const end = seen.now.atMostMs + LOCK_MS;
   const lock = { owner: randomBytes(16).toString("hex"), fence: 1n, expiresAt: end };
   const sentAt = performance.now();
-  const written = await store.swap(
-    key,
-    { lock, counter: 1n, retainUntil: end },
-    { seen, underMetadata: false },
-  );
+  const written = await writeOne(store, lockWrite(key, { lock, counter: 1n, retainUntil: end }, seen), {
+    seen,
+    underMetadata: false,
+  });
   const writeMs = performance.now() - sentAt;
   // The table doesn't exist yet.
   if (written === "conflict") return {};
 
-  const found = await store.read(key, { mayLockForMs: LOCK_MS + EXTENSION_MS, readOnly });
+  const found = await read(LOCK_MS + EXTENSION_MS);
   if (found.key?.value.lock?.owner !== lock.owner) {
     const detail = "a record that was just written could not be read back";
     throw new BackendError("BACKEND_REFUSED", { backend, detail });
@@ -74,10 +77,10 @@ async function tryOnce(store: Store<unknown>, backend: string): Promise<TestLock
   // An extension may need a permission of its own, such as Redis's PEXPIRE. Without it, every lease is lost.
   const later = end + EXTENSION_MS;
   const extended = { lock: { ...lock, expiresAt: later }, counter: 1n, retainUntil: later };
-  await store.swap(key, extended, { seen: found, underMetadata: false });
+  await writeOne(store, lockWrite(key, extended, found), { seen: found, underMetadata: false });
 
-  const last = await store.read(key, { mayLockForMs: undefined, readOnly });
+  const last = await read();
   const gone = { lock: undefined, counter: 0n, retainUntil: last.now.atLeastMs };
-  await store.swap(key, gone, { seen: last, underMetadata: false });
+  await writeOne(store, lockWrite(key, gone, last), { seen: last, underMetadata: false });
   return { writeMs };
 }
