@@ -56,11 +56,18 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     await untilAlive(beats, 1, run.stderr);
     await Promise.all(servers.slice(0, 2).map((each) => each.kill()));
     expect(await run.exited).toBe(0);
-    expect(run.lines().at(-1)).toMatch(
-      / failed \(.*\); 3 of 5 left, 3 needed: one more failure would lose the lock$/,
-    );
+    for (const { port } of servers.slice(0, 2)) expect(run.stderr()).toContain(`${port} is not voting`);
     const all = beatsIn(beats).map(({ ms }) => ms);
     expect(Math.max(...all) - Math.min(...all)).toBeGreaterThan(6_000);
+  });
+
+  test("reports a server that has lost its data before the command starts", async ({ cli, redises }) => {
+    const servers = await redises(3, { server });
+    await initServers(servers);
+    await servers[0]?.cli("FLUSHALL");
+    const run = cli(runArgs(servers, "--key k", ["sleep", "1"]));
+    expect(await run.exited).toBe(0);
+    expect(run.stderr()).toContain(`${servers[0]?.port} is quarantined`);
   });
 
   test("ends the command in time when three of five servers are killed, and says why", async ({
@@ -71,9 +78,7 @@ await describeWithServer("redis-7", "quorum-lock run under faults", (server) => 
     expect(await run.exited).toBe(76);
     expectGoneInTime("three of five servers killed", run, beats);
     const [early, line] = run.lines().slice(-2);
-    expect(early).toMatch(
-      /2 of 5 left, 3 needed: the lock cannot be renewed, and will be lost unless the backends recover$/,
-    );
+    expect(early).toMatch(/locking has stopped: no quorum/);
     expect(line).toMatch(/no quorum for lock "k"/);
     for (const each of servers.slice(0, 3))
       expect(line).toMatch(new RegExp(`127.0.0.1:${each.port}(:|,| and) `));

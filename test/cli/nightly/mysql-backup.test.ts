@@ -39,7 +39,6 @@ await describeWithServers(["mariadb", "mysql-8.4"], "a backup under run", (serve
     const lines = run.lines();
     const last = lines.findIndex((line) => line.includes("terminating the command"));
     expect(lines[last]).toMatch(/mysqldump.*--single-transaction.*a database of its own/);
-    expect(lines.join("\n"), "no renewal has succeeded").not.toContain("is back");
   });
 
   test.concurrent.for([

@@ -48,7 +48,7 @@ import { notRunText } from "../../../jobs/run/warn.js";
 
 /**
  * The warnings that `run` doesn't print. Under cron, these would be mailed after every run, so they are left to
- * `quorum-lock check`. For outages, see `isNewOutage`.
+ * `quorum-lock check`. For outages, see `Outages`.
  */
 const QUIET_WARNINGS: ReadonlySet<WarningCode> = new Set<WarningCode>([
   "BACKEND_NOT_VOTING",
@@ -78,6 +78,7 @@ export async function run(args: Arguments): Promise<number> {
       settings,
       onceWaitMs: outageWaitMs(options.deployment),
       times,
+      outages: new Outages(locker),
       interruption: new Interruption(),
     };
     locker.on("warning", (warning) => {
@@ -95,6 +96,7 @@ export async function run(args: Arguments): Promise<number> {
 interface Plan {
   readonly settings: RunSettings;
   readonly times: EndingTimes;
+  readonly outages: Outages;
   readonly interruption: Interruption;
   /** The default wait of a run-once job. */
   readonly onceWaitMs: number;
@@ -144,7 +146,7 @@ class Interruption {
 /** Resolves to the exit code, or to undefined if leadership was lost and the command must wait for re-election. */
 async function runLocked(
   locker: Locker,
-  { settings, onceWaitMs, times, interruption }: Plan,
+  { settings, onceWaitMs, times, outages, interruption }: Plan,
 ): Promise<number | undefined> {
   // It starts while the command waits for its lock.
   let watchdog = new Watchdog();
@@ -163,10 +165,7 @@ async function runLocked(
   const job = async (lease: JoinedLease, kind: RunKind): Promise<void> => {
     if (++attempts > 1) watchdog = new Watchdog();
     clearInterval(hopeless.timer);
-    const stopWarning = locker.on(
-      "warning",
-      (warning) => isNewOutage(locker, warning) && printError(warning.message),
-    );
+    outages.show();
     held = lease.keys;
     // Zombies don't pile up in a scheduled job, because its container exits soon.
     if (process.pid === 1 && settings.once === undefined) printError(NEEDS_INIT);
@@ -177,7 +176,7 @@ async function runLocked(
       interruption.passTo(supervisor);
       outcome = await supervisor.outcome;
     } finally {
-      stopWarning();
+      outages.hide();
       await watchdog.stop();
     }
     if (!outcome.allGone) leaveLocked(lease, settings);
@@ -227,10 +226,42 @@ async function runLocked(
   }
 }
 
-/** A backend that has never responded is left to `check`. Otherwise cron would mail it after every run. */
-function isNewOutage(locker: Locker, { code, backend }: Warning): boolean {
-  const status = locker.status().backends.find((each) => each.backend === backend);
-  return code === "QUORUM_LOST" || (code === "BACKEND_NOT_VOTING" && status?.latencyMs !== undefined);
+/** Prints the locker's outage warnings while the command runs. Otherwise cron would mail them from every host. */
+class Outages {
+  readonly #locker: Locker;
+  /** By backend, the latest warning from the wait. */
+  readonly #withheld = new Map<string, Warning>();
+  #isShown = false;
+
+  constructor(locker: Locker) {
+    this.#locker = locker;
+    locker.on("warning", (warning) => {
+      if (warning.code !== "QUORUM_LOST" && warning.code !== "BACKEND_NOT_VOTING") return;
+      if (this.#isShown) this.#print(warning);
+      else if (warning.backend !== undefined) this.#withheld.set(warning.backend, warning);
+    });
+  }
+
+  show(): void {
+    this.#isShown = true;
+    for (const warning of this.#withheld.values())
+      if (this.#statusOf(warning)?.state !== "voting") this.#print(warning);
+    this.#withheld.clear();
+  }
+
+  hide(): void {
+    this.#isShown = false;
+  }
+
+  /** A backend that has never responded is left to `check`, or cron would mail it after every run. */
+  #print(warning: Warning): void {
+    if (warning.backend === undefined || this.#statusOf(warning)?.latencyMs !== undefined)
+      printError(warning.message);
+  }
+
+  #statusOf({ backend }: Warning) {
+    return this.#locker.status().backends.find((each) => each.backend === backend);
+  }
 }
 
 /** The signal aborts when persistent faults, such as a wrong password, rule out a quorum. */
