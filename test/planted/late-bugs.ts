@@ -1,7 +1,7 @@
 /** Bugs in the rules for requests that arrive late. Random simulations rarely reach the histories that need these rules. */
 import type { BugWithHistory } from "./membership-bugs.js";
 
-const CLEANUP = "src/core/locker/vote/attempt-cleanup";
+const ATTEMPT = "src/core/locker/vote/attempt";
 
 /** `nightly/late-rules.test.ts` runs the history of each bug. */
 export const LATE_BUGS: readonly BugWithHistory[] = [
@@ -16,8 +16,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a later release spares a lease",
     edits: [
       {
-        file: CLEANUP,
-        find: "this.#isGivenUp ? releaseDelivery(",
+        file: ATTEMPT,
+        find: 'locks.stage === "released" ? releaseDelivery(',
         put: "true ? releaseDelivery(",
       },
     ],
@@ -27,9 +27,9 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a later release spares a lost lease",
     edits: [
       {
-        file: CLEANUP,
-        find: 'this.#locks.stage === "released"',
-        put: 'this.#locks.stage !== "live"',
+        file: ATTEMPT,
+        find: 'locks.stage === "released" ? releaseDelivery(',
+        put: 'locks.stage !== "live" ? releaseDelivery(',
       },
     ],
     history: "keeps the long lock of a lease that was lost but not released",
@@ -38,9 +38,9 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a late grant spares a lost lease",
     edits: [
       {
-        file: CLEANUP,
-        find: 'this.#locks.stage === "released"',
-        put: 'this.#locks.stage !== "live"',
+        file: ATTEMPT,
+        find: 'this.#locks.stage !== "released"',
+        put: 'this.#locks.stage === "live"',
       },
     ],
     history: "to a lease that was lost but not released keeps its lock",
@@ -49,9 +49,9 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     without: "a late grant spares an abandoned lease",
     edits: [
       {
-        file: CLEANUP,
-        find: 'this.#locks.stage === "released"',
-        put: 'this.#locks.stage !== "live"',
+        file: ATTEMPT,
+        find: 'this.#locks.stage !== "released"',
+        put: 'this.#locks.stage === "live"',
       },
     ],
     history: "to an abandoned lease keeps its lock",
@@ -61,8 +61,8 @@ export const LATE_BUGS: readonly BugWithHistory[] = [
     edits: [
       {
         file: "src/core/locker/vote/extend",
-        find: 'locks.stage === "released" && reply',
-        put: 'locks.stage !== "live" && reply',
+        find: 'locks.stage === "released") void',
+        put: 'locks.stage !== "live") void',
       },
     ],
     history: "that recreated the long lock of a lost lease keeps it until the lease is released",

@@ -27,7 +27,6 @@ const MEMBERSHIP_RULES = "src/core/protocol/membership";
 const BOOTSTRAPPER = "src/core/locker/membership/bootstrapper";
 const MEMBERSHIP_VIEW = "src/core/locker/membership/view";
 const RECONFIGURATION = "src/core/protocol/reconfiguration";
-const ATTEMPT_CLEANUP = "src/core/locker/vote/attempt-cleanup";
 const RUNNING_ATTEMPT = "src/core/locker/vote/attempt";
 const LEASE = "src/core/locker/hold/held-lease";
 const RENEWER = "src/core/locker/hold/renewer";
@@ -59,8 +58,8 @@ const NO_EXPIRED_VERDICT: Edit = {
 };
 const WATCH_ASLEEP: Edit = {
   file: RENEWER,
-  find: "if (now >= renewal.lease.lossAt)\n                lost.push(renewal);\n            else {",
-  put: "if (now < renewal.lease.lossAt) {",
+  find: 'this.remove(renewal); return renewal.lease.lose("expired", this.lateMs(now));',
+  put: "return this.remove(renewal);",
 };
 /** Otherwise the locker would notice some bugs itself, and give up the lease. */
 export const NO_INVARIANTS: Edit = {
@@ -706,27 +705,18 @@ const PLANTED: readonly Planted[] = [
   },
   {
     name: "a grant that arrives after its release leaks",
-    file: "src/core/locker/vote/attempt-locks",
-    find: "if (releaseMayHaveComeFirst)",
-    put: "if (false)",
+    file: RUNNING_ATTEMPT,
+    find: "return this.#release(endpoint);",
+    put: "return;",
     seenBy: ["leaks"],
     profile: "reordered",
     worlds: 100,
   },
   {
-    name: "a grant that arrives after an extension recreated the lock leaks",
-    file: "src/core/locker/vote/attempt-locks",
-    find: "has(locks.denials, index) || has(locks.recreated, index)",
-    put: "has(locks.denials, index)",
-    seenBy: ["leaks"],
-    profile: "reordered",
-    worlds: 500,
-  },
-  {
     name: "a refusal that arrives after an extension hides the extension's lock",
-    file: ATTEMPT_CLEANUP,
-    find: 'if (fault.effect === "none" && !locks.extended)',
-    put: 'if (fault.effect === "none")',
+    file: RUNNING_ATTEMPT,
+    find: "else if (!locks.extended)",
+    put: "else",
     seenBy: ["leaks"],
     profile: "graceful",
     worlds: 3_000,
@@ -799,17 +789,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "renewal continues after its lease has ended",
     edits: [
-      { file: RENEWER, find: "renewal.over = true;\n        this.#unschedule(renewal);", put: "" },
-      {
-        file: RENEWER,
-        find: "this.#timetable.clear();\n        this.#size = 0;\n        if (this.#timer !== undefined)\n            this.#system.cancelTimer(this.#timer);\n        this.#timer = undefined;",
-        put: "",
-      },
-      {
-        file: RENEWER,
-        find: "lost.push(renewal);",
-        put: "{ lost.push(renewal); this.#timetable.set(Math.ceil(now) + SLICE_MS, new Set([renewal])); this.#size++; }",
-      },
+      { file: RENEWER, find: "this.#renewals.delete(renewal);", put: "" },
+      { file: RENEWER, find: "this.#renewals.clear();", put: "return;" },
     ],
     seenBy: ["leaks"],
     profile: "clocks",
@@ -962,8 +943,8 @@ const PLANTED: readonly Planted[] = [
       },
       { file: "src/core/locker/endpoint/endpoint", find: "request.onUnanswered?.(this)", put: "void 0" },
       {
-        file: ATTEMPT_CLEANUP,
-        find: "if (this.#acquires[index] !== undefined) locks.recreated = add(locks.recreated, index);",
+        file: RUNNING_ATTEMPT,
+        find: "&& !this.#hasAskedTwice",
         put: "",
       },
     ],
@@ -1241,8 +1222,8 @@ const PLANTED: readonly Planted[] = [
   {
     name: "writers wait for slots without a gate",
     file: ACQUIRE_ALL,
-    find: "await permits.behindGate(named, wait, (gate) => allOrNone(permits, named, wait, gate))",
-    put: "await allOrNone(permits, named, wait, { signal: new AbortController().signal, release() {} })",
+    find: 'await permits.behindGate({ ...options, caller: "internal" }, wait, (gate) => allOrNone(permits, options, wait, gate))',
+    put: "await allOrNone(permits, options, wait, { signal: new AbortController().signal, release() {} })",
     seenBy: ["sharing"],
     profile: "turning",
     worlds: 100,

@@ -51,24 +51,24 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     violates: "a lock has one holder",
     foundBy: ["recipes"],
   },
-  "an extension counts from its reply if another is queued": {
+  "an extension counts from its reply": {
     file: "src/core/locker/hold/held-lease",
-    find: "this.#onExtension(outcome, sentAt, ttlMs)",
-    put: "this.#onExtension(outcome, this.#extensions > 1 ? this.#system.now() : sentAt, ttlMs)",
+    find: "return this.#onExtension(await extending, sentAt, ttlMs)",
+    put: "return this.#onExtension(await extending, this.#system.now(), ttlMs)",
     violates: "a lease never outlasts its locks",
     foundBy: ["leases"],
   },
   "an extension shares the outcome of the one in flight": {
     file: "src/core/locker/hold/held-lease",
-    find: "this.#extensions++;",
-    put: "if (before !== undefined) return before; this.#extensions++;",
+    find: "this.#extending?.then(run) ?? run()",
+    put: "this.#extending ?? run()",
     violates: "a lease never outlasts its locks",
     foundBy: ["leases"],
   },
-  "a failed extension moves the expiry if another is queued": {
+  "a failed extension moves the expiry": {
     file: "src/core/locker/hold/held-lease",
     find: 'case "over":',
-    put: 'case "over": if (this.#extensions > 1) this.#moveExpiry(sentAt, ttlMs);',
+    put: 'case "over": this.#moveExpiry(sentAt, ttlMs);',
     violates: "a lease never outlasts its locks",
     foundBy: ["leases"],
   },

@@ -4,7 +4,7 @@ import { createStage, makeVolatile, type Client, type Stage } from "../stage.js"
 
 const DEFAULTS = { ttlMs: undefined, maxValidityMs: undefined, waitMs: undefined } as const;
 const WAIT =
-  /^wait \d\ds for locking to start: b1, b2 and b3 were empty, .*; if the servers are new, quorum-lock init skips the wait$/;
+  /: wait \d\ds for locking to start: b1, b2 and b3 were empty, .*; if the servers are new, quorum-lock init skips the wait$/;
 
 function justStarted(): Stage {
   const stage = createStage();

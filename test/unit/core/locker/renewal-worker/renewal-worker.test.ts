@@ -319,6 +319,9 @@ describe("an extension of the worker that is still on its way when the block end
 
   test("leaves no orphan either if its reply is lost", async () => {
     const { stage, lease, link } = await blockedJob();
+    // A write that hadn't left yet would end with the release.
+    const writes = link.calls.write;
+    while (link.calls.write === writes) await stage.time.advance(10);
     await stage.wait(lease.release());
     while ((await stage.owners("job"))[2] === undefined) await stage.time.advance(10);
     link.kill();
