@@ -237,16 +237,6 @@ WHERE version IS NOT DISTINCT FROM (SELECT concat_ws(' ', l.xmin, encode(sha256(
 ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, fence = EXCLUDED.fence, counter = EXCLUDED.counter,
   expires_at = EXCLUDED.expires_at, retain_until = EXCLUDED.retain_until, wait_queue = NULL
 WHERE (l.key, concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64'))) IN (SELECT asked_key, version FROM asked)
-RETURNING encode(key, 'hex'))
-SELECT * FROM written UNION ALL SELECT NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
-
--- putJobs
-WITH asked AS MATERIALIZED (SELECT * FROM (SELECT * FROM unnest($1::bytea[], $2::text[], $3::text[], $4::float8[]) AS one (asked_key, record, version, retain_micros) ORDER BY asked_key) AS asked),
-written AS (INSERT INTO "quorum_lock"."locks" AS l (key, owner, counter, expires_at, retain_until)
-SELECT asked_key, record, 0, 'epoch', 'epoch'::timestamptz + retain_micros::float8 * interval '1 microsecond' FROM asked, (SELECT set_config('lock_timeout', '50', true)) AS bounded
-WHERE version IS NOT DISTINCT FROM (SELECT concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')) FROM "quorum_lock"."locks" AS l WHERE key = asked_key) ORDER BY asked_key
-ON CONFLICT (key) DO UPDATE SET owner = EXCLUDED.owner, retain_until = EXCLUDED.retain_until
-WHERE (l.key, concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64'))) IN (SELECT asked_key, version FROM asked)
 RETURNING encode(key, 'hex'), concat_ws(' ', l.xmin, encode(sha256(record_send(l)), 'base64')))
 SELECT * FROM written UNION ALL SELECT NULL, NULL WHERE CASE WHEN NOT EXISTS (SELECT FROM written) THEN set_config('synchronous_commit', 'off', true) END = '';
 

@@ -131,13 +131,6 @@ function createBench(seed = 1): Bench {
   return bench;
 }
 
-/** The number of extensions in each millisecond that had any. */
-function perMs(sent: readonly Sent[]): readonly number[] {
-  const counts = new Map<number, number>();
-  for (const { atMs } of sent) counts.set(Math.floor(atMs), (counts.get(Math.floor(atMs)) ?? 0) + 1);
-  return [...counts.values()];
-}
-
 describe("a renewer with a thousand leases", () => {
   test.each([
     ["kept", true],
