@@ -11,7 +11,8 @@ import { grant } from "../../tools/kit.js";
 import { test } from "./kit.js";
 
 const run = promisify(execFile);
-const pathOf = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url));
+const APPLICATION = fileURLToPath(new URL("two-copies-process.mjs", import.meta.url));
+const CLI = fileURLToPath(new URL("../../../dist/bin/main.js", import.meta.url));
 const REFUSED = { code: "BACKEND_UNSUPPORTED", message: expect.stringContaining("write-ahead log") };
 
 test.for([
@@ -21,7 +22,7 @@ test.for([
   { way: "a URL that has been used before", outcome: /has the table orders/ },
   { way: "a locker that is closed first", outcome: /^ran$/ },
 ])("an application with another driver loses no commit to $way", async ({ way, outcome }, { path }) => {
-  const { stdout } = await run(await runtime("node"), [pathOf("two-copies-process.mjs"), path, way]);
+  const { stdout } = await run(await runtime("node"), [APPLICATION, path, way]);
   expect(JSON.parse(stdout)).toEqual({ outcome: expect.stringMatching(outcome), orders: 2 });
 });
 
@@ -36,9 +37,7 @@ test("a file with other tables is refused by URL, except in the CLI", async ({ p
     message: expect.stringContaining("has the table orders"),
   });
   const command = ["run", "--backend", url, "--key", "k", "--", "echo", "ran"];
-  expect((await run(process.execPath, [pathOf("../../../dist/bin/main.js"), ...command])).stdout).toBe(
-    "ran\n",
-  );
+  expect((await run(process.execPath, [CLI, ...command])).stdout).toBe("ran\n");
 });
 
 test.runIf(process.platform === "linux").for(["", "-shm"])(
