@@ -32,7 +32,7 @@ import {
 } from "./health.js";
 import type { Reporter } from "../report/reporter.js";
 import { SINGLE_KEY_FAULTS, RetryQueue, type Delivery } from "./retry-queue.js";
-import { orTimeout } from "../time/interruption.js";
+import { NEVER, orTimeout, sleep } from "../time/interruption.js";
 
 /** No reply counts as overdue before this. */
 const MIN_OVERDUE_MS = 100;
@@ -515,7 +515,12 @@ export class Endpoint {
 
     if (this.#isPending && !this.isFailing) {
       // A release returns once a quorum has replied, so it may still be in flight to this backend.
-      const flushed = this.#allAnswered().then(() => this.#retries.flush());
+      const flushed = this.#allAnswered().then(async () => {
+        if (this.#closed) return;
+        // The last reply may have been a late grant, whose release is only queued a moment later.
+        await sleep(this.#system, 0, NEVER);
+        await this.#retries.flush();
+      });
       await orTimeout(this.#system, CLOSE_WITHIN_MS, flushed);
     }
 

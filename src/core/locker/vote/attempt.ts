@@ -116,6 +116,8 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
   readonly #releases: Promise<unknown>[] = [];
   /** The endpoints that may have had this locker's own orphan on the key when they were asked. */
   #orphansAt: EndpointSet = NO_ENDPOINTS;
+  /** The endpoints whose refusal counted as a fault for that reason. */
+  #doubted: EndpointSet = NO_ENDPOINTS;
   #hasMetRival = false;
   #hasAskedTwice = false;
   #phase: Phase = "voting";
@@ -255,7 +257,8 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     const isSpare = membership.isSpare(endpoint);
     const doubt = this.#doubtAbout(answer, endpoint);
     const refusal = (isSpare ? undefined : whyNoVote) ?? doubt;
-    this.#hasMetRival ||= answer.kind === "held" && doubt === undefined;
+    if (doubt !== undefined) this.#doubted = add(this.#doubted, endpoint.index);
+    else if (answer.kind === "held") this.#hasMetRival = true;
     this.#tally = withStanding(this.#tally, endpoint.index, isSpare);
 
     const now = system.now();
@@ -482,8 +485,10 @@ export class RunningAttempt implements Caller, Hedged, Undecided, EndpointReques
     locks.stage = "released";
     locks.mayPassForHolder = !isCanceled && !this.#hasMetRival;
     const ticket = isCanceled ? undefined : this.#ticketAt(now);
+    // A doubted refusal has locked nothing. Releasing it would make the next attempt doubt too, without end.
+    const mayBeLocked = difference(touched(locks), this.#doubted);
     for (const index of toRelease(tally))
-      if (has(touched(locks), index)) this.#release(this.#core.endpoints[index] as Endpoint, ticket);
+      if (has(mayBeLocked, index)) this.#release(this.#core.endpoints[index] as Endpoint, ticket);
     const releases = this.#releases;
     const { problem, recovery } = startRecovery(this.#core, { isCanceled, isOutdated, startedAt, releases });
 

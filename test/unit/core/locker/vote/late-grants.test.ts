@@ -328,3 +328,33 @@ describe("a late extension", () => {
     expect(await stage.lasting(lease.release())).toBeLessThanOrEqual(701);
   });
 });
+
+test("a held key is reported as held again once a stall is over", async () => {
+  const stage = createStage();
+  const holder = await startedClient(stage);
+  const { locker, links } = await startedClient(stage, { ttlMs: 10_000 });
+  await stage.wait(holder.locker.acquire("key", { keepAlive: true }));
+
+  const tries: Promise<unknown>[] = [];
+  for (let ms = 0; ms < 8_000; ms += 50) {
+    const toMs = Math.max(40, 3_000 - ms);
+    for (const link of links) link.setDelay({ toMs: [toMs, toMs], backMs: [40, 40] });
+    tries.push(locker.tryAcquire("key").catch((error: Error) => error.message));
+    await stage.time.advance(50);
+  }
+  expect(new Set(await stage.wait(Promise.all(tries)))).toEqual(new Set([undefined]));
+});
+
+test("a grant that arrives while the locker is closing is released", async () => {
+  const { stage, locker, links } = await startedStage();
+  const controller = new AbortController();
+  for (const link of links) link.setDelay({ toMs: [500, 500], backMs: [1, 1] });
+  const acquiring = locker.acquire("key", { ttlMs: 10_000, signal: controller.signal });
+  await stage.time.advance(10);
+  for (const link of links) link.setDelay(QUICK);
+  controller.abort();
+  await stage.error(acquiring);
+
+  await stage.wait(locker.close());
+  expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
+});
