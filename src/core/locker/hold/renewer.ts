@@ -71,6 +71,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
   /** Stops watching a lease. An extension in flight is not cancelled. */
   remove(renewal: Renewal<Lease>): void {
     this.#renewals.delete(renewal);
+    this.#clearTimer(renewal);
   }
 
   leases(): readonly Lease[] {
@@ -118,6 +119,7 @@ export class Renewer<Lease extends Extendable = Extendable> {
 
   /** A lease is due for its next extension, or when it would be lost if that is earlier. */
   #schedule(renewal: Renewal<Lease>): void {
+    this.#clearTimer(renewal);
     const now = this.#system.now();
     const isWatched = renewal.ttlMs === 0 || renewal.extending;
     renewal.dueAt = Math.ceil(
@@ -147,6 +149,13 @@ export class Renewer<Lease extends Extendable = Extendable> {
       for (const each of renewals) if (each.dueAt === dueAt && this.#renewals.has(each)) this.#onDue(each);
     });
     this.#soon.set(dueAt, { timer, renewals });
+  }
+
+  #clearTimer(renewal: Renewal<Lease>): void {
+    const shared = this.#soon.get(renewal.dueAt);
+    if (shared?.renewals.delete(renewal) !== true || shared.renewals.size > 0) return;
+    this.#system.cancelTimer(shared.timer);
+    this.#soon.delete(renewal.dueAt);
   }
 
   #clearTimers(): void {

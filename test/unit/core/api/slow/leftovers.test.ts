@@ -341,8 +341,12 @@ async function play(world: World, key: string, call: Call, ending: Ending): Prom
 
   let starts = 0;
   const options = { signal: controller.signal, waitMs: LONG_MS, timeoutMs: LONG_MS, ...ending.options };
-  // A leader starts again after a loss or an error.
-  const job: Job = (lease) => (++starts === 1 ? ending.job?.(lease, world) : undefined);
+  const job: Job = async (lease) => {
+    // The third grant comes just after the quorum's. If the release came first, it would be repeated.
+    await time.sleep(1);
+    // A leader starts again after a loss or an error.
+    return ++starts === 1 ? ending.job?.(lease, world) : undefined;
+  };
   await waitAlive(
     world,
     Promise.allSettled([call.run(locker, key, options, job).finally(() => (writes.length = 0))]),
