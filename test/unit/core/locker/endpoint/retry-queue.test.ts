@@ -11,7 +11,8 @@ test("a reply from a slow backend doesn't repeat the releases that are still in 
   const answers: ((reply: unknown) => void)[] = [];
   const queue = new RetryQueue(system, { call: (_, onReply) => void answers.push(onReply) });
   const request: Delivery["request"] = (session) => session.release("key", "owner");
-  for (const id of ["a", "b", "c"]) queue.add({ id, request, until: after(system.now(), 10_000) }, false);
+  for (const id of ["a", "b", "c"])
+    void queue.add({ id, request, until: after(system.now(), 10_000) }, false);
 
   answers[0]?.("released");
   await time.advance(2_000);
@@ -27,7 +28,7 @@ test("a release is repeated at least once a second until its lock has expired, a
     call: (_, __, onFault) => (sentAtMs.push(time.trueMs()), onFault(fault)),
   });
   const request: Delivery["request"] = (session) => session.release("key", "owner");
-  queue.add({ id: "a", request, until: after(system.now(), 10_000) }, false);
+  void queue.add({ id: "a", request, until: after(system.now(), 10_000) }, false);
 
   await time.advance(600_000);
   expect(sentAtMs.at(-1)).toBeGreaterThanOrEqual(9_000);

@@ -56,6 +56,34 @@ describe("an attempt on nearby backends", () => {
     expect(await stage.owners("key")).toEqual(Array.from({ length: 5 }));
   });
 
+  /** Resolves to a lease, the link to one of its two voters, and the link to the member that wasn't asked. */
+  async function onBareQuorum(stage: Stage) {
+    const { locker, links } = await hedgingClient(stage, options);
+    const lease = await stage.wait(locker.acquire("key"));
+    const owners = await stage.owners("key");
+    const [voter, third] = [true, false].map(
+      (has) => links[owners.findIndex((each) => Boolean(each) === has)],
+    );
+    return { lease, voter: voter ?? expect.fail("no voter"), third: third ?? expect.fail("all were asked") };
+  }
+
+  test("is only released once both voters have replied, since the third member may just have died", async () => {
+    const stage = createStage();
+    const { lease, voter, third } = await onBareQuorum(stage);
+    third.kill();
+    voter.setDelay({ toMs: [50, 50], backMs: [1, 1] });
+    expect(await stage.wait(lease.release())).toBe("released");
+    expect(await stage.owners("key")).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("is released without a voter that hangs, once its reply is overdue", async () => {
+    const stage = createStage();
+    const { lease, voter } = await onBareQuorum(stage);
+    voter.hang();
+    expect(await stage.lasting(lease.release())).toBeLessThanOrEqual(101);
+    expect(await lease.release()).toBe("released");
+  });
+
   test("asks only a quorum for a call that doesn't wait, unless the last attempt has lost", async () => {
     const stage = createStage();
     const [client, other] = (await hedgingClients(stage, 2)) as readonly [Client, Client];
