@@ -7,7 +7,6 @@ import { realTime } from "../runtime/real-time.js";
 
 let waiting = new Set<() => void>();
 let hasBegun = false;
-let watchesExit = false;
 /** Both last until the current callback has returned. */
 let isHurried = false;
 let hasSentNow = false;
@@ -25,7 +24,9 @@ function atEnd(send: () => void): void {
 function afterCallback(send: () => void): void {
   add(send);
   realTime.nextTick(() => {
-    if (waiting.delete(send)) send();
+    if (!waiting.delete(send)) return;
+    if (waiting.size === 0) process.off("exit", sendWaiting);
+    send();
   });
 }
 
@@ -53,8 +54,7 @@ function endCallback(): void {
 
 function add(send: () => void): void {
   // `process.exit()` ends the turn too, and a release that stayed behind would block its key until it expires.
-  if (!watchesExit) process.on("exit", sendWaiting);
-  watchesExit = true;
+  if (waiting.size === 0) process.on("exit", sendWaiting);
   waiting.add(send);
 }
 
@@ -66,5 +66,6 @@ function end(): void {
 function sendWaiting(): void {
   const due = waiting;
   waiting = new Set();
+  process.off("exit", sendWaiting);
   for (const send of due) send();
 }
