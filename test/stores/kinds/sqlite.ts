@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "libsql";
 import { sqlite } from "../../../src/backends/sqlite.js";
+import type { SqliteFile } from "../../../src/backends/sqlite/client.js";
 import { jobRowKey } from "../../../src/backends/shared/sql-server.js";
 import { msUntil } from "../../conformance/expiries.js";
 import type { Running, Store } from "../every/store.js";
@@ -59,7 +60,8 @@ export const stores: readonly Store[] = (["normal", "full"] as const).map((synch
 }));
 
 export const optionTable: OptionTable = {
-  adapter: sqlite,
+  // A URL's backend has no open database.
+  adapter: (file: SqliteFile, options) => sqlite(file.open(), options),
   trials: {
     name: [same("name=another")],
     table: [same("table=QUORUM_LOCK"), other("table=locks")],
