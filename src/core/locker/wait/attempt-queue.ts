@@ -7,8 +7,11 @@
  * lock, and the holders lose theirs, because their extensions are in the same backlog.
  *
  * The oldest call goes first, except while calls are giving up (Maurer, "Fail at Scale", 2015). Each slot would then go to a
- * call that is about to leave, and the backends would work for nobody. So the newest goes first, but a fixed share of
- * the turns still goes to the oldest. That serves a job among request handlers, once it has outlasted them.
+ * call that is about to leave, and the backends would work for nobody. So the newest goes first, unless the oldest has clearly
+ * outlasted those that gave up, as a job does among request handlers.
+ *
+ * But one job that gives up sets a bar that no other job can pass. So once the oldest call has waited for a few
+ * seconds, it gets a fixed share of the turns in any case, and nobody starves.
  */
 import { elapsedMs, latest, type Instant, type System, type Timer } from "../../protocol/time.js";
 import { Deadline } from "../time/deadline.js";
@@ -20,8 +23,11 @@ import { Patience } from "./patience.js";
 const MAX_PAUSE_MS = 7_000;
 /** Together, the calls that are waiting for the backends to return make about one attempt in this time. */
 const RETRY_GAP_MS = 0.5;
-/** While calls are giving up, the oldest gets one turn in this many. */
-const TURNS_PER_ROUND = 6;
+/**
+ * The oldest call's share. It starts after a request handler would have left. An attempt that is aborted halfway
+ * frees its slot but keeps the server busy, and giving handlers this share halved the goodput on PostgreSQL.
+ */
+const SHARE = { oneTurnIn: 4, afterMs: 6_000 };
 
 interface Waiter {
   readonly place: number;
@@ -184,9 +190,15 @@ export class AttemptQueue {
   }
 
   #next(): Waiter | undefined {
+    const now = this.#system.now();
     const [oldest] = this.#waiting.values();
-    if (this.#patience.ms(this.#system.now()) === undefined) return oldest;
-    return this.#restOfTurn() ?? (++this.#turns % TURNS_PER_ROUND === 0 ? oldest : this.#newest());
+    if (oldest === undefined || this.#patience.isOutlasted(oldest.since, now)) return oldest;
+
+    const sameCall = this.#restOfTurn();
+    if (sameCall !== undefined) return sameCall;
+
+    const hasShare = elapsedMs(oldest.since, now) >= SHARE.afterMs;
+    return hasShare && ++this.#turns % SHARE.oneTurnIn === 0 ? oldest : this.#newest();
   }
 
   /**

@@ -1,8 +1,8 @@
 /** Remembers how long the most patient of the calls that have recently given up had waited. */
 import { after, elapsedMs, type Instant } from "../../protocol/time.js";
 
-/** A call that has given up is remembered for this multiple of its wait. */
-const MEMORY_FACTOR = 1.5;
+/** A call has outlasted one that gave up once it has waited this many times as long. */
+const OUTLAST_FACTOR = 1.5;
 
 export class Patience {
   #waitedMs = 0;
@@ -11,7 +11,7 @@ export class Patience {
 
   onGivingUp(since: Instant, now: Instant): void {
     const waitedMs = elapsedMs(since, now);
-    const forMs = MEMORY_FACTOR * waitedMs;
+    const forMs = OUTLAST_FACTOR * waitedMs;
     if (forMs <= this.#leftMs(now)) return;
     this.#waitedMs = waitedMs;
     this.#forgottenAt = after(now, forMs);
@@ -20,6 +20,11 @@ export class Patience {
   /** Undefined unless calls are giving up. */
   ms(now: Instant): number | undefined {
     return this.#leftMs(now) > 0 ? this.#waitedMs : undefined;
+  }
+
+  /** Whether a call that has waited since then has outlasted those that gave up. That gets easier as they are forgotten. */
+  isOutlasted(since: Instant, now: Instant): boolean {
+    return elapsedMs(since, now) >= this.#leftMs(now);
   }
 
   #leftMs(now: Instant): number {
