@@ -21,7 +21,7 @@ export const PROPERTY_BUGS: Readonly<Record<string, PropertyBug>> = {
     find: "this.#pending + this.#faults === 0",
     put: "true",
     violates: "a released key is free for the next caller",
-    foundBy: ["locks"],
+    foundBy: ["locks", "a short lock is released while one server is down"],
   },
   "isLocked trusts a server that has lost its data": {
     file: "src/core/locker/query/read-keys",

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
+import { fc } from "../tools/fast-check.js";
 import { PROPERTIES, violationsOf } from "./properties.js";
 import { itHoldsInRandomScenarios } from "./random.cases.js";
+import { report } from "./report.js";
 import type { Scenario } from "./scenario.js";
 import { play } from "./world/play.js";
 
@@ -63,4 +65,30 @@ test("a shorter wait for that lock may end without a quorum, but only soon after
   expect(
     progress({ ...history, calls: [{ ...waiter, endedAtMs: Number(waiter.endedAtMs) + 45_000 }] }),
   ).toHaveLength(1);
+});
+
+// Random scenarios rarely have a short lock beside one dead server, and no other fault.
+test("a short lock is released while one server is down", async () => {
+  const server = fc.record({ kind: fc.constantFrom("scripted", "durable", "compare-and-swap") });
+  const fault = fc.record({
+    fault: fc.constantFrom("crash", "data loss", "freeze"),
+    servers: fc.tuple(fc.nat(2)),
+    at: fc.constantFrom("call", "end"),
+    forMs: fc.constant(5_000),
+  });
+  const property = fc.asyncProperty(
+    fc.tuple(server, server, server),
+    fault,
+    fc.nat(),
+    async (servers, each, seed) => {
+      const history = await play({
+        steps: [{ call: "acquire", keys: ["a"], workMs: 50, faults: [each] }],
+        servers,
+        seed,
+      });
+      const [violation] = violationsOf(history);
+      if (violation !== undefined) throw new Error(report(history, violation.property, violation.what));
+    },
+  );
+  await fc.assert(property, { numRuns: 30, includeErrorInReport: true });
 });
