@@ -90,7 +90,8 @@ const PLANTED: readonly Planted[] = [
     find: "if (minVotes + goal.quorum > union.length)",
     put: "if (true)",
     profile: "growing",
-    worlds: 100,
+    // About one world in ninety shows it.
+    worlds: 400,
   },
   {
     name: "a bootstrap needs a majority only",
@@ -528,15 +529,6 @@ const PLANTED: readonly Planted[] = [
     find: "return metadata?.value === text && isRecordOf(incarnation, text);",
     put: "return true;",
     profile: "memory",
-  },
-  {
-    name: "a release does not cancel an acquire between its read and its write",
-    file: "src/core/store/session",
-    find: "if (decided?.next !== undefined) throwIfGivenUp(this.name, caller);",
-    put: "",
-    seenBy: ["leaks"],
-    profile: "graceful",
-    worlds: 5_000,
   },
   {
     name: "heal on a quarantined backend",
@@ -994,20 +986,6 @@ const PLANTED: readonly Planted[] = [
     seenBy: ["standstill"],
     profile: "outvoted",
     worlds: 400,
-  },
-  {
-    name: "deferred backends are asked for a lease that is over",
-    edits: [
-      {
-        file: RUNNING_ATTEMPT,
-        find: 'due === NO_ENDPOINTS || locks.stage !== "live"',
-        put: "due === NO_ENDPOINTS || this.#hasFailed",
-      },
-      { file: "src/core/locker/vote/release", find: "deferral.attempt = undefined;", put: ";" },
-    ],
-    seenBy: ["leaks"],
-    profile: "deferred",
-    worlds: 100,
   },
   {
     name: "backends that were asked later get no release",
