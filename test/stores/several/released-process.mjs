@@ -1,5 +1,5 @@
-// Ends jobs just when the renewal worker extends their locks. Its argument is the port of a Redis; it prints how many
-// locks the thread has extended, and how many are left.
+// Ends jobs just when the renewal worker extends their locks. Its argument is the port of a Redis; it prints whether
+// the thread has extended any, and how many are left.
 import { Redis } from "ioredis";
 import { redis } from "../../../dist/backends/redis.js";
 import { createLocker } from "../../../dist/index.js";
@@ -7,11 +7,9 @@ import { createLocker } from "../../../dist/index.js";
 const JOBS = 250;
 const client = new Redis({ port: Number(process.argv[2]) });
 const locker = createLocker({ backends: [redis(client)] });
-let extended = 0;
+let hasExtended = false;
 let left = 0;
-locker.on("warning", ({ message: text }) => {
-  extended += Number(/extended (\d+) lock/.exec(text)?.[1] ?? 0);
-});
+locker.on("warning", ({ code }) => (hasExtended ||= code === "EVENT_LOOP_BLOCKED"));
 
 for (let round = 0; round < 12; round++) {
   let began = 0;
@@ -32,5 +30,5 @@ for (let round = 0; round < 12; round++) {
   left += (await client.keys("*race*:l")).length;
 }
 await locker.close();
-console.log(JSON.stringify({ extended, left }));
+console.log(JSON.stringify({ hasExtended, left }));
 process.exit();

@@ -52,9 +52,7 @@ await describeWithServer("redis-7", "a callback that blocks the event loop", (na
   test("leaves no lock behind when it ends while the thread extends", async () => {
     const port = new URL(one()[0] as string).port;
     const { stdout } = await promisify(execFile)(process.execPath, [RELEASED, port]);
-    const { extended, left } = JSON.parse(stdout) as { readonly extended: number; readonly left: number };
-    expect(extended).toBeGreaterThan(0);
-    expect(left).toBe(0);
+    expect(JSON.parse(stdout)).toEqual({ hasExtended: true, left: 0 });
   });
 });
 
