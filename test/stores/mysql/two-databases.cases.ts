@@ -51,6 +51,27 @@ export async function describeTwoDatabases(product: MysqlServerName): Promise<vo
       expect(await lock(switchingTo("orders"), { table: "test.quorum_lock" })).toBe("ran");
     });
 
+    test("refuse such a client once it answers, if it was busy at first", async ({
+      mysqlServer,
+      pool,
+      locker,
+    }) => {
+      const users = pool(await mysqlServer(product));
+      const [connection, blocker] = [await users.getConnection(), await users.getConnection()];
+      await connection.query("CREATE DATABASE orders");
+      await connection.query("USE orders");
+      await blocker.query("DO GET_LOCK('busy', 0)");
+      const busy = connection.query("DO GET_LOCK('busy', 60)");
+      const locks = locker({ backends: [mysql(connection)], waitMs: 0 });
+      await locks.withLock("warm-up", () => undefined);
+
+      await blocker.query("DO RELEASE_LOCK('busy')");
+      await busy;
+      // This queues behind our question.
+      await connection.ping();
+      await expect(locks.acquire("job")).rejects.toThrow("has selected the database orders");
+    });
+
     test("have one table while it moves to a database of its own, as the refusal says", async ({
       mysqlServer,
       pool,

@@ -24,6 +24,20 @@ await describeWithServer("redis-7", "the user's client", () => {
     },
   );
 
+  test.for(["is blocked", "may not run CLIENT INFO"])(
+    "is refused even if it %s",
+    async (obstacle, { server, locker, after }) => {
+      const user = await createClient({ url: (await server()).url }).connect();
+      after(() => user.destroy());
+      await user.select(5);
+      if (obstacle === "is blocked") user.blPop("queue", 0).catch(() => undefined);
+      else await user.aclSetUser("default", "-client|info");
+
+      const locks = locker({ backends: [redis(user, { durable: true })] });
+      await expect(locks.tryAcquire("k")).rejects.toThrow("has selected the database 5");
+    },
+  );
+
   test("doesn't keep us from locking while it is blocked", async ({ server, locker, after }) => {
     const user = await createClient({ url: (await server()).url }).connect();
     after(() => user.destroy());
