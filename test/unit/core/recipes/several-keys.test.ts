@@ -279,6 +279,23 @@ describe("several keys", () => {
     expect(await freeAfter(4_000)).toEqual([true, true]);
   });
 
+  test.each([
+    { freedAtMs: 1_500, keeps: false },
+    { freedAtMs: 2_300, keeps: true },
+  ])(
+    "a call for five keys only keeps some after two thirds of its wait: %j",
+    async ({ freedAtMs, keeps }) => {
+      const stage = createStage({ n: 1 });
+      const [other, { locker }] = [await nearbyClient(stage), await nearbyClient(stage)];
+      void other.locker.withLock("a", () => stage.time.sleep(freedAtMs));
+      await stage.wait(other.locker.acquire("e", { keepAlive: true }));
+      void locker.acquire(["a", "b", "c", "d", "e"], { waitMs: 3_000 });
+
+      await stage.time.advance(freedAtMs + 300);
+      expect(await isFree(stage, "a")).toBe(!keeps);
+    },
+  );
+
   test("doesn't go on beyond its wait because its keys become free one after the other", async () => {
     const stage = createStage({ n: 1 });
     const [other, { locker }] = [await nearbyClient(stage), await nearbyClient(stage, 10)];
