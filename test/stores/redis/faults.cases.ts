@@ -155,6 +155,8 @@ export async function describeMinimalAcl(name: ServerName): Promise<void> {
       const opened = session(redis(client(redisServer, as)));
       await useAll(opened, redisServer.cli);
       expect(await isWoken(opened)).toBe(false);
+      // Otherwise its waiters would avoid the queue on etcd.
+      await eventually("it gives up its wait queue", async () => opened.hasWaitQueue === false);
     });
 
     for (const removed of [...COMMANDS.map((command) => `+${command}`), "~ql:*"]) {
